@@ -44,7 +44,7 @@ mod seeds;
 mod tests;
 mod watch;
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -136,8 +136,7 @@ pub struct Client {
     options: Arc<ClientOptions>,
     seeds: Seeds,
     window: Arc<Semaphore>,
-    /// Waits for changes. Created with the first watch.
-    watcher: Arc<OnceLock<Box<Client>>>,
+    watchers: Arc<watch::Connections>,
 }
 
 impl std::fmt::Debug for Client {
@@ -196,7 +195,7 @@ impl Client {
             options: Arc::new(options),
             seeds,
             window: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
-            watcher: Arc::default(),
+            watchers: Arc::default(),
         }
     }
 
@@ -490,7 +489,7 @@ impl Client {
 
     /// Closes the connection. Unanswered requests end as if their time had run out.
     pub async fn close(&self) {
-        if let Some(watcher) = self.watcher.get() {
+        for watcher in self.watchers.clients() {
             Box::pin(watcher.close()).await;
         }
         let (done, closed) = oneshot::channel();

@@ -32,6 +32,8 @@ struct Waiting {
     client: ClientId,
     id: u64,
     query: WatchQuery,
+    /// The revision with which the client would ask another node.
+    asked_from: u64,
     deadline: u64,
 }
 
@@ -49,6 +51,8 @@ pub(super) struct Watches {
     last: WaitId,
     /// All changes up to this revision were compared with all requests.
     seen: u64,
+    /// The beginning of the history at the last tick.
+    oldest: u64,
     /// The last tick at which this node knew a leader.
     led_at: u64,
 }
@@ -81,12 +85,13 @@ impl Watches {
                 replica.refuse(client, id, refusal);
             }
             Ok(changes) => {
-                query.from = changes.next;
+                let asked_from = std::mem::replace(&mut query.from, changes.next).revision;
                 let deadline = replica.deadline(timeout_ms);
                 self.add(Waiting {
                     client,
                     id,
                     query,
+                    asked_from,
                     deadline,
                 });
             }
@@ -110,13 +115,17 @@ impl Watches {
         if seen == newest || self.waiting.is_empty() {
             return;
         }
+        let is_kept = replica.store.oldest_change() <= seen + 1;
         let woken = match newest.checked_sub(seen) {
-            Some(1..=REVISIONS_MAX) => self.concerned(seen + 1, replica),
+            Some(1..=REVISIONS_MAX) if is_kept => self.concerned(seen + 1, replica),
             // The store was replaced, or has advanced a lot.
             _ => self.waiting.keys().copied().collect(),
         };
         for wait in woken {
-            let query = &self.waiting[&wait].query;
+            let waiting = self.waiting.get_mut(&wait).expect("the request waits");
+            let query = &mut waiting.query;
+            // Earlier revisions had nothing for this request, and may have been dropped since.
+            query.from = query.from.max(Position::at(seen + 1));
             let response = match look(query, replica) {
                 Ok(changes) if !is_news(&changes) => continue,
                 Ok(changes) => Response::Changes(changes),
@@ -217,17 +226,35 @@ impl Watches {
         while let Some((deadline, wait)) = self.deadlines.first().copied()
             && deadline <= replica.now
         {
-            let Waiting {
-                client, id, query, ..
-            } = self.remove(wait);
-            let revision = replica.store.revision();
-            let response = Response::Changes(Changes {
-                changes: Vec::new(),
-                next: query.from.max(Position::at(self.seen + 1)),
-                revision,
-            });
-            replica.answer(client, id, response);
+            self.answer_position(wait, replica);
         }
+        self.replace_dropped_positions(replica);
+    }
+
+    /// Answers the requests whose position has left the history. A client that kept it would be
+    /// refused by the next node, although it has missed nothing.
+    fn replace_dropped_positions(&mut self, replica: &mut Replica) {
+        let oldest = replica.store.oldest_change();
+        if std::mem::replace(&mut self.oldest, oldest) == oldest {
+            return;
+        }
+        let waits = self.waiting.iter().filter(|(_, it)| it.asked_from < oldest);
+        let waits: Vec<WaitId> = waits.map(|(wait, _)| *wait).collect();
+        for wait in waits {
+            self.answer_position(wait, replica);
+        }
+    }
+
+    fn answer_position(&mut self, wait: WaitId, replica: &mut Replica) {
+        let Waiting {
+            client, id, query, ..
+        } = self.remove(wait);
+        let response = Response::Changes(Changes {
+            changes: Vec::new(),
+            next: query.from.max(Position::at(self.seen + 1)),
+            revision: replica.store.revision(),
+        });
+        replica.answer(client, id, response);
     }
 
     /// Refuses all requests, because this node must not answer from its state.

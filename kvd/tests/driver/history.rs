@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use kvd::driver::TICK_MS;
+use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, KeyRange, OpResult, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
-use kvd::kv::history::{Changes, Position, WatchQuery};
+use kvd::kv::history::{Changes, HistoryChange, Position, WatchQuery};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
+use raft_core::Term;
 
 use crate::make::present_peer_up;
 use crate::world::{ET, World, Write, put};
@@ -129,6 +131,66 @@ fn quiet_watch_ends_with_its_position() {
     }
     world.run(10 * ET);
     let changes = changes(&world, quiet);
+    assert_eq!((changes.changes.len(), changes.next), (0, Position::at(4)));
+}
+
+/// Drops the revisions before this one.
+fn compact(world: &mut World, revision: u64) {
+    let write = Write::bare(Command::History(HistoryChange::Compact { revision }));
+    let write = world.ask_as(1, Principal::new(Role::Admin, "root"), write.request());
+    world.settle();
+    world.written(write);
+}
+
+/// n3 never applies the write: it gets a snapshot whose history begins after it.
+#[test]
+fn watcher_is_told_when_a_snapshot_lacks_its_change() {
+    let mut world = cluster();
+    let waiting = watch(&mut world, 3, KeyRange::Key("a".into()), 1);
+    world.lose_appends(1, 3);
+    for key in ["a", "other", "other"] {
+        set(&mut world, key, "1");
+    }
+    compact(&mut world, 3);
+    world.ask_for_snapshot(1);
+    let staged = World::stage(&world.node(1).orders[0], 1, 1, 3, Term(1));
+    world.handle(3, staged);
+    world.turn(3);
+    world.allow_appends();
+    world.run(10 * ET);
+    let gone = Refusal::NoSuchRevision {
+        asked: 1,
+        oldest: 3,
+        newest: 3,
+    };
+    assert_eq!(world.refusal(waiting), &gone);
+}
+
+/// A watcher of `a` that waits while revisions 1 and 2, of another key, are written and dropped.
+fn watch_through_a_compaction(world: &mut World) -> u64 {
+    let waiting = watch(world, 2, KeyRange::Key("a".into()), 1);
+    for number in 1..=3 {
+        set(world, "other", &number.to_string());
+    }
+    compact(world, 3);
+    waiting
+}
+
+#[test]
+fn waiting_watcher_does_not_need_the_history_of_other_keys() {
+    let mut world = cluster();
+    let waiting = watch_through_a_compaction(&mut world);
+    set(&mut world, "a", "1");
+    assert_eq!(changed(&world, waiting), ["a"]);
+}
+
+/// With the old position the client could not continue on another node.
+#[test]
+fn waiting_watcher_gets_a_new_position_when_its_old_one_is_dropped() {
+    let mut world = cluster();
+    let waiting = watch_through_a_compaction(&mut world);
+    world.run(1);
+    let changes = changes(&world, waiting);
     assert_eq!((changes.changes.len(), changes.next), (0, Position::at(4)));
 }
 

@@ -231,3 +231,24 @@ fn commands_on_the_pages_succeed() {
         }
     }
 }
+
+/// A node reads at most 4096 unanswered requests of one connection.
+#[test]
+fn watch_is_not_held_up_by_thousands_of_waiting_ones_of_its_client() {
+    let cluster = Cluster::builder().nodes(1).build();
+    open_runtime().block_on(async {
+        let client = Client::new(client_options(&cluster, Duration::from_secs(60)));
+        client.put(COUNTER, "1").await.expect("written");
+        let watch = |key: &'static str| client.watch(KeyRange::Key(key.into())).from_revision(1);
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        for _ in 0..5_000 {
+            // The request stays on the node although the watch is dropped.
+            let mut quiet = watch("quiet");
+            assert!(std::pin::pin!(quiet.next()).poll(&mut context).is_pending());
+        }
+        // The waiting requests end after 30 s.
+        let mut last = watch(COUNTER);
+        let change = tokio::time::timeout(Duration::from_secs(20), last.next()).await;
+        assert_eq!(change.expect("in time").expect("a change").revision, 1);
+    });
+}

@@ -15,6 +15,7 @@
 //! which leaves the attempt open.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -68,7 +69,12 @@ pub(crate) enum Call {
         query: RangeQuery,
     },
     /// Waits for changes, at most this long.
-    Watch { query: WatchQuery, wait: Duration },
+    Watch {
+        query: WatchQuery,
+        wait: Duration,
+        /// Counts the request until it is answered, even if its caller has stopped waiting.
+        counted: Arc<()>,
+    },
     /// Renews a lease.
     KeepLease { id: u64 },
     /// Lists leases.

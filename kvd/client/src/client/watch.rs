@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -23,6 +24,9 @@ const POLL: Duration = Duration::from_secs(30);
 
 /// The same while past changes are read: only a node that lags behind has to wait.
 const PAST_POLL: Duration = Duration::from_millis(50);
+
+/// Requests that wait on one connection. A node stops reading a connection at 4096 unanswered ones.
+const WAITING_MAX: usize = 4000;
 
 /// All changes of one revision that concern a watcher.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,6 +122,7 @@ impl Client {
         let call = Call::Watch {
             query: WatchQuery::new(KeyRange::Key("?".into()), Position::at(0)),
             wait: PAST_POLL,
+            counted: Arc::default(),
         };
         match self.request(call).await {
             Err(ClientError::Refused(Refusal::NoSuchRevision { oldest, .. })) => Ok(oldest),
@@ -125,17 +130,43 @@ impl Client {
             Ok(_) => Err(unexpected()),
         }
     }
+}
 
-    /// The client that waits for changes. It has a connection of its own: a node that says nothing
-    /// while it waits must not look like a dead one to other calls.
-    fn watcher(&self) -> &Client {
-        self.watcher.get_or_init(|| {
-            let options = ClientOptions {
-                timeout: POLL + self.options.timeout,
-                ..(*self.options).clone()
-            };
-            Box::new(Client::over(self.dial.clone(), options, self.seeds.clone()))
-        })
+/// The connections on which a client waits for changes. They are apart from its main connection: a
+/// node that says nothing while it waits must not look like a dead one to other calls.
+#[derive(Default)]
+pub(super) struct Connections(Mutex<Vec<Connection>>);
+
+#[derive(Clone)]
+struct Connection {
+    client: Client,
+    /// Each unanswered request holds a clone.
+    counted: Arc<()>,
+}
+
+impl Connections {
+    /// A connection to the cluster of `owner` that has room for another request.
+    fn with_room(&self, owner: &Client) -> Connection {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = |it: &&Connection| Arc::strong_count(&it.counted) <= WAITING_MAX;
+        if let Some(found) = all.iter().find(has_room) {
+            return found.clone();
+        }
+        let options = ClientOptions {
+            timeout: POLL + owner.options.timeout,
+            ..(*owner.options).clone()
+        };
+        let new = Connection {
+            client: Client::over(owner.dial.clone(), options, owner.seeds.clone()),
+            counted: Arc::default(),
+        };
+        all.push(new.clone());
+        new
+    }
+
+    pub(super) fn clients(&self) -> Vec<Client> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().map(|it| it.client.clone()).collect()
     }
 }
 
@@ -205,8 +236,13 @@ impl Watch {
         }
         let wait = until.map_or(POLL, |_| PAST_POLL);
         Box::pin(async move {
-            let call = Call::Watch { query, wait };
-            let answer = client.watcher().request(call).await?;
+            let Connection { client, counted } = client.watchers.with_room(&client);
+            let call = Call::Watch {
+                query,
+                wait,
+                counted,
+            };
+            let answer = client.request(call).await?;
             let Response::Changes(changes) = answer else {
                 return Err(unexpected());
             };

@@ -63,10 +63,15 @@ impl Store {
             revision: self.revision,
         })
     }
-}
 
-impl Store {
-    /// Passes the keys that were changed from a revision on. A key may come more than once.
+    /// The oldest revision whose changes are kept; one above the newest if there is none.
+    pub fn oldest_change(&self) -> u64 {
+        let history = self.history.as_ref();
+        history.map_or(self.revision + 1, |history| history.first)
+    }
+
+    /// Passes the keys that were changed from a revision on. A key may come more than once. Changes
+    /// before [`Store::oldest_change`] may be missing.
     pub fn for_changed_keys(&self, since: u64, mut take: impl FnMut(&[u8])) {
         let history = self.history.iter();
         let changes = history.flat_map(|it| it.changes.iter_from(Bound::Included(&since)));
