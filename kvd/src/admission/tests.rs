@@ -242,6 +242,18 @@ fn nobody_takes_part_before_all_founding_members_have_met() {
     assert!(cluster.are_linked(&[1, 3]));
 }
 
+/// n1 knows all three directories, but n2 and n3 could each still accept another one of the other.
+#[test]
+fn member_that_has_met_all_others_waits_until_they_agree() {
+    let mut cluster = Cluster::joined(3);
+    (1..=3).for_each(|node| cluster.start(node));
+    cluster.link(1, 2);
+    cluster.link(1, 3);
+    assert!(!cluster.running[&1].admission.is_founded());
+    cluster.link(2, 3);
+    assert!(cluster.are_linked(&[1, 2, 3]));
+}
+
 #[test]
 fn single_founder_is_founded_at_once_and_lets_in_a_node_that_is_added_later() {
     let mut cluster = Cluster::joined(1);
