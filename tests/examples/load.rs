@@ -1,7 +1,8 @@
 //! Measures acknowledged writes of 256 bytes per second:
 //! `cargo run --release -p kvd-sim --example load [-- SECONDS [SECTION.NAME=NUMBER]...]`, such as
 //! `-- 10 recorder.max_bytes=0` for nodes with another configuration. `programs=DIR` runs the `kvd`
-//! and `kvctl` in this directory, to compare two releases under the same clients.
+//! and `kvctl` in this directory, to compare two releases under the same clients. `only=64x1` runs
+//! one load: 64 clients with one write in flight each.
 //!
 //! A cluster of three processes runs on the same machine as the clients: one client with one write
 //! in flight, one client with 64 and with 1000 in flight on one connection, and 64 clients with one
@@ -27,12 +28,19 @@ fn main() {
         .map_or(SECONDS, |text| text.parse().expect("a number of seconds"));
     print!("{}", machine_facts());
     let mut builder = Cluster::builder().as_shipped();
+    let mut loads = vec![(1, 1), (1, 64), (64, 1), (1, 1000)];
     for setting in std::env::args().skip(2) {
         // As long as the program runs, like a literal.
         let setting: &'static str = setting.leak();
         let (name, value) = setting.split_once('=').expect("NAME=NUMBER");
         if name == "programs" {
             builder = builder.programs(&Binaries::of_dir(Path::new(value)));
+            continue;
+        }
+        if name == "only" {
+            let (clients, in_flight) = value.split_once('x').expect("CLIENTSxWRITES");
+            let number = |text: &str| text.parse().expect("a number");
+            loads = vec![(number(clients), number(in_flight))];
             continue;
         }
         let (section, name) = name.split_once('.').expect("SECTION.NAME");
@@ -42,7 +50,7 @@ fn main() {
     let cluster = builder.build();
     let mut options = client_options(&cluster, Duration::from_secs(30));
     options.prefer_leader = true;
-    for (clients, in_flight) in [(1, 1), (1, 64), (64, 1), (1, 1000)] {
+    for (clients, in_flight) in loads {
         let options = options.clone();
         let duration = Duration::from_secs(seconds);
         let before = processor_time(&cluster);
