@@ -1,9 +1,12 @@
 //! Defines the command line of `kvctl` with clap; the doc comments are the help texts.
 
+mod cert;
 mod check;
 mod coordination;
 mod live;
+mod node;
 mod records;
+mod token;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -12,10 +15,13 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+pub(crate) use cert::{CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use check::{CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
+pub(crate) use node::{NodeVerb, OutageArgs};
 pub(crate) use records::{BundleArgs, DebugVerb, EventsArgs, SourceArgs, TimelineArgs, WhyVerb};
+pub(crate) use token::{TokenArgs, TokenVerb};
 
 /// The command-line client of kvd.
 #[derive(Debug, Parser)]
@@ -202,6 +208,12 @@ pub(crate) enum Verb {
     /// Show or change the members: kvctl member list
     #[command(subcommand)]
     Member(MemberVerb),
+    /// Add machines to which no file can be copied: kvctl token list
+    #[command(subcommand)]
+    Token(TokenVerb),
+    /// Control running nodes: kvctl node reload
+    #[command(subcommand)]
+    Node(NodeVerb),
     /// Manage the logs of the nodes: kvctl log discard
     #[command(subcommand)]
     Log(LogVerb),
@@ -225,7 +237,9 @@ pub(crate) enum Verb {
     /// Manage the clusters this user knows: kvctl context list
     #[command(subcommand)]
     Context(ContextVerb),
-    /// Print a script that completes commands in a shell: kvctl completions bash
+    /// Type commands at a prompt, with history and completion: kvctl shell
+    Shell,
+    /// Print a script that completes commands, keys, members and contexts: kvctl completions bash
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
@@ -422,6 +436,9 @@ pub(crate) struct ImportArgs {
     /// Maximum number of keys per second.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
+    /// Skip what an interrupted import of the same file has written.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) resume: bool,
 }
 
 /// `export`
@@ -517,6 +534,8 @@ pub(crate) enum MemberVerb {
         #[arg(required = true, value_name = "NODE=ADDR")]
         nodes: Vec<String>,
         #[command(flatten)]
+        identity: IdentityArgs,
+        #[command(flatten)]
         new: NewNodeArgs,
     },
     /// Promote learners to voters now, or say why that is not possible yet: kvctl member promote n4
@@ -550,6 +569,8 @@ pub(crate) enum MemberVerb {
         #[arg(value_name = "NODE=ADDR")]
         node: String,
         #[command(flatten)]
+        identity: IdentityArgs,
+        #[command(flatten)]
         new: NewNodeArgs,
     },
     /// Change the addresses of members: kvctl member update n2=10.0.0.12:7400
@@ -567,9 +588,9 @@ pub(crate) enum MemberVerb {
     },
 }
 
-/// Options for nodes that are added.
+/// How nodes that are added get their certificates.
 #[derive(Debug, Args)]
-pub(crate) struct NewNodeArgs {
+pub(crate) struct IdentityArgs {
     /// Write the secret bundle for `kvd join` into this new file; repeated for several nodes.
     #[arg(long, value_name = "FILE")]
     pub(crate) bundle: Vec<PathBuf>,
@@ -577,6 +598,11 @@ pub(crate) struct NewNodeArgs {
     /// nodes.
     #[arg(long, value_name = "ID", conflicts_with = "bundle", value_parser = parse_node_id)]
     pub(crate) id: Vec<u64>,
+}
+
+/// Options for nodes that are added.
+#[derive(Debug, Args)]
+pub(crate) struct NewNodeArgs {
     /// Private key of the cluster's CA; by default ca.key beside the CA certificate.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca_key: Option<PathBuf>,
@@ -620,84 +646,6 @@ pub(crate) struct InitArgs {
     /// Do not add a context.
     #[arg(long)]
     pub(crate) no_context: bool,
-}
-
-/// The subcommands of `cert`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum CertVerb {
-    /// Make a certificate for a person or a program: kvctl cert issue prometheus
-    Issue(IssueArgs),
-    /// List the certificates of the authority, of this user and of all nodes: kvctl cert list
-    List,
-    /// Show the certificates in files: kvctl cert inspect admin.pem
-    Inspect {
-        /// The files, PEM.
-        #[arg(required = true, value_name = "FILE", value_parser = OsStringValueParser::new().map(PathBuf::from))]
-        files: Vec<PathBuf>,
-    },
-    /// Let all nodes refuse a person or a program, and close their connections: kvctl cert revoke
-    /// prometheus
-    Revoke(RevokeArgs),
-    /// Renew the certificates of all nodes and of this user with the key of the CA: kvctl cert
-    /// renew
-    Renew(RenewArgs),
-}
-
-/// `cert issue`
-#[derive(Debug, Args)]
-#[command(
-    after_help = "Writes NAME.pem and NAME.key. The certificate may read and write data and see the status."
-)]
-pub(crate) struct IssueArgs {
-    /// Name of the person or program.
-    pub(crate) name: String,
-    /// The certificate may also administer the cluster.
-    #[arg(long)]
-    pub(crate) admin: bool,
-    /// Validity of the certificate, in days.
-    #[arg(long, value_name = "N", default_value_t = raft_net::pki::CERTIFICATE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
-    pub(crate) days: u32,
-    /// Private key of the cluster's CA; by default ca.key beside the CA certificate.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) ca_key: Option<PathBuf>,
-    /// Directory for the files; by default the current one.
-    #[arg(long, value_name = "DIR")]
-    pub(crate) dir: Option<PathBuf>,
-}
-
-/// `cert revoke`
-#[derive(Debug, Args)]
-#[command(
-    after_help = "A name refuses all certificates with this name, a serial number only one of them. A node that joins later does not know the list: run the command again."
-)]
-pub(crate) struct RevokeArgs {
-    /// Name of the person or program, or the serial number of a certificate.
-    #[arg(value_name = "NAME|SERIAL")]
-    pub(crate) who: String,
-    /// Change nothing; print which nodes would refuse it.
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-}
-
-/// `cert renew`
-#[derive(Debug, Args)]
-#[command(
-    after_help = "Names and private keys do not change, and the CA's key is never sent. The nodes use their new certificates at once, without a restart."
-)]
-pub(crate) struct RenewArgs {
-    /// Validity of the new certificates, in days; by default the same as that of the present ones.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=3650))]
-    pub(crate) days: Option<u32>,
-    /// Private key of the cluster's CA; by default ca.key beside the CA certificate.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) ca_key: Option<PathBuf>,
-    /// Renew the CA certificate too, for ten years; the old one stays valid until it expires.
-    #[arg(long, conflicts_with = "file")]
-    pub(crate) authority: bool,
-    /// Renew only the certificate in this file, without contacting a node; repeated for several
-    /// files.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) file: Vec<PathBuf>,
 }
 
 /// The subcommands of `context`.

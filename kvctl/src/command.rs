@@ -1,6 +1,7 @@
 //! Runs the commands, one per file. Each returns its output as a [`View`]; only `export` and other
 //! bulk commands print while they run.
 
+mod authorities;
 mod cas;
 mod cert;
 mod check;
@@ -25,11 +26,13 @@ mod log;
 mod ls;
 mod manual;
 mod member;
+mod node;
 mod nodes;
 mod ping;
 mod records;
 mod scrub;
 mod set;
+mod shell;
 mod snapshot;
 mod status;
 mod timeline;
@@ -134,6 +137,9 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Why(verb) => why::run(verb, session(), &Printer::new(global)).await,
         Verb::Debug(verb) => debug::run(verb, session()?, &Printer::new(global)).await,
         Verb::Member(verb) => member::run(verb, global, &session()?).await,
+        Verb::Token(verb) => member::token::run(verb, global, memory).await,
+        Verb::Node(verb) => node::run(verb, global, &session()?).await,
+        Verb::Shell => shell::run(&Printer::new(global)),
         Verb::Cluster(ClusterVerb::Init(args)) => cluster::init(&args).map(Answer::done),
         Verb::Cert(verb) => cert::run(verb, global, memory).await,
         Verb::Context(verb) => context::run(verb, global),

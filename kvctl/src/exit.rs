@@ -28,7 +28,7 @@ pub(crate) enum ExitCode {
     /// The reader of standard output closed it early. Shells show the same code for a program that
     /// SIGPIPE ended.
     ReaderGone,
-    /// That of the command which `kvctl lock` has run.
+    /// That of the command which `kvctl lock` or `kvctl shell` has run.
     Command(u8),
 }
 

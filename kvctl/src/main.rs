@@ -5,11 +5,13 @@
 mod arguments;
 mod cli;
 mod command;
+mod complete;
 mod connect;
 mod exit;
 mod fault;
 mod memory;
 mod output;
+mod subprocess;
 
 use kvd_client::text::{escape, json};
 
@@ -20,6 +22,7 @@ use crate::memory::Memory;
 use crate::output::Printer;
 
 fn main() -> std::process::ExitCode {
+    complete::answer_shell();
     let cli = match arguments::parse(std::env::args_os()) {
         Ok(cli) => cli,
         // This also prints help and version.

@@ -7,6 +7,7 @@ mod check;
 pub mod key;
 mod layer;
 mod problem;
+mod reload;
 mod show;
 pub mod unit;
 

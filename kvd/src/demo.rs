@@ -17,7 +17,6 @@ mod shell;
 mod story;
 mod terminal;
 mod watcher;
-mod words;
 
 use std::io::{BufReader, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};

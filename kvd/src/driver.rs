@@ -544,6 +544,13 @@ impl Driver {
         self.replica.leases_max = leases;
     }
 
+    /// Changes the options that a running node can change. The limits apply only to new requests,
+    /// never to entries of the log, so the nodes of a cluster may differ in them.
+    pub(crate) fn reconfigure(&mut self, limits: CommandLimits, snapshot_every_bytes: u64) {
+        self.replica.options.limits = limits;
+        self.replica.options.snapshot_every_bytes = snapshot_every_bytes;
+    }
+
     /// Takes the time in microseconds, by any clock that never goes back. It only serves to measure
     /// writes.
     pub(crate) fn note_clock(&mut self, us: u64) {

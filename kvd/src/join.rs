@@ -9,11 +9,12 @@ mod failure;
 mod files;
 
 use std::fmt::Write as _;
-use std::io::Write as _;
+use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 
-use kvd_client::bundle::{Bundle, BundleError};
+use kvd_client::bundle::{Bundle, BundleError, JoinTerms, TOKEN_PREFIX};
 use raft_log::{Binding, CreateError, OpenError, OsFs, Wal};
 use raft_net::{CredentialError, Credentials};
 
@@ -30,6 +31,9 @@ use crate::snapshots::SnapshotDirError;
 const UNIT: &str = "kvd.service";
 /// The system user that runs the unit.
 const USER: &str = "kvd";
+
+/// The most bytes of a token that are read from standard input.
+const TOKEN_BYTES_MAX: u64 = 2 << 20;
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
@@ -97,9 +101,50 @@ pub struct Joined {
 /// # Errors
 /// The failure has the exit code and the text of the last log line.
 pub fn run(args: &JoinArgs) -> Result<(), Failure> {
+    // The error for a missing file would print the secret.
+    if args.bundle.to_string_lossy().starts_with(TOKEN_PREFIX) && !args.bundle.exists() {
+        return Err(Failure::new(
+            ExitCode::Configuration,
+            "this is a token: put --token before it",
+        ));
+    }
     let (bundle, joined) = join_file(&args.bundle, args.dir.as_deref())?;
+    let file = args.bundle.display();
+    let last = format!("{file} contains a private key and is no longer needed: remove it\n");
+    finish(&(report(&bundle, &joined, args) + &last), args)
+}
+
+/// Carries out `kvd join --token` and prints the result. `args.bundle` is the token, or `-`.
+///
+/// # Errors
+/// As for [`run`].
+pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
+    let token = match args.bundle == Path::new("-") {
+        true => read_token()
+            .map_err(|error| Failure::new(ExitCode::Usage, format!("standard input: {error}")))?,
+        false => args.bundle.to_string_lossy().into_owned(),
+    };
+    let (bundle, terms) = Bundle::from_token(&token)?;
+    let joined = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
+    finish(&report(&bundle, &joined, args), args)
+}
+
+/// Reads one line from a terminal, or all of a pipe or file.
+fn read_token() -> std::io::Result<String> {
+    let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
+    let mut token = String::new();
+    if input.get_ref().is_terminal() {
+        std::io::stderr().write_all(b"token: ")?;
+        input.read_line(&mut token)?;
+    } else {
+        input.read_to_string(&mut token)?;
+    }
+    Ok(token)
+}
+
+fn finish(report: &str, args: &JoinArgs) -> Result<(), Failure> {
     // The node has joined, even if its report cannot be printed.
-    let printed = std::io::stdout().write_all(report(&bundle, &joined, args).as_bytes());
+    let printed = std::io::stdout().write_all(report.as_bytes());
     if let Err(error) = printed {
         tracing::warn!(%error, "the node has joined; its report could not be written");
     }
@@ -121,29 +166,36 @@ pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Fa
             let help = "copy the bundle again, and repeat the join";
             return Failure::from(error).in_file(file).with_help(help);
         }
-        match matches!(error, JoinError::Bundle(_)) {
+        match matches!(
+            error,
+            JoinError::Bundle(_) | JoinError::Credentials(_) | JoinError::OtherNode { .. }
+        ) {
             true => Failure::from(error).in_file(file),
             false => error.into(),
         }
     };
-    let (bundle, state) = restore::open_bundle(file).map_err(|error| in_bundle(error.into()))?;
-    let joined = join_with(&bundle, dir, state).map_err(in_bundle)?;
+    let (bundle, terms, state) =
+        restore::open_bundle(file).map_err(|error| in_bundle(error.into()))?;
+    let joined = join_with(&bundle, &terms, dir, state).map_err(in_bundle)?;
     Ok((bundle, joined))
 }
 
 /// Makes this machine the node of a bundle. With `dir`, all files are below that directory.
+/// The node starts with an empty deny list; [`join_file`] takes the one in the file.
 ///
 /// # Errors
 /// Any [`JoinError`]. The join can be repeated unless the identity was made.
 pub fn join(bundle: &Bundle, dir: Option<&Path>) -> Result<Joined, JoinError> {
-    join_with(bundle, dir, None)
+    join_with(bundle, &JoinTerms::default(), dir, None)
 }
 
 fn join_with(
     bundle: &Bundle,
+    terms: &JoinTerms,
     dir: Option<&Path>,
     state: Option<Carried>,
 ) -> Result<Joined, JoinError> {
+    terms.check_time(SystemTime::now())?;
     check_certificate(bundle)?;
     let places = places(dir)?;
     let fs = OsFs;
@@ -157,7 +209,7 @@ fn join_with(
     };
     // Checked before the first file is written, so that a refusal leaves nothing behind.
     let config = Config::load_text(&sources, text.clone())?.config;
-    files::write_certificates(&places.tls, bundle)?;
+    files::write_certificates(&places.tls, bundle, &terms.denied)?;
     let kept = files::write_config(&places.config, &text)?;
     make_data(&fs, &places.data, bundle, &config)?;
     if let Some(state) = state {
@@ -332,11 +384,6 @@ fn report(bundle: &Bundle, joined: &Joined, args: &JoinArgs) -> String {
     if !args.start {
         let _ = writeln!(text, "Next: {}", next_step(places, args));
     }
-    let _ = writeln!(
-        text,
-        "{} contains a private key and is no longer needed: remove it",
-        args.bundle.display()
-    );
     text
 }
 
@@ -347,10 +394,15 @@ fn next_step(places: &Places, args: &JoinArgs) -> String {
     }
 }
 
+/// A restart, because a node that has lost its disk may still wait for it, with its old configuration.
 fn start_unit() -> Result<(), Failure> {
+    ["enable", "restart"].into_iter().try_for_each(systemctl)
+}
+
+fn systemctl(verb: &str) -> Result<(), Failure> {
     let help = "the node has joined; start it by hand: kvd run";
     let status = Command::new("systemctl")
-        .args(["enable", "--now", UNIT])
+        .args([verb, UNIT])
         .status()
         .map_err(|error| Failure::start("systemctl", &error).with_help(help))?;
     if status.success() {
@@ -358,7 +410,7 @@ fn start_unit() -> Result<(), Failure> {
     }
     Err(Failure::new(
         ExitCode::CannotStart,
-        format!("systemctl enable --now {UNIT} ended with {status}"),
+        format!("systemctl {verb} {UNIT} ended with {status}"),
     )
-    .with_help("journalctl -u kvd shows why"))
+    .with_help("the node has joined; journalctl -u kvd shows why it did not start, and kvd install sets up a missing unit"))
 }

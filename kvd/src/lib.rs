@@ -137,3 +137,7 @@ pub mod recover;
 pub mod restore;
 #[cfg(feature = "server")]
 pub mod snapshots;
+
+#[cfg(all(doctest, feature = "server"))]
+#[doc = include_str!("../README.md")]
+struct Readme;

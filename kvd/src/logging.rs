@@ -9,7 +9,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use kvd::cli::LogFormat;
 use kvd::node::name_ids;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Registry, reload};
 
 /// Lines that may wait for a slow reader.
 const LINES_MAX: usize = 16_384;
@@ -19,6 +22,7 @@ pub(crate) struct Logging {
     lines: NonBlocking,
     lost: ErrorCounter,
     reported: AtomicUsize,
+    filter: reload::Handle<EnvFilter, Registry>,
     _worker: WorkerGuard,
 }
 
@@ -27,29 +31,38 @@ impl Logging {
     pub(crate) fn start(filter: &str, format: LogFormat) -> Logging {
         let builder = NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX);
         let (lines, worker) = builder.finish(Named(io::stderr()));
+        let (filter_layer, handle) = reload::Layer::new(EnvFilter::new("info"));
         let logging = Logging {
             lost: lines.error_counter(),
             lines,
             reported: AtomicUsize::new(0),
+            filter: handle,
             _worker: worker,
         };
-        let filter = EnvFilter::try_new(filter).unwrap_or_else(|error| {
+        if let Err(error) = logging.set_filter(filter) {
             logging.say(&format!(
                 "warning: log filter {filter}: {error}; using info"
             ));
-            EnvFilter::new("info")
-        });
-        let logger = tracing_subscriber::fmt()
-            .with_env_filter(filter)
+        }
+        let registry = tracing_subscriber::registry().with(filter_layer);
+        let logger = tracing_subscriber::fmt::layer()
             .with_writer(logging.lines.clone())
             .with_ansi(use_colour());
         match format {
-            LogFormat::Json => logger.json().init(),
+            LogFormat::Json => registry.with(logger.json()).init(),
             // The journal adds the time itself.
-            LogFormat::Auto if goes_to_journal() => logger.without_time().init(),
-            LogFormat::Text | LogFormat::Auto => logger.init(),
+            LogFormat::Auto if goes_to_journal() => registry.with(logger.without_time()).init(),
+            LogFormat::Text | LogFormat::Auto => registry.with(logger).init(),
         }
         logging
+    }
+
+    /// Changes what is logged, and returns the filter that was in use.
+    pub(crate) fn set_filter(&self, filter: &str) -> Result<String, String> {
+        let mut filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
+        let swapped = self.filter.modify(|used| std::mem::swap(used, &mut filter));
+        swapped.map_err(|error| error.to_string())?;
+        Ok(filter.to_string())
     }
 
     /// Writes a line without time and level.
@@ -68,6 +81,18 @@ impl Logging {
                 "log lines lost: their reader was too slow"
             );
         }
+    }
+}
+
+/// Checks that each part of a filter ends with a level. The library takes any other word for the
+/// name of a module, so a mistyped level would turn the log off.
+pub(crate) fn check_levels(filter: &str) -> Result<(), String> {
+    let mut levels = filter.split(',').filter_map(|part| part.rsplit('=').next());
+    match levels.find(|level| level.is_empty() || level.parse::<LevelFilter>().is_err()) {
+        None => Ok(()),
+        Some(level) => Err(format!(
+            "{level:?} is not one of error, warn, info, debug and trace"
+        )),
     }
 }
 

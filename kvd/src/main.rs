@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod install;
 mod logging;
 mod manual;
 mod program;
@@ -11,7 +12,6 @@ use std::io::{BufWriter, ErrorKind, Write as _};
 
 use kvd::cli::{ConfigVerb, RunArgs, Verb, WalDir, WalVerb};
 use kvd::config::{Config, ConfigError, Loaded, Sources};
-use kvd::demo::DemoConditions;
 use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd::recover::RecoverError;
 use raft_log::print::{PrintError, What};
@@ -29,7 +29,7 @@ fn main() -> std::process::ExitCode {
     let filter = program.log.as_deref();
     let filter = filter.unwrap_or(default_filter(&program.command));
     let logging = Logging::start(filter, program.log_format);
-    match run(program.command, &program.conditions, &logging) {
+    match run(program, &logging) {
         Ok(Ended::Stopped) => std::process::ExitCode::SUCCESS,
         Ok(Ended::Removed) => {
             logging.say(&format!(
@@ -55,23 +55,22 @@ fn default_filter(verb: &AnyVerb) -> &'static str {
     }
 }
 
-fn run(verb: AnyVerb, conditions: &DemoConditions, logging: &Logging) -> Result<Ended, Failure> {
+fn run(program: Program, logging: &Logging) -> Result<Ended, Failure> {
     raft_log::exit_on_unreadable_pages()
         .map_err(|error| Failure::start("the SIGBUS handler", &error))?;
+    let verb = match program.command {
+        AnyVerb::First(verb) => verb,
+        AnyVerb::Later(verb) => return run_later(verb).map(|()| Ended::Stopped),
+    };
     match verb {
-        AnyVerb::First(Verb::Demo(args)) => {
-            kvd::demo::run_under(&args, conditions).map(|()| Ended::Stopped)
+        Verb::Run(args) => {
+            let sources = sources(args);
+            let loaded = load(&sources, logging)?;
+            return service::run(sources, loaded, program.wait_for_data, logging);
         }
-        AnyVerb::First(verb) => run_first(verb, logging),
-        AnyVerb::Later(verb) => run_later(verb).map(|()| Ended::Stopped),
-    }
-}
-
-fn run_first(verb: Verb, logging: &Logging) -> Result<Ended, Failure> {
-    match verb {
-        Verb::Run(args) => return service::run(load(args, logging)?.config, logging),
-        Verb::Demo(args) => kvd::demo::run(&args)?,
+        Verb::Demo(args) => kvd::demo::run_under(&args, &program.conditions)?,
         Verb::Dev(args) => kvd::demo::run_dev(&args)?,
+        Verb::Join(args) if program.is_token => kvd::join::run_with_token(&args)?,
         Verb::Join(args) => kvd::join::run(&args)?,
         Verb::Config(args) => config(args.verb, logging)?,
         Verb::Wal(args) => wal(args.verb)?,
@@ -84,6 +83,7 @@ fn run_later(verb: LaterVerb) -> Result<(), Failure> {
     match verb {
         LaterVerb::Restore(args) => print(&kvd::restore::run(&args)?),
         LaterVerb::Recover(args) => kvd::lost_quorum::run(args, print),
+        LaterVerb::Install => print(&install::run()?),
         LaterVerb::Completions { shell } => print(&manual::completions(shell)),
         LaterVerb::Man { dir } => print(&manual::man(&dir)?),
     }
@@ -104,9 +104,12 @@ fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-fn load(args: RunArgs, logging: &Logging) -> Result<Loaded, Failure> {
-    let sources = Sources::from_process(&args.config, args.settings.given);
-    let loaded = Config::load(&sources).map_err(|error| explain(&error, logging))?;
+fn sources(args: RunArgs) -> Sources {
+    Sources::from_process(&args.config, args.settings.given)
+}
+
+fn load(sources: &Sources, logging: &Logging) -> Result<Loaded, Failure> {
+    let loaded = Config::load(sources).map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
         logging.say(&warning.to_string());
     }
@@ -147,10 +150,10 @@ fn config(verb: ConfigVerb, logging: &Logging) -> Result<(), Failure> {
     match verb {
         ConfigVerb::Check(args) => {
             let file = args.config.clone();
-            load(args, logging)?;
+            load(&sources(args), logging)?;
             print(&format!("{}: ok\n", file.display()))
         }
-        ConfigVerb::Show(args) => print(&load(args, logging)?.show()),
+        ConfigVerb::Show(args) => print(&load(&sources(args), logging)?.show()),
         ConfigVerb::Default => print(&kvd::config::default_file()),
     }
 }

@@ -24,6 +24,7 @@ mod known_problems;
 mod log_thread;
 mod metrics;
 mod names;
+mod orders;
 mod process;
 mod recent;
 mod recorder;
@@ -37,6 +38,7 @@ mod unix_socket;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -52,6 +54,7 @@ use crate::config::Config;
 use crate::exit::Failure;
 
 pub use names::name_ids;
+pub use orders::PendingOrder;
 
 /// A running node: its threads, and a way to talk to it in the same process.
 ///
@@ -76,6 +79,12 @@ pub(crate) enum Control {
     Crash,
     /// Load the certificates now.
     Reload,
+    /// Load the certificates of this directory, and watch it if they can be used.
+    LoadFrom(PathBuf, oneshot::Sender<Result<(), String>>),
+    /// Take the values that can change while the node runs.
+    Reconfigure(Box<Config>, oneshot::Sender<()>),
+    /// Send orders of administrators here.
+    PassOrders(mpsc::UnboundedSender<PendingOrder>),
     /// A request without a connection, made with the rights of this principal.
     Ask {
         principal: Principal,

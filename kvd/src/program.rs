@@ -4,8 +4,9 @@
 //! have an enum of their own.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use clap::{Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand};
+use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand};
 use kvd::cli::{Cli, LogFormat, RecoverArgs, RestoreArgs, Verb};
 use kvd::demo::DemoConditions;
 
@@ -16,6 +17,10 @@ pub(crate) struct Program {
     pub(crate) command: AnyVerb,
     /// Options of `kvd demo` that are not in its public struct.
     pub(crate) conditions: DemoConditions,
+    /// `kvd run --wait-for-data`.
+    pub(crate) wait_for_data: Duration,
+    /// `kvd join --token`: the argument is a token, and not the name of a file.
+    pub(crate) is_token: bool,
     /// As in [`Cli`].
     pub(crate) log: Option<String>,
     /// As in [`Cli`].
@@ -42,6 +47,8 @@ pub(crate) enum LaterVerb {
     Restore(RestoreArgs),
     /// Continue after a majority of the nodes was lost for good: kvd recover plan /var/lib/kvd
     Recover(RecoverArgs),
+    /// Copy the programs to /usr/local/bin and set up the systemd service: kvd install
+    Install,
     /// Print a script that completes commands in a shell: kvd completions bash
     Completions {
         /// The shell.
@@ -58,6 +65,18 @@ impl Program {
     /// The command line, as clap describes it.
     pub(crate) fn command() -> Command {
         let command = LaterVerb::augment_subcommands(Cli::command());
+        let wait = Arg::new("wait_for_data")
+            .long("wait-for-data")
+            .value_name("DURATION")
+            .value_parser(humantime::parse_duration)
+            .help("Wait this long for a disk, if the data directory is empty or missing");
+        let token = Arg::new("token")
+            .long("token")
+            .action(clap::ArgAction::SetTrue)
+            .help("BUNDLE is a token from `kvctl token create`; `-` reads it from standard input");
+        let command = command
+            .mut_subcommand("run", |run| run.arg(wait))
+            .mut_subcommand("join", |join| join.arg(token));
         command.mut_subcommand("demo", |demo| {
             let about = demo.get_about().cloned().unwrap_or_default();
             DemoConditions::augment_args(demo).about(about)
@@ -73,9 +92,14 @@ impl Program {
             None => DemoConditions::default(),
         };
         let format = matches.get_one("log_format").copied();
+        let run = matches.subcommand_matches("run");
+        let wait_for_data = run.and_then(|run| run.get_one("wait_for_data").copied());
+        let join = matches.subcommand_matches("join");
         Program {
             command: AnyVerb::from_arg_matches(&matches).unwrap_or_else(fail),
             conditions,
+            wait_for_data: wait_for_data.unwrap_or_default(),
+            is_token: join.is_some_and(|join| join.get_flag("token")),
             log: matches.get_one("log").cloned(),
             log_format: format.expect("it has a default"),
         }

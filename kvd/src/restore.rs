@@ -36,7 +36,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_client::bootstrap::{BootstrapError, NewCluster, bundle_file};
-use kvd_client::bundle::{Bundle, BundleError};
+use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 use raft_core::{Configuration, EntryId, LogIndex, NodeId, SnapshotMeta, Term};
 use raft_log::OsFs;
@@ -198,7 +198,9 @@ impl Carried {
 }
 
 /// Opens a bundle file, with its state if it has one.
-pub(crate) fn open_bundle(file: &Path) -> Result<(Bundle, Option<Carried>), BundleError> {
+pub(crate) fn open_bundle(
+    file: &Path,
+) -> Result<(Bundle, JoinTerms, Option<Carried>), BundleError> {
     let io_error = |source| BundleError::Io {
         file: file.to_owned(),
         source,
@@ -211,7 +213,8 @@ pub(crate) fn open_bundle(file: &Path) -> Result<(Bundle, Option<Carried>), Bund
     first.read_until(b'\n', &mut line).map_err(io_error)?;
     let line = String::from_utf8_lossy(&line);
     let Some(numbers) = line.strip_prefix(MAGIC) else {
-        return Ok((Bundle::read_file(file)?, None));
+        let (bundle, terms) = Bundle::read_file_with_terms(file)?;
+        return Ok((bundle, terms, None));
     };
     if mode & 0o077 != 0 {
         let file = file.to_owned();
@@ -227,7 +230,7 @@ pub(crate) fn open_bundle(file: &Path) -> Result<(Bundle, Option<Carried>), Bund
         index,
         snapshot: reader,
     };
-    Ok((bundle, Some(state)))
+    Ok((bundle, JoinTerms::default(), Some(state)))
 }
 
 /// Length of the bundle's text and index of the state, from the first line.

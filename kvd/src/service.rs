@@ -1,12 +1,14 @@
 //! Runs a node as a service: handles signals, and notifies the service manager.
 
+mod control;
+
 use std::io;
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use kvd::config::Config;
+use kvd::config::{Config, Loaded, Sources};
 use kvd::exit::{ExitCode, Failure};
 use kvd::kv::auth::{Principal, Role};
 use kvd::node::{Asker, Node};
@@ -17,6 +19,7 @@ use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
 
+use self::control::Controller;
 use crate::logging::Logging;
 
 /// How often the status is sent to the service manager.
@@ -27,8 +30,8 @@ const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
 /// How much more time a slow start asks for.
 const START_EXTENSION: Duration = Duration::from_secs(60);
 
-/// How often a certificate that is not valid yet is checked again.
-const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a start that waits checks its data directory or its certificate again.
+const WAITING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes that a start reads and writes at least while it makes progress. The measurement itself
 /// reads some hundred bytes.
@@ -47,14 +50,26 @@ pub(crate) enum Ended {
 }
 
 /// Runs a node until SIGTERM or SIGINT, until it was removed from its cluster, or until it fails.
-pub(crate) fn run(config: Config, logging: &Logging) -> Result<Ended, Failure> {
+/// A reload reads `sources` again.
+pub(crate) fn run(
+    sources: Sources,
+    loaded: Loaded,
+    wait_for_data: Duration,
+    logging: &Logging,
+) -> Result<Ended, Failure> {
+    let config = loaded.config.clone();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| Failure::new(ExitCode::CannotStart, error))?;
     let mut signals = runtime.block_on(async { Signals::catch() })?;
     raise_descriptor_limit();
-    if !runtime.block_on(has_valid_certificate(&config.tls.dir, &mut signals)) {
+    if !runtime.block_on(wait_for_mount(
+        &config.node.data,
+        wait_for_data,
+        &mut signals,
+    )) || !runtime.block_on(has_valid_certificate(&config.tls.dir, &mut signals))
+    {
         return Ok(Ended::Stopped);
     }
     let name = config.node.name.clone();
@@ -73,7 +88,8 @@ pub(crate) fn run(config: Config, logging: &Logging) -> Result<Ended, Failure> {
         NotifyState::Ready,
         NotifyState::Status("serving, waiting for a quorum"),
     ]);
-    runtime.block_on(serve(&mut node, &mut signals, logging));
+    let controller = Controller::new(sources, loaded, logging);
+    runtime.block_on(serve(&node, controller, &mut signals, logging));
     notify(&[
         NotifyState::Stopping,
         NotifyState::Status("handing leadership over"),
@@ -94,6 +110,42 @@ pub(crate) fn run(config: Config, logging: &Logging) -> Result<Ended, Failure> {
     Ok(ended)
 }
 
+/// Waits at most `patience` while the data directory is missing or empty, as it is before its disk
+/// is mounted. Returns false if a signal ended the wait. The start reports all other problems.
+async fn wait_for_mount(data: &Path, patience: Duration, signals: &mut Signals) -> bool {
+    let is_absent = || match std::fs::read_dir(data) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    };
+    let status = format!(
+        "waiting: {} is empty or missing; is its disk mounted?",
+        data.display()
+    );
+    let begun = Instant::now();
+    let mut is_logged = false;
+    while begun.elapsed() < patience && is_absent() {
+        if !std::mem::replace(&mut is_logged, true) {
+            tracing::warn!("{status}");
+        }
+        if !delay_start(&status, signals).await {
+            return false;
+        }
+    }
+    true
+}
+
+/// Waits a moment, and tells the service manager why. Returns false if a signal ended the wait.
+async fn delay_start(status: &str, signals: &mut Signals) -> bool {
+    notify(&[
+        NotifyState::Status(status),
+        NotifyState::ExtendTimeoutUsec(extension_us()),
+    ]);
+    tokio::select! {
+        () = tokio::time::sleep(WAITING_INTERVAL) => true,
+        _ = signals.end() => false,
+    }
+}
+
 /// Waits until the certificate is valid: the clock of a machine may be slow after a boot. Returns
 /// false if a signal ended the wait. The start reports all other problems with certificates.
 async fn has_valid_certificate(dir: &Path, signals: &mut Signals) -> bool {
@@ -104,15 +156,9 @@ async fn has_valid_certificate(dir: &Path, signals: &mut Signals) -> bool {
             let (from, clock) = (shown(not_before), shown(SystemTime::now()));
             tracing::warn!(from, clock, "waiting: the certificate is not valid yet");
         }
-        notify(&[
-            NotifyState::Status(
-                "waiting: by the clock of this machine the certificate is not valid yet",
-            ),
-            NotifyState::ExtendTimeoutUsec(extension_us()),
-        ]);
-        tokio::select! {
-            () = tokio::time::sleep(CERTIFICATE_INTERVAL) => {}
-            _ = signals.end() => return false,
+        let status = "waiting: by the clock of this machine the certificate is not valid yet";
+        if !delay_start(status, signals).await {
+            return false;
         }
     }
     true
@@ -160,18 +206,14 @@ async fn start(config: Config, signals: &mut Signals) -> Option<Result<Node, Fai
     }
 }
 
-/// Serves until a signal arrives or the node ends by itself.
-async fn serve(node: &mut Node, signals: &mut Signals, logging: &Logging) {
-    // Runs beside the signals, so that a node that does not answer can still be stopped.
-    let mut reports = std::pin::pin!(report(node.asker(), logging));
-    loop {
-        tokio::select! {
-            () = node.ended() => return,
-            () = &mut reports => unreachable!("reports go on for ever"),
-            _ = signals.reload.recv() => node.reload(),
-            _ = signals.terminate.recv() => return,
-            _ = signals.interrupt.recv() => return,
-        }
+/// Serves until a signal or an order to stop arrives, or the node ends by itself.
+async fn serve(node: &Node, controller: Controller<'_>, signals: &mut Signals, logging: &Logging) {
+    // Both run beside the signals, so that a node that does not answer can still be stopped.
+    tokio::select! {
+        () = controller.run(node, &mut signals.reload) => {}
+        () = report(node.asker(), logging) => unreachable!("reports go on for ever"),
+        _ = signals.terminate.recv() => {}
+        _ = signals.interrupt.recv() => {}
     }
 }
 
@@ -315,7 +357,10 @@ mod tests {
         // Lets each task send its request or wait for room.
         tokio::task::yield_now().await;
         let terminate = || kill_process(getpid(), Signal::TERM).unwrap();
-        let mut serving = Box::pin(serve(&mut node, &mut signals, &logging));
+        let sources = Sources::from_process(&home.path().join("n1/kvd.toml"), Vec::new());
+        let loaded = Config::load(&sources).unwrap();
+        let controller = Controller::new(sources, loaded, &logging);
+        let mut serving = Box::pin(serve(&node, controller, &mut signals, &logging));
         let early = tokio::time::timeout(Duration::from_millis(100), &mut serving).await;
         early.expect_err("no signal was sent yet");
         terminate();

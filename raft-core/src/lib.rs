@@ -146,3 +146,7 @@ pub use types::{
     Entry, EntryId, EntryKind, HardState, LogIndex, NodeId, PersistId, ReadId, RepairId, Term,
     UnknownEntryKind,
 };
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

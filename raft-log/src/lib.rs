@@ -149,3 +149,7 @@ pub mod twin {
 pub use error::MirroredFileError as TwinError;
 /// Former name of [`MirroredFile`].
 pub use mirrored::MirroredFile as TwinFile;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

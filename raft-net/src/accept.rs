@@ -215,6 +215,7 @@ async fn serve_client(
             _ = connection.closed() => return,
             _ = &mut gone => break,
             Ok(()) = reloads.changed() => {
+                shared.tls.load().close_if_retired(connection);
                 if let Err(error) = shared.tls.load().identify(connection) {
                     close_refused(connection, error.refusal());
                     return refused(shared, canonical(connection.remote_address()), error.to_string());
@@ -236,8 +237,8 @@ async fn serve_client(
 pub(crate) struct Clients {
     all: Arc<AtomicUsize>,
     by_identity: Arc<Mutex<BTreeMap<Identity, usize>>>,
-    max: usize,
-    per_identity_max: usize,
+    max: AtomicUsize,
+    per_identity_max: AtomicUsize,
 }
 
 /// The place of a served client, returned when it is dropped.
@@ -253,9 +254,15 @@ impl Clients {
         Clients {
             all: Arc::default(),
             by_identity: Arc::default(),
-            max,
-            per_identity_max,
+            max: max.into(),
+            per_identity_max: per_identity_max.into(),
         }
+    }
+
+    pub(crate) fn limit(&self, max: usize, per_identity_max: usize) {
+        self.max.store(max, Ordering::Relaxed);
+        self.per_identity_max
+            .store(per_identity_max, Ordering::Relaxed);
     }
 
     /// Number of connected clients.
@@ -264,13 +271,13 @@ impl Clients {
     }
 
     fn enter(&self, identity: &Identity) -> Option<ClientPlace> {
-        let all = Gauge::enter(&self.all, self.max)?;
+        let all = Gauge::enter(&self.all, self.max.load(Ordering::Relaxed))?;
         let mut by_identity = self
             .by_identity
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let count = by_identity.entry(identity.clone()).or_default();
-        if *count >= self.per_identity_max {
+        if *count >= self.per_identity_max.load(Ordering::Relaxed) {
             return None;
         }
         *count += 1;
@@ -320,5 +327,9 @@ mod tests {
         assert_eq!(clients.count(), 3);
         drop(first);
         assert!(clients.enter(&client("a")).is_some());
+        clients.limit(3, 1);
+        assert!(clients.enter(&client("a")).is_none());
+        clients.limit(2, 2);
+        assert!(clients.enter(&client("c")).is_none());
     }
 }

@@ -429,6 +429,11 @@ impl DenyList {
         self.lines.is_empty()
     }
 
+    /// The names and serial numbers, in order.
+    pub fn entries(&self) -> impl Iterator<Item = &str> {
+        self.lines.iter().map(String::as_str)
+    }
+
     /// Whether the list has exactly this entry.
     #[must_use]
     pub fn contains(&self, entry: &str) -> bool {

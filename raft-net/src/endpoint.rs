@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use quinn::Runtime;
-use rustls_pki_types::CertificateDer;
+use rustls_pki_types::{CertificateDer, TrustAnchor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
@@ -273,6 +273,24 @@ impl Endpoint {
     /// If the credentials make no TLS configuration or belong to another node. The old ones stay in
     /// use.
     pub fn reload(&self, credentials: Credentials) -> Result<(), ReloadError> {
+        self.replace(credentials, &[])
+    }
+
+    /// As [`reload`](Endpoint::reload), but also closes the connections that were made under an
+    /// authority which the new credentials lack. Their other sides may dial again.
+    ///
+    /// # Errors
+    ///
+    /// As for [`reload`](Endpoint::reload).
+    pub fn reload_and_retire(&self, credentials: Credentials) -> Result<(), ReloadError> {
+        self.replace(credentials, &self.credentials().roots().roots)
+    }
+
+    fn replace(
+        &self,
+        credentials: Credentials,
+        retiring: &[TrustAnchor<'static>],
+    ) -> Result<(), ReloadError> {
         let tls_error = |reason| ReloadError::Tls { reason };
         let expected = self.shared.tls.load().credentials.identity().clone();
         if *credentials.identity() != expected {
@@ -282,7 +300,12 @@ impl Endpoint {
             });
         }
         let server = tls::quic_server(&credentials, &self.shared.options).map_err(tls_error)?;
-        let tls = Tls::new(credentials, &self.shared.options).map_err(tls_error)?;
+        let tls = self
+            .shared
+            .tls
+            .load()
+            .reloaded(credentials, retiring, &self.shared.options);
+        let tls = tls.map_err(tls_error)?;
         self.shared.tls.store(Arc::new(tls));
         self.shared.quinn.set_server_config(Some(server));
         self.shared.reloads.send_modify(|count| *count += 1);
@@ -320,6 +343,18 @@ impl Endpoint {
     /// If it belongs to another cluster, or is on the deny list at this moment.
     pub fn owner(&self, certificate: &CertificateDer<'_>) -> Result<Identity, PeerError> {
         self.shared.tls.load().owner(certificate)
+    }
+
+    /// Whether a client's chain, which a handshake has verified, is from an authority that
+    /// [`reload_and_retire`](Endpoint::reload_and_retire) has removed since.
+    #[must_use]
+    pub fn is_retired(&self, chain: &[CertificateDer<'static>]) -> bool {
+        self.shared.tls.load().is_retired(chain)
+    }
+
+    /// Changes `clients_max` and `clients_per_identity_max` of the options. Connected clients stay.
+    pub fn limit_clients(&self, max: usize, per_identity_max: usize) {
+        self.shared.clients.limit(max, per_identity_max);
     }
 
     /// Drops or delays datagrams from now on, as a fault for tests. The default [`Impairment`] ends

@@ -135,6 +135,7 @@ mod snapshot_stream;
 mod socket;
 mod tcp;
 mod tls;
+mod trust;
 pub mod wire;
 
 pub use backoff::Backoff;
@@ -152,6 +153,11 @@ pub use renewal::RenewalError;
 pub use snapshot_stream::{IncomingSnapshot, SnapshotSender};
 pub use tcp::SecureStream;
 pub use tls::{CLIENT_ALPN, PEER_ALPN, PeerError};
+pub use trust::{TrustError, pem_blocks};
 pub use wire::{FrameError, FrameReceiver, FrameSender};
 
 pub use rustls_pki_types::CertificateDer;
+
+#[cfg(all(doctest, feature = "pki"))]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -256,6 +256,7 @@ async fn accept_streams(
                 Err(error) => return error.into(),
             },
             Ok(()) = reloads.changed() => {
+                shared.tls.load().close_if_retired(&link.connection);
                 if let Err(error) = shared.tls.load().identify(&link.connection) {
                     close_refused(&link.connection, error.refusal());
                 }

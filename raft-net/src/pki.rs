@@ -3,6 +3,7 @@
 mod facts;
 mod key;
 mod renew;
+mod replace;
 
 use std::fmt;
 use std::time::{Duration, SystemTime};

@@ -22,7 +22,6 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct SecureStream<S> {
     stream: TlsStream<S>,
-    certificate: CertificateDer<'static>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
@@ -42,19 +41,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
                 return Err(error);
             }
         };
-        let chain = stream.get_ref().1.peer_certificates();
-        let certificate = chain.and_then(|chain| chain.first());
-        let certificate = certificate.expect("the verifier requires one").clone();
-        Ok(SecureStream {
-            stream,
-            certificate: certificate.into_owned(),
-        })
+        Ok(SecureStream { stream })
     }
 
-    /// The certificate of the client.
+    /// The certificate of the client, followed by the intermediate ones that it sent.
     #[must_use]
-    pub fn certificate(&self) -> &CertificateDer<'static> {
-        &self.certificate
+    pub fn chain(&self) -> &[CertificateDer<'static>] {
+        let chain = self.stream.get_ref().1.peer_certificates();
+        chain.expect("the verifier requires a certificate")
     }
 
     /// The stream below.

@@ -13,13 +13,14 @@ use quinn::{IdleTimeout, TransportConfig, VarInt};
 use ring::{hkdf, hmac};
 use rustls::client::Resumption;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls_pki_types::CertificateDer;
+use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 
-use crate::credentials::{Credentials, provider};
-use crate::handshake::Refusal;
+use crate::credentials::{Credentials, provider, verify_at};
+use crate::handshake::{Refusal, close_code};
 use crate::identity::{Identity, IdentityError};
 use crate::limits::{DIAL_INITIAL_RTT, STREAMS_PER_PEER};
 use crate::options::{ClientOptions, EndpointOptions};
+use crate::peer::close;
 
 /// Protocol between nodes. The number is the version of the wire format.
 pub const PEER_ALPN: &[u8] = b"kvd-raft/1";
@@ -31,12 +32,58 @@ pub const CLIENT_ALPN: &[u8] = b"kvd-client/1";
 pub(crate) struct Tls {
     pub(crate) credentials: Credentials,
     pub(crate) dial: quinn::ClientConfig,
+    /// Authorities that earlier credentials trusted, and these do not.
+    retired: Vec<TrustAnchor<'static>>,
 }
 
 impl Tls {
     pub(crate) fn new(credentials: Credentials, options: &EndpointOptions) -> Result<Tls, String> {
         let dial = quic_client(&credentials, PEER_ALPN, peer_transport(options))?;
-        Ok(Tls { credentials, dial })
+        Ok(Tls {
+            credentials,
+            dial,
+            retired: Vec::new(),
+        })
+    }
+
+    /// The configurations that follow these at a reload. The authorities in `retiring` are retired
+    /// unless the new credentials have them.
+    pub(crate) fn reloaded(
+        &self,
+        credentials: Credentials,
+        retiring: &[TrustAnchor<'static>],
+        options: &EndpointOptions,
+    ) -> Result<Tls, String> {
+        let mut retired = [&self.retired[..], retiring].concat();
+        let trusted = credentials.roots();
+        retired.retain(|root| !trusted.roots.contains(root));
+        Ok(Tls {
+            retired,
+            ..Tls::new(credentials, options)?
+        })
+    }
+
+    /// Whether a chain that a handshake has verified depends on an authority that was removed since.
+    pub(crate) fn is_retired(&self, chain: &[CertificateDer<'static>]) -> bool {
+        let has_issued = |root: &TrustAnchor<'_>| {
+            let mut parsed = chain.iter().flat_map(webpki::EndEntityCert::try_from);
+            parsed.any(|it| it.issuer() == root.subject.as_ref())
+        };
+        // Names first: every connection is checked at every reload, and signatures are slow.
+        self.retired.iter().any(has_issued)
+            && verify_at(&self.credentials.roots(), chain, UnixTime::now()).is_err()
+    }
+
+    /// Closes a connection whose authority was removed. This is no refusal: the other side may have
+    /// got a new certificate since, and should dial again.
+    pub(crate) fn close_if_retired(&self, connection: &quinn::Connection) {
+        if self.is_retired(&peer_chain(connection)) {
+            close(
+                connection,
+                close_code::DONE,
+                "the authority of the certificate was retired",
+            );
+        }
     }
 
     /// The identity at the other end of a connection, after the TLS handshake.
@@ -94,11 +141,15 @@ fn peer_certificate(
         text: "nothing".to_owned(),
         expected: "a certificate chain",
     };
-    let chain = connection.peer_identity().ok_or_else(missing)?;
-    let chain = chain
-        .downcast::<Vec<CertificateDer<'static>>>()
-        .map_err(|_| missing())?;
-    chain.into_iter().next().ok_or_else(missing)
+    peer_chain(connection)
+        .into_iter()
+        .next()
+        .ok_or_else(missing)
+}
+
+fn peer_chain(connection: &quinn::Connection) -> Vec<CertificateDer<'static>> {
+    let chain = connection.peer_identity().and_then(|it| it.downcast().ok());
+    chain.map_or_else(Vec::new, |chain| *chain)
 }
 
 /// The negotiated protocol of a connection, after the handshake.

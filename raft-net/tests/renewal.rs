@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use common::{CLUSTER, authority, credentials};
 use raft_net::pki::{Authority, IssuedCertificate, PkiError, Validity};
-use raft_net::{CredentialError, Credentials, Identity, RenewalError};
+use raft_net::{ClusterId, CredentialError, Credentials, Identity, RenewalError, TrustError};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -47,7 +47,7 @@ fn certificate_of_another_authority_or_cluster_is_not_renewed() {
         matches!(renewed, Err(PkiError::Foreign { .. })),
         "{renewed:?}"
     );
-    let elsewhere = raft_net::ClusterId(CLUSTER.0 ^ 1);
+    let elsewhere = ClusterId(CLUSTER.0 ^ 1);
     let elsewhere = Authority::from_pem(elsewhere, ours.ca_pem(), ours.key_pem()).unwrap();
     let own = credentials(&ours, &issue(&ours, "n1", 10));
     let renewed = elsewhere.renew(own.certificate(), Validity::days(20));
@@ -131,4 +131,41 @@ fn time_of_a_certificate_can_be_had_again() {
         not_after: now + DAY,
     };
     assert_eq!(begins_now.again().not_after, begins_now.not_after);
+}
+
+#[test]
+fn only_a_trusted_authority_adds_or_removes_another() {
+    let create = |name| Authority::create(ClusterId(1), name, 9).unwrap();
+    let (old, new, other) = (create("old"), create("new"), create("other"));
+    let node_of = |signer: &Authority, bundle: &str| {
+        let issued = signer.issue_node("n1", 1, 9, &[]).unwrap();
+        let (certificate, key) = (issued.cert_pem.as_bytes(), issued.key_pem.as_bytes());
+        Credentials::from_pem(bundle.as_bytes(), certificate, key).unwrap()
+    };
+    let node = node_of(&old, old.ca_pem());
+    let add = |text: &str, signature: &[u8]| node.change_trust(old.ca_pem(), text, true, signature);
+    for wrong in [
+        new.sign_trust(&new, true),
+        old.sign_trust(&other, true),
+        old.sign_trust(&new, false),
+    ] {
+        assert_eq!(
+            add(new.ca_pem(), &wrong.unwrap()),
+            Err(TrustError::NotSigned)
+        );
+    }
+    let signature = old.sign_trust(&new, true).unwrap();
+    let two = [new.ca_pem(), other.ca_pem()].concat();
+    assert_eq!(add(&two, &signature), Err(TrustError::NotOne));
+    let both = add(new.ca_pem(), &signature).unwrap();
+    assert_eq!(both, [old.ca_pem(), new.ca_pem()].concat());
+
+    let signature = new.sign_trust(&old, false).unwrap();
+    let remove =
+        |signer| node_of(signer, &both).change_trust(&both, old.ca_pem(), false, &signature);
+    assert!(
+        matches!(remove(&old), Err(TrustError::Credentials(_))),
+        "the node still needs it"
+    );
+    assert_eq!(remove(&new).as_deref(), Ok(new.ca_pem()));
 }

@@ -52,8 +52,18 @@ pub(crate) struct CompactArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) max_age: Option<Duration>,
     /// Keep at most this many bytes of past revisions from now on, instead of dropping them.
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(crate) max_bytes: Option<u64>,
+    /// Change nothing; print what would be dropped.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+fn parse_size(text: &str) -> Result<u64, String> {
+    match kvd_client::text::size::parse_bytes(text) {
+        Ok(0) => Err("must be more than zero".to_owned()),
+        parsed => parsed.map_err(|why| format!("it {why}")),
+    }
 }
 
 /// The subcommands of `lease`.
@@ -77,6 +87,9 @@ pub(crate) enum LeaseVerb {
     Revoke {
         /// The id of the lease.
         id: u64,
+        /// Change nothing; print how many keys would be deleted.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// List the leases: kvctl lease list
     List,

@@ -3,13 +3,18 @@
 mod issue;
 mod list;
 mod renew;
+mod replace;
 mod revoke;
 
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
+use raft_net::Identity;
+use raft_net::pki::read_certificate;
+
 use super::Answer;
+use super::authorities::Authorities;
 use crate::cli::{CertVerb, Global};
 use crate::connect::{CertificateFiles, Session};
 use crate::fault::Fault;
@@ -23,21 +28,19 @@ pub(super) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
         CertVerb::List => list::run(global, &session()?).await,
         CertVerb::Inspect { files } => list::inspect(&files),
         CertVerb::Renew(args) => renew::run(&args, global, session).await,
+        CertVerb::Retire(args) => replace::retire(&args, global, &session()?).await,
         CertVerb::Revoke(args) => revoke::run(&args, global, &session()?).await,
     }
 }
 
-/// The certificate and the private key of the cluster's CA, in PEM.
-fn read_authority(files: &CertificateFiles, key: Option<&Path>) -> Result<(String, String), Fault> {
-    let beside = files.ca.with_file_name("ca.key");
-    let read = |file: &Path| {
-        fs::read_to_string(file).map_err(|error| {
-            Fault::usage(format!("{}: {error}", file.display()))
-                .with_known("certificates are signed with the private key of the cluster's CA")
-                .with_help("--ca-key FILE; kvctl cluster init wrote it as ca.key")
-        })
-    };
-    Ok((read(&files.ca)?, read(key.unwrap_or(&beside))?))
+/// The authorities of the cluster that the user's certificate names; a CA certificate names none.
+fn load_authorities(files: &CertificateFiles, key: Option<&Path>) -> Result<Authorities, Fault> {
+    let wrong =
+        |error: &dyn std::fmt::Display| Fault::usage(format!("{}: {error}", files.cert.display()));
+    let own = fs::read_to_string(&files.cert).map_err(|error| wrong(&error))?;
+    let own = read_certificate(&own).map_err(|error| wrong(&error))?;
+    let owner = Identity::from_certificate(&own).map_err(|error| wrong(&error))?;
+    Authorities::load(owner.cluster(), &files.ca, key)
 }
 
 fn shown(time: SystemTime) -> String {

@@ -1,9 +1,14 @@
 //! `kvctl compact`: drops past revisions, or sets how many the cluster keeps.
 
+use std::time::Duration;
+
 use kvd_api::history::{HistoryChange, HistoryLimits};
+use kvd_api::protocol::Refusal;
+use kvd_client::client::{Client, ClientError};
+use kvd_client::text::size::format_bytes;
 use serde_json::json;
 
-use super::Answer;
+use super::{Answer, name_cluster};
 use crate::cli::CompactArgs;
 use crate::connect::Session;
 use crate::fault::Fault;
@@ -11,35 +16,71 @@ use crate::output::Sentence;
 
 pub(super) async fn run(args: &CompactArgs, session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
-    let done = match (args.max_age, args.max_bytes) {
-        (None, None) => {
-            let revision = match args.revision {
-                Some(revision) => revision,
-                None => client.newest_revision().await?,
-            };
-            let change = HistoryChange::Compact { revision };
-            let text = format!("revisions before {revision} are dropped");
-            let facts = json!({ "oldest": revision });
-            client.change_history(change).await.map(|()| (text, facts))
-        }
-        (max_age, max_bytes) => {
-            let default = HistoryLimits::default();
-            let age_ms = |age: std::time::Duration| u64::try_from(age.as_millis());
-            let limits = HistoryLimits {
-                max_age_ms: max_age
-                    .map_or(default.max_age_ms, |age| age_ms(age).unwrap_or(u64::MAX)),
-                max_bytes: max_bytes.unwrap_or(default.max_bytes),
-            };
-            let text = "the limits are set".to_owned();
-            let facts = json!({ "max_age_ms": limits.max_age_ms, "max_bytes": limits.max_bytes });
-            let changed = client.change_history(HistoryChange::Keep(limits)).await;
-            changed.map(|()| (text, facts))
-        }
-    };
+    let answer = compact(args, &client, session).await;
     client.close().await;
-    let (text, facts) = done?;
-    Ok(Answer::confirmed(
-        Sentence { text, facts },
-        &session.printer,
-    ))
+    answer
+}
+
+async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Result<Answer, Fault> {
+    let (change, mut said) = match (args.max_age, args.max_bytes) {
+        (None, None) => plan_compaction(args.revision, client).await?,
+        _ => plan_limits(args),
+    };
+    said.facts["dry_run"] = args.dry_run.into();
+    if args.dry_run {
+        said.text.push_str(" would be dropped");
+        return Ok(Answer::done(said));
+    }
+    name_cluster(client, &session.printer, "compacting").await?;
+    client.change_history(change).await?;
+    said.text.push_str(" are dropped");
+    Ok(Answer::confirmed(said, &session.printer))
+}
+
+/// The change, and which revisions it drops.
+async fn plan_compaction(
+    revision: Option<u64>,
+    client: &Client,
+) -> Result<(HistoryChange, Sentence), ClientError> {
+    let (newest, oldest) = (
+        client.newest_revision().await?,
+        client.oldest_revision().await?,
+    );
+    let revision = revision.unwrap_or(newest);
+    if revision > newest {
+        return Err(ClientError::Refused(Refusal::NoSuchRevision {
+            asked: revision,
+            oldest,
+            newest,
+        }));
+    }
+    let count = revision.saturating_sub(oldest);
+    let dropped = Sentence {
+        text: format!("{count} revisions before {revision}"),
+        facts: json!({ "oldest": revision, "dropped": count }),
+    };
+    Ok((HistoryChange::Compact { revision }, dropped))
+}
+
+/// The change, and which revisions it drops from then on.
+fn plan_limits(args: &CompactArgs) -> (HistoryChange, Sentence) {
+    let default = HistoryLimits::default();
+    let age = args
+        .max_age
+        .unwrap_or(Duration::from_millis(default.max_age_ms));
+    let limits = HistoryLimits {
+        max_age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+        max_bytes: args.max_bytes.unwrap_or(default.max_bytes),
+    };
+    let size = args
+        .max_bytes
+        .map_or("the default size".to_owned(), format_bytes);
+    let dropped = Sentence {
+        text: format!(
+            "revisions older than {} or beyond {size}",
+            humantime::format_duration(age)
+        ),
+        facts: json!({ "max_age_ms": limits.max_age_ms, "max_bytes": limits.max_bytes }),
+    };
+    (HistoryChange::Keep(limits), dropped)
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_client::client::{Client, EventsError};
+use kvd_client::client::{Client, NodeError};
 use kvd_timeline::Story;
 
 use super::Answer;
@@ -61,7 +61,7 @@ async fn follow(
         let news = tail.read(client, &survey, &args.source.nodes).await?;
         for (name, error) in news.lost {
             printer.note(format_args!("note: {name} sends no events: {error}"));
-            if let EventsError::Refused(_) = error {
+            if let NodeError::Refused(_) | NodeError::NotTaken { .. } = error {
                 return Err(Fault::usage(error));
             }
         }

@@ -6,6 +6,7 @@
 mod encoding;
 mod layout;
 mod pairs;
+mod progress;
 mod report;
 
 use std::collections::VecDeque;
@@ -24,6 +25,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use self::pairs::{InputError, Pair, Pairs, ReadOptions};
+use self::progress::Progress;
 use self::report::FileReport;
 use super::Answer;
 use crate::cli::{ImportArgs, ImportFormat};
@@ -50,37 +52,47 @@ pub(super) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
     let mut source = Source::open(&args)?;
     let checked = match source.length {
         Some(_) => Some(source.check()?),
+        None if args.resume => {
+            return Err(Fault::usage(
+                "--resume needs a file: a pipe cannot be compared with the earlier input",
+            ));
+        }
         None => None,
     };
     if let Some(report) = &checked {
         warn(report, &session.printer);
     }
-    let pairs = source.pairs().map_err(|error| source.fault(error))?;
-    let bar = progress_bar(source.length, session.printer.quiet);
-    let (batches, mut read) = mpsc::channel(READ_AHEAD);
-    let size = usize::from(args.batch);
-    // Reading a pipe may block for ever, so it has its own thread.
-    let reader = std::thread::spawn(move || read_batches(pairs, size, &batches));
+    let mut pairs = source.pairs().map_err(|error| source.fault(error))?;
     let client = session.client_with(ClientOptions {
         timeout: session.options.timeout.max(TIMEOUT_MIN),
         prefer_leader: true,
         retry_overloaded: true,
         ..session.options.clone()
     });
-    let mut import = Import::new(&client, &bar, args.rate);
-    let limits = match &checked {
+    let mut progress = match &checked {
         Some(report) if report.keys > 0 => {
-            check_limits(&client, report).await.map_err(Stop::Cluster)
+            check_limits(&client, report)
+                .await
+                .map_err(|fault| explain(fault, 0))?;
+            Progress::of(client.connect().await?.cluster, report, session.printer)
         }
-        Some(_) | None => Ok(()),
+        Some(_) | None => Progress::none(session.printer),
     };
-    let result = match limits {
-        Ok(()) => import.run(&mut read).await,
-        Err(stop) => Err(stop),
-    };
+    if args.resume {
+        progress.resume()?;
+    }
+    let bar = progress_bar(source.length, session.printer.quiet);
+    bar.inc(skip(&mut pairs, progress.skipped).map_err(|error| source.fault(error))?);
+    let (batches, mut read) = mpsc::channel(READ_AHEAD);
+    let size = usize::from(args.batch);
+    // Reading a pipe may block for ever, so it has its own thread.
+    let reader = std::thread::spawn(move || read_batches(pairs, size, &batches));
+    let mut import = Import::new(&client, &bar, args.rate, progress);
+    let result = import.run(&mut read).await;
     client.close().await;
     bar.finish_and_clear();
-    result.map_err(|stop| import.explain(stop.fault(&source)))?;
+    result.map_err(|stop| import.give_up(stop.fault(&source)))?;
+    import.progress.remove();
     let report = reader.join().expect("reading does not panic");
     if checked.is_none() {
         warn(&report, &session.printer);
@@ -224,6 +236,16 @@ fn read_through(mut pairs: Pairs) -> Result<FileReport, InputError> {
     Ok(pairs.report)
 }
 
+/// Reads past some pairs, and returns their bytes in the file.
+fn skip(pairs: &mut Pairs, count: u64) -> Result<u64, InputError> {
+    let mut bytes = 0;
+    for _ in 0..count {
+        let Some(pair) = pairs.next()? else { break };
+        bytes += pair.file_bytes as u64;
+    }
+    Ok(bytes)
+}
+
 fn progress_bar(length: Option<u64>, quiet: bool) -> ProgressBar {
     let shown = io::stderr().is_terminal() && !quiet;
     let target = if shown {
@@ -323,6 +345,7 @@ struct Import<'a> {
     client: &'a Client,
     bar: &'a ProgressBar,
     rate: Option<u32>,
+    progress: Progress,
     began: Instant,
     in_flight: VecDeque<Sent>,
     keys_in_flight: usize,
@@ -333,11 +356,17 @@ struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
-    fn new(client: &'a Client, bar: &'a ProgressBar, rate: Option<u32>) -> Import<'a> {
+    fn new(
+        client: &'a Client,
+        bar: &'a ProgressBar,
+        rate: Option<u32>,
+        progress: Progress,
+    ) -> Import<'a> {
         Import {
             client,
             bar,
             rate,
+            progress,
             began: Instant::now(),
             in_flight: VecDeque::new(),
             keys_in_flight: 0,
@@ -403,6 +432,7 @@ impl<'a> Import<'a> {
         }
         self.keys_written += sent.keys as u64;
         self.bytes_written += sent.bytes as u64;
+        self.progress.maybe_store(self.keys_written);
         self.bar.inc(sent.file_bytes as u64);
         self.bar.set_message(format!("{} keys", self.keys_written));
         Ok(())
@@ -415,16 +445,14 @@ impl<'a> Import<'a> {
         }
     }
 
-    /// Adds to an error how many keys were written before it: the error itself is about one write
-    /// only.
-    fn explain(&self, mut fault: Fault) -> Fault {
-        if self.keys_written > 0 {
-            fault.known.retain(|known| known != NOTHING_WRITTEN);
+    /// Stores the progress of an import that has failed, and adds it to the error.
+    fn give_up(&mut self, fault: Fault) -> Fault {
+        self.progress.store(self.keys_written);
+        let fault = explain(fault, self.progress.skipped + self.keys_written);
+        match self.progress.is_kept() {
+            true => fault.with_known("--resume skips these keys"),
+            false => fault,
         }
-        fault.with_known(format!(
-            "keys certainly written before: {}; the same import can be run again",
-            self.keys_written
-        ))
     }
 
     fn summary(&self, report: &FileReport) -> Sentence {
@@ -440,6 +468,7 @@ impl<'a> Import<'a> {
             ),
             facts: json!({
                 "keys": self.keys_written,
+                "skipped": self.progress.skipped,
                 "bytes": self.bytes_written,
                 "seconds": elapsed.as_secs_f64(),
                 "format": report.format.name(),
@@ -448,6 +477,16 @@ impl<'a> Import<'a> {
             }),
         }
     }
+}
+
+/// Adds to an error how many keys were written before it: the error itself is about one write only.
+fn explain(mut fault: Fault, written: u64) -> Fault {
+    if written > 0 {
+        fault.known.retain(|known| known != NOTHING_WRITTEN);
+    }
+    fault.with_known(format!(
+        "keys certainly written before: {written}; the same import can be run again"
+    ))
 }
 
 fn command(pairs: Vec<(Bytes, Bytes)>) -> Command {

@@ -6,8 +6,8 @@ use kvd_api::lease::LeaseInfo;
 use kvd_client::client::{Client, ClientError};
 use serde_json::{Value, json};
 
-use super::Answer;
 use super::status::table;
+use super::{Answer, name_cluster};
 use crate::cli::LeaseVerb;
 use crate::connect::Session;
 use crate::fault::Fault;
@@ -24,9 +24,12 @@ pub(super) async fn run(verb: LeaseVerb, session: &Session) -> Result<Answer, Fa
             kept = keep_alive(&client, id, once, session) => kept,
             _ = tokio::signal::ctrl_c() => Ok(Answer::printed()),
         },
-        LeaseVerb::Revoke { id } => revoke(&client, id, session).await,
+        LeaseVerb::Revoke { id, dry_run: true } => preview_revoke(&client, id).await,
+        LeaseVerb::Revoke { id, .. } => revoke(&client, id, session).await,
         LeaseVerb::List => list(&client).await,
-        LeaseVerb::Show { id } => show(&client, id).await,
+        LeaseVerb::Show { id } => find(&client, id)
+            .await
+            .map(|lease| Answer::done(Leases(vec![lease]))),
     };
     client.close().await;
     answer
@@ -72,12 +75,21 @@ async fn keep_alive(
 }
 
 async fn revoke(client: &Client, id: u64, session: &Session) -> Result<Answer, Fault> {
+    name_cluster(client, &session.printer, &format!("revoking lease {id}")).await?;
     let keys = client.revoke_lease(id).await?;
     let sentence = Sentence {
         text: format!("lease {id} ended, {keys} keys deleted"),
         facts: json!({ "id": id, "deleted": keys }),
     };
     Ok(Answer::confirmed(sentence, &session.printer))
+}
+
+async fn preview_revoke(client: &Client, id: u64) -> Result<Answer, Fault> {
+    let keys = find(client, id).await?.keys;
+    Ok(Answer::done(Sentence {
+        text: format!("lease {id} would end, {keys} keys would be deleted"),
+        facts: json!({ "id": id, "deleted": keys, "dry_run": true }),
+    }))
 }
 
 async fn list(client: &Client) -> Result<Answer, Fault> {
@@ -92,10 +104,10 @@ async fn list(client: &Client) -> Result<Answer, Fault> {
     }
 }
 
-async fn show(client: &Client, id: u64) -> Result<Answer, Fault> {
+async fn find(client: &Client, id: u64) -> Result<LeaseInfo, Fault> {
     let (leases, _) = client.leases(id.saturating_sub(1), 1).await?;
     match leases.into_iter().find(|lease| lease.id == id) {
-        Some(lease) => Ok(Answer::done(Leases(vec![lease]))),
+        Some(lease) => Ok(lease),
         None => Err(Fault::no(format!("there is no lease {id}"))),
     }
 }

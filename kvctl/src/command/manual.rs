@@ -18,9 +18,7 @@ use crate::output::{self, Printer, Sentence};
 
 /// Prints the script, whatever the output format: a shell reads it.
 pub(super) fn completions(shell: Shell) -> Result<Answer, Fault> {
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "kvctl", &mut script);
-    output::write(&script)?;
+    output::write(&crate::complete::script(shell)?)?;
     Ok(Answer::printed())
 }
 

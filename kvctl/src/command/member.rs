@@ -2,6 +2,7 @@
 
 mod http_ports;
 mod new_node;
+pub(super) mod token;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -10,9 +11,8 @@ use kvd_api::protocol::{MemberLine, MemberPlace, MemberRequest, Quorum};
 use kvd_client::client::{Client, MemberList};
 use serde_json::{Value, json};
 
-use self::new_node::NewNode;
 use super::{Answer, context};
-use crate::cli::{Global, MemberVerb, NewNodeArgs};
+use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence, View, record};
@@ -29,9 +29,27 @@ pub(super) async fn run(
             .await
             .map(|table| Answer::done(List(table)))
             .map_err(Fault::from),
-        MemberVerb::Add { nodes, new } => join(&client, global, &nodes, None, &new).await,
-        MemberVerb::Replace { old, node, new } => {
-            join(&client, global, &[node], Some(old), &new).await
+        MemberVerb::Add {
+            nodes,
+            identity,
+            new,
+        } => join(&client, global, session, &nodes, None, &identity, &new).await,
+        MemberVerb::Replace {
+            old,
+            node,
+            identity,
+            new,
+        } => {
+            join(
+                &client,
+                global,
+                session,
+                &[node],
+                Some(old),
+                &identity,
+                &new,
+            )
+            .await
         }
         MemberVerb::Promote { nodes, dry_run } => {
             let changes = nodes.iter().cloned();
@@ -147,22 +165,16 @@ async fn update_local(
 async fn join(
     client: &Client,
     global: &Global,
+    session: &Session,
     nodes: &[String],
     replaces: Option<String>,
+    identity: &IdentityArgs,
     args: &NewNodeArgs,
 ) -> Result<Answer, Fault> {
     let table = client.member_list().await?;
-    let new = new_node::plan(nodes, args, global, &table).await?;
-    let changes = || -> Vec<MemberRequest> {
-        let member = |node: &NewNode| match &replaces {
-            None => MemberRequest::Add(node.member()),
-            Some(old) => MemberRequest::Replace {
-                old: old.clone(),
-                new: node.member(),
-            },
-        };
-        new.iter().map(member).collect()
-    };
+    let mut new = new_node::plan(nodes, args, global, &table).await?;
+    new_node::identify(&mut new, identity)?;
+    let changes = || new.iter().map(|it| it.request(replaces.as_ref())).collect();
     // A dry run first: if the change is refused, no bundle with a private key is written.
     let (before, after) = client.change_members(changes(), true).await?;
     let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
@@ -183,8 +195,10 @@ async fn join(
     if args.dry_run {
         return Ok(Answer::done(changed));
     }
-    let greeting = client.connect().await?;
-    new_node::write_bundles(&new, args, global, &greeting, &table)?;
+    if !identity.bundle.is_empty() {
+        let bundles = new_node::bundles(&new, args, global, client, &table).await?;
+        new_node::write_bundles(&new, &bundles, &new_node::terms(session).await?)?;
+    }
     match client.change_members(changes(), false).await {
         Ok((_, after)) => changed.after = after,
         Err(error) => {
@@ -196,7 +210,7 @@ async fn join(
     Ok(Answer::done(changed))
 }
 
-fn quorum_json(quorum: &Quorum) -> Value {
+pub(super) fn quorum_json(quorum: &Quorum) -> Value {
     json!({
         "voters": quorum.voters,
         "quorum": quorum.quorum,

@@ -1,7 +1,10 @@
 //! Selects the nodes that a command is for.
 
-use kvd_client::client::{ClientError, ClusterStatus, NodeReport};
+use kvd_api::protocol::Refusal;
+use kvd_client::client::{ClientError, ClusterStatus, NodeError, NodeReport};
 
+use crate::escape::printable;
+use crate::exit::ExitCode;
 use crate::fault::Fault;
 
 /// The members with these names, or all members.
@@ -30,4 +33,19 @@ pub(super) fn check_answered(
         Some(_) => Ok(()),
         None => Err(ClientError::Unreachable(cluster_status.evidence(budget)).into()),
     }
+}
+
+/// The error of a command whose request one node did not carry out.
+pub(super) fn fault_of(name: &str, error: &NodeError) -> Fault {
+    let code = match error {
+        NodeError::Unreachable(_) => ExitCode::Unreachable,
+        NodeError::Refused(Refusal::NotAuthorised { .. }) => ExitCode::NotAuthorised,
+        NodeError::Older | NodeError::NotTaken { .. } | NodeError::Refused(_) | _ => {
+            ExitCode::Refused
+        }
+    };
+    Fault::new(
+        code,
+        format!("{name}: {}", printable(error.to_string().as_bytes())),
+    )
 }

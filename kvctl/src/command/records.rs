@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kvd_client::client::{Client, ClusterStatus, EventsError, NodeReport};
+use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
 use kvd_client::events;
 use kvd_timeline::{Entry, NodeRecords, Record, Story};
 use serde::Serialize;
@@ -150,7 +150,7 @@ async fn ask_members(
         tasks.spawn(async move {
             let answer = match &report.status {
                 Ok(_) => ask_node(&client, &report, 0, window.asked_us()).await,
-                Err(found) => Err(EventsError::Unreachable(found.clone())),
+                Err(found) => Err(NodeError::Unreachable(found.clone())),
             };
             match answer {
                 Ok((lines, _)) => NodeRecords::parse(&name, &lines),
@@ -178,7 +178,7 @@ struct Place {
 pub(super) struct News {
     pub(super) story: Story,
     /// Nodes that answered before and no longer do, and why.
-    pub(super) lost: Vec<(String, EventsError)>,
+    pub(super) lost: Vec<(String, NodeError)>,
 }
 
 impl Tail {
@@ -212,7 +212,7 @@ impl Tail {
             tasks.spawn(async move {
                 let answer = match &report.status {
                     Ok(_) => ask_node(&client, &report, place.after, since_us).await,
-                    Err(found) => Err(EventsError::Unreachable(found.clone())),
+                    Err(found) => Err(NodeError::Unreachable(found.clone())),
                 };
                 (name, place, answer)
             });
@@ -243,7 +243,7 @@ async fn ask_node(
     node: &NodeReport,
     mut after: u64,
     since_us: u64,
-) -> Result<(Vec<u8>, u64), EventsError> {
+) -> Result<(Vec<u8>, u64), NodeError> {
     let mut lines = Vec::new();
     loop {
         let page = client.events(node, after, since_us).await?;

@@ -11,19 +11,25 @@ fn completions_are_scripts_that_the_shell_reads() {
             .success();
         let script = String::from_utf8(script.get_output().stdout.clone()).unwrap();
         assert!(
-            script.contains("health") && script.contains("endpoints"),
+            script.contains("KVCTL_COMPLETE") && script.contains(shell),
             "{shell}"
         );
         fs::write(dir.path().join(shell), script).unwrap();
     }
-    // Completes `kvctl con`, as the tab key does.
-    let ask = "source ./bash; COMP_WORDS=(kvctl con); COMP_CWORD=1; _kvctl kvctl con kvctl; echo ${COMPREPLY[*]}";
-    Command::new("bash")
-        .args(["--norc", "-c", ask])
-        .current_dir(dir.path())
-        .assert()
-        .success()
-        .stdout("context\n");
+    // Completes a word as the tab key does.
+    let ask = r#"PATH=${0%/*}; source ./bash; COMP_WORDS=(kvctl $1); COMP_CWORD=1; _clap_complete_kvctl kvctl $1 kvctl; echo ${COMPREPLY[*]}"#;
+    for (typed, completed) in [
+        ("con", "context\n"),
+        ("hea", "health\n"),
+        ("--end", "--endpoints\n"),
+    ] {
+        Command::new("bash")
+            .args(["--norc", "-c", ask, env!("CARGO_BIN_EXE_kvctl"), typed])
+            .current_dir(dir.path())
+            .assert()
+            .success()
+            .stdout(completed);
+    }
     stderr(dir.path(), &["completions", "tcsh"], 2);
 }
 

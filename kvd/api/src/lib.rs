@@ -4,6 +4,7 @@
 //!   those that 0.1.0 does not know.
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
+//!   [`control`]: what an administrator tells one node.
 //! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses, rights.
 //! - [`limits`]: the largest commands, answers and sessions.
 //!
@@ -16,6 +17,7 @@ pub mod auth;
 pub mod bounded;
 pub mod codec;
 pub mod command;
+pub mod control;
 pub mod envelope;
 pub mod history;
 pub mod lease;
@@ -30,3 +32,7 @@ pub mod transaction;
 pub mod golden;
 
 pub use codec::DecodeError;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

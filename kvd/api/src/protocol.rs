@@ -14,6 +14,7 @@ use crate::bounded::vec_at_most;
 use crate::command::{
     ANSWER_ITEMS_CEILING, CommandResult, Custom, KeyValue, RangeQuery, RangeResult,
 };
+use crate::control::{NodeOrder, Reloaded, TrustChange};
 use crate::envelope::SessionRef;
 use crate::history::{Changes, WatchQuery};
 use crate::lease::LeaseInfo;
@@ -30,9 +31,10 @@ pub(crate) mod tests;
 pub const CLIENT_VERSION: u8 = 1;
 
 /// The protocol that a node announces in its `Hello`. Protocol 2 added [`Request::Concerns`],
-/// [`Request::Scan`] and later requests, and protocol 3 [`Request::ReadAt`] and all after it. An
-/// older node closes the stream when it receives a request that it does not know.
-pub const CLIENT_PROTOCOL: u16 = 3;
+/// [`Request::Scan`] and later requests, protocol 3 those from [`Request::ReadAt`] on, and protocol
+/// 4 those from [`Request::Control`] on. An older node closes the stream when it receives a request
+/// that it does not know.
+pub const CLIENT_PROTOCOL: u16 = 4;
 
 /// The first protocol with [`Request::Concerns`] and [`Request::Scan`].
 pub const SCAN_PROTOCOL: u16 = 2;
@@ -50,6 +52,8 @@ pub const FIND_PROTOCOL: u16 = 2;
 pub const HISTORY_PROTOCOL: u16 = 3;
 /// The first protocol with [`Request::Deny`].
 pub const DENY_PROTOCOL: u16 = 3;
+/// The first protocol with [`Request::Control`], [`Request::Trust`] and [`Request::DenyList`].
+pub const CONTROL_PROTOCOL: u16 = 4;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -289,6 +293,14 @@ pub enum Request {
         /// The name of the client, or the serial number of its certificate in hexadecimal digits.
         who: String,
     },
+    /// Controls this node. Response: [`Response::Reloaded`] to a reload, otherwise
+    /// [`Response::Done`].
+    Control(NodeOrder),
+    /// Adds an authority to those that this node trusts, or removes one. Response:
+    /// [`Response::Done`], once the change is stored and in use. The request may be repeated.
+    Trust(TrustChange),
+    /// Reads the deny list of this node. Response: [`Response::DenyList`].
+    DenyList,
 }
 
 impl Request {
@@ -298,6 +310,8 @@ impl Request {
             Request::Write { .. }
             | Request::ChangeMembers { dry_run: false, .. }
             | Request::Deny { .. }
+            | Request::Control(_)
+            | Request::Trust(_)
             | Request::RenewCertificate { .. } => true,
             Request::Hello { .. }
             | Request::OpenSession { .. }
@@ -311,6 +325,7 @@ impl Request {
             | Request::Scan { .. }
             | Request::ScanOn { .. }
             | Request::Certificate
+            | Request::DenyList
             | Request::Backup { .. }
             | Request::BackupOn
             | Request::FindMembers { .. }
@@ -578,6 +593,13 @@ pub enum Response {
         leases: Vec<LeaseInfo>,
         /// More leases follow.
         more: bool,
+    },
+    /// To [`NodeOrder::Reload`].
+    Reloaded(Reloaded),
+    /// To [`Request::DenyList`].
+    DenyList {
+        /// One name or serial number per line.
+        lines: String,
     },
 }
 

@@ -4,12 +4,15 @@
 //! readable text: a first line with the version, a TOML body, and a last line with a checksum of
 //! all previous lines, which detects a damaged or truncated copy.
 
+mod token;
+
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use kvd_api::names::{check_address, check_name};
 use kvd_api::protocol::MemberAddress;
@@ -19,11 +22,14 @@ use serde::{Deserialize, Serialize};
 use crate::durable_file;
 use crate::sealed::{SealError, seal, unseal};
 
+pub use token::TOKEN_PREFIX;
+
 /// First word of the file.
 const MAGIC: &str = "kvd-bundle";
-/// The highest version that this program reads, and the version of bundles for nodes that join
-/// later.
-const VERSION: u32 = 2;
+/// The highest version that this program reads, and the version of bundles with [`JoinTerms`].
+const VERSION: u32 = 3;
+/// Version of bundles for nodes that join later.
+const LATER_VERSION: u32 = 2;
 /// Version of bundles for founding members.
 const FOUNDER_VERSION: u32 = 1;
 /// The longest file that is read. A bundle with a hundred members has about 10 KiB.
@@ -55,6 +61,38 @@ pub struct Bundle {
     pub cert_pem: String,
     /// Private key of the node.
     pub key_pem: String,
+}
+
+/// What a bundle may carry beside the fields of [`Bundle`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct JoinTerms {
+    /// The deny list of the cluster: the new node must not admit a client that was revoked.
+    pub denied: Vec<String>,
+    /// The time from which `kvd join` refuses the bundle, in seconds since 1970.
+    pub expires_s: Option<u64>,
+}
+
+impl JoinTerms {
+    fn is_empty(&self) -> bool {
+        *self == JoinTerms::default()
+    }
+
+    /// Checks that the bundle may still be used.
+    ///
+    /// # Errors
+    /// [`BundleError::Expired`].
+    pub fn check_time(&self, now: SystemTime) -> Result<(), BundleError> {
+        let now_s = now
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs();
+        match self.expires_s.and_then(|end| now_s.checked_sub(end)) {
+            Some(seconds) => Err(BundleError::Expired { seconds }),
+            None => Ok(()),
+        }
+    }
 }
 
 /// Hides the private key, which must not appear in a log.
@@ -117,6 +155,15 @@ pub enum BundleError {
         /// What is wrong.
         why: String,
     },
+    /// The text does not begin like a token.
+    #[error("this is not a token of `kvctl token create`")]
+    NotAToken,
+    /// The time of a token is over.
+    #[error("the token expired {seconds} s ago, by the clock of this machine")]
+    Expired {
+        /// The time since its end.
+        seconds: u64,
+    },
 }
 
 /// The TOML body of the file.
@@ -127,6 +174,9 @@ struct Body {
     node: BodyNode,
     members: Vec<BodyMember>,
     tls: BodyTls,
+    /// Only present in version 3.
+    #[serde(default, skip_serializing_if = "JoinTerms::is_empty")]
+    terms: JoinTerms,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -143,7 +193,7 @@ struct BodyNode {
     id: String,
     listen: SocketAddr,
     http: String,
-    /// Only present in version 2.
+    /// Not present in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     later: bool,
 }
@@ -170,12 +220,18 @@ impl Bundle {
     /// # Errors
     /// [`BundleError::Invalid`] if the contents are invalid.
     pub fn encode(&self) -> Result<String, BundleError> {
+        self.encode_with(&JoinTerms::default())
+    }
+
+    /// Takes the lowest version that has all fields, so that older programs read what they can.
+    fn encode_with(&self, terms: &JoinTerms) -> Result<String, BundleError> {
         self.check()?;
-        let body = toml::to_string(&self.body()).map_err(|error| BundleError::Invalid {
+        let body = toml::to_string(&self.body(terms)).map_err(|error| BundleError::Invalid {
             why: error.to_string(),
         })?;
         let version = match self.later {
-            true => VERSION,
+            _ if !terms.is_empty() => VERSION,
+            true => LATER_VERSION,
             false => FOUNDER_VERSION,
         };
         let comment = format!(
@@ -185,8 +241,9 @@ impl Bundle {
         Ok(seal(MAGIC, version, &format!("{comment}\n{body}")))
     }
 
-    fn body(&self) -> Body {
+    fn body(&self, terms: &JoinTerms) -> Body {
         Body {
+            terms: terms.clone(),
             cluster: BodyCluster {
                 id: self.cluster.to_string(),
                 name: self.cluster_name.clone(),
@@ -215,11 +272,15 @@ impl Bundle {
         }
     }
 
-    /// Decodes the text of the file.
+    /// Decodes the text of the file, without its [`JoinTerms`].
     ///
     /// # Errors
     /// The file is not a bundle, or the bundle is newer, damaged or invalid.
     pub fn decode(text: &str) -> Result<Bundle, BundleError> {
+        Bundle::decode_with_terms(text).map(|(bundle, _)| bundle)
+    }
+
+    fn decode_with_terms(text: &str) -> Result<(Bundle, JoinTerms), BundleError> {
         let body = unseal(text, MAGIC, VERSION).map_err(|error| match error {
             SealError::Foreign => BundleError::NotABundle,
             SealError::Newer(found) => BundleError::Newer { found },
@@ -230,9 +291,10 @@ impl Bundle {
         let body: Body = toml::from_str(body).map_err(|error| BundleError::Invalid {
             why: error.message().to_owned(),
         })?;
+        let terms = body.terms.clone();
         let bundle = Bundle::from_body(body).map_err(|why| BundleError::Invalid { why })?;
         bundle.check()?;
-        Ok(bundle)
+        Ok((bundle, terms))
     }
 
     fn from_body(body: Body) -> Result<Bundle, String> {
@@ -313,7 +375,15 @@ impl Bundle {
     /// # Errors
     /// [`BundleError::Io`], also if the file exists.
     pub fn write_file(&self, file: &Path) -> Result<(), BundleError> {
-        let text = self.encode()?;
+        self.write_file_with(file, &JoinTerms::default())
+    }
+
+    /// As [`Bundle::write_file`], with terms.
+    ///
+    /// # Errors
+    /// As for [`Bundle::write_file`].
+    pub fn write_file_with(&self, file: &Path, terms: &JoinTerms) -> Result<(), BundleError> {
+        let text = self.encode_with(terms)?;
         durable_file::create(file, text.as_bytes(), 0o600).map_err(|source| BundleError::Io {
             file: file.to_owned(),
             source,
@@ -326,6 +396,14 @@ impl Bundle {
     /// # Errors
     /// Any [`BundleError`].
     pub fn read_file(file: &Path) -> Result<Bundle, BundleError> {
+        Bundle::read_file_with_terms(file).map(|(bundle, _)| bundle)
+    }
+
+    /// As [`Bundle::read_file`], with the terms in the file.
+    ///
+    /// # Errors
+    /// Any [`BundleError`].
+    pub fn read_file_with_terms(file: &Path) -> Result<(Bundle, JoinTerms), BundleError> {
         let io_error = |source| BundleError::Io {
             file: file.to_owned(),
             source,
@@ -345,7 +423,7 @@ impl Bundle {
             .read_to_end(&mut bytes)
             .map_err(io_error)?;
         let text = String::from_utf8(bytes).map_err(|_| BundleError::NotABundle)?;
-        Bundle::decode(&text)
+        Bundle::decode_with_terms(&text)
     }
 }
 
@@ -429,14 +507,42 @@ mod tests {
     }
 
     #[test]
+    fn a_token_may_be_wrapped_but_not_cut() {
+        let terms = JoinTerms {
+            denied: vec!["bob".into()],
+            expires_s: Some(100),
+        };
+        assert!(
+            bundle()
+                .encode_with(&terms)
+                .unwrap()
+                .starts_with("kvd-bundle 3\n")
+        );
+        let token = bundle().to_token(&terms).unwrap();
+        let wrapped = format!(" {}\r\n  {}\n", &token[..80], &token[80..]);
+        assert_eq!(Bundle::from_token(&wrapped).unwrap(), (bundle(), terms));
+        for end in 10..token.len() - 2 {
+            let cut = Bundle::from_token(&token[..end]);
+            assert!(
+                matches!(cut, Err(BundleError::Damaged { .. })),
+                "{end}: {cut:?}"
+            );
+        }
+        assert!(matches!(
+            Bundle::from_token("n4.kvd"),
+            Err(BundleError::NotAToken)
+        ));
+    }
+
+    #[test]
     fn a_newer_bundle_is_named_and_not_called_damaged() {
         let text = bundle()
             .encode()
             .unwrap()
-            .replacen("kvd-bundle 1", "kvd-bundle 3", 1);
+            .replacen("kvd-bundle 1", "kvd-bundle 4", 1);
         assert!(matches!(
             Bundle::decode(&text),
-            Err(BundleError::Newer { found: 3 })
+            Err(BundleError::Newer { found: 4 })
         ));
         assert!(matches!(
             Bundle::decode("hello\n"),

@@ -25,3 +25,7 @@ mod sealed;
 pub use client::{Client, ClientError, ClientOptions};
 /// Commands, answers and limits.
 pub use kvd_api as api;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -2,4 +2,6 @@
 
 pub mod escape;
 pub mod json;
+pub mod size;
 pub mod transaction;
+pub mod words;

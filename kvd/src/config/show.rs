@@ -59,7 +59,7 @@ fn lines(value_and_remark: impl Fn(&Key) -> Option<(String, String)>) -> String 
 }
 
 /// The value of a setting, in the form of a flag.
-fn value_text(setting: &Setting) -> String {
+pub(super) fn value_text(setting: &Setting) -> String {
     match &setting.value {
         Value::Text(text) => text.clone(),
         Value::Table(entries) => entries

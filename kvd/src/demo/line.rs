@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use kvd_client::text::words::split;
+
 use super::commands::usage_of;
 use super::story::Story;
-use super::words::split;
 
 /// Entries that `log` shows by default.
 const LOG_LINES: u64 = 16;

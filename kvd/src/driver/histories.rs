@@ -52,6 +52,9 @@ impl Replica {
             | Request::Events { .. }
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
+            | Request::DenyList
+            | Request::Trust(_)
+            | Request::Control(_)
             | Request::Scrub
             | Request::ScanOn { .. }
             | Request::BackupOn

@@ -92,7 +92,7 @@ impl Quarantine {
             pending: Vec::new(),
         });
         replica.is_quarantined = true;
-        replica.node.report_fit(false);
+        replica.report_fit();
         replica.node.storage_mut().forget_snapshot();
     }
 
@@ -124,6 +124,9 @@ impl Quarantine {
             | Request::Events { .. }
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
+            | Request::DenyList
+            | Request::Trust(_)
+            | Request::Control(_)
             // They read a view from before.
             | Request::ScanOn { .. }
             | Request::BackupOn
@@ -261,7 +264,7 @@ impl Quarantine {
         tracing::info!("in service again");
         self.0 = None;
         replica.is_quarantined = false;
-        replica.node.report_fit(true);
+        replica.report_fit();
         true
     }
 }

@@ -66,6 +66,8 @@ pub(super) struct Replica {
     pub(super) told_removed: bool,
     /// The state of this node has diverged from that of the majority, and is being rebuilt.
     pub(super) is_quarantined: bool,
+    /// An administrator wants other nodes to lead and to take the clients.
+    pub(super) is_drained: bool,
     /// A leader contradicts what is committed here: the text of the alarm.
     pub(super) second_history: Option<String>,
     pub(super) space: LogSpace,
@@ -98,6 +100,7 @@ impl Replica {
             outsiders: Outsiders::default(),
             told_removed: false,
             is_quarantined: false,
+            is_drained: false,
             second_history: None,
             space: LogSpace::new(log),
             syncs: Syncs::default(),
@@ -113,6 +116,12 @@ impl Replica {
 
     pub(super) fn is_leader(&self) -> bool {
         self.role == Role::Leader
+    }
+
+    /// Tells the core whether this node should lead.
+    pub(super) fn report_fit(&mut self) {
+        self.node
+            .report_fit(!self.is_quarantined && !self.is_drained);
     }
 
     /// The tick at which a request with this timeout expires.

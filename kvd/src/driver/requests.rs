@@ -1,6 +1,7 @@
 //! Dispatches requests: checks rights, and hands each kind to the part that answers it.
 
 use kvd_api::auth::{Operation, Principal, may};
+use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{
     CLIENT_PROTOCOL, CLIENT_VERSION, Consistency, Member, MemberAddress, Refusal, Request,
     RequestFrame, Response,
@@ -193,10 +194,19 @@ impl Driver {
                 replica.answer(client, id, Response::Done);
             }
             Request::Scrub => replica.effects.push(Effect::Scrub { client, id }),
+            Request::Control(order @ (NodeOrder::Drain | NodeOrder::Undrain)) => {
+                tracing::info!(by = principal.name, ?order, "order received");
+                replica.is_drained = order == NodeOrder::Drain;
+                replica.report_fit();
+                replica.answer(client, id, Response::Done);
+            }
             // Answered by the shell, which has the files and the connections.
             Request::Certificate
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
+            | Request::DenyList
+            | Request::Trust(_)
+            | Request::Control(_)
             | Request::Events { .. } => {
                 replica.refuse(client, id, Refusal::Unsupported);
             }
@@ -293,6 +303,9 @@ fn operation_of(request: &Request) -> Operation {
         Request::DiscardLog
         | Request::RenewCertificate { .. }
         | Request::Deny { .. }
+        | Request::DenyList
+        | Request::Trust(_)
+        | Request::Control(_)
         | Request::Scrub
         | Request::TransferLeader { .. }
         | Request::FindMembers { .. }

@@ -122,6 +122,7 @@ impl Driver {
     /// Whether the cluster serves, as this node sees it, and what else is noteworthy.
     pub(super) fn health(&self) -> Response {
         let mut reasons = self.troubles();
+        reasons.extend(self.drained());
         let healthy = reasons.is_empty();
         let line = |concern: Concern| format!("{}: {}", concern.member, concern.text);
         reasons.extend(self.peers.concerns(&self.replica).into_iter().map(line));
@@ -176,6 +177,13 @@ impl Driver {
         let backup = self.backup_failure.iter();
         let backup = backup.map(|why| format!("its last backup failed: {why}"));
         let certificates = self.certificate_warnings.iter().cloned();
-        certificates.chain(backup).map(note).collect()
+        let all = certificates.chain(backup).chain(self.drained());
+        all.map(note).collect()
+    }
+
+    fn drained(&self) -> Option<String> {
+        let name = &self.replica.options.name;
+        let text = || format!("drained; kvctl node drain {name} --undo ends that");
+        self.replica.is_drained.then(text)
     }
 }

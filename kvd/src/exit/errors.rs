@@ -126,6 +126,8 @@ impl From<BundleError> for Failure {
             BundleError::Newer { .. } => ExitCode::FormatNewer,
             BundleError::Io { .. }
             | BundleError::NotABundle
+            | BundleError::NotAToken
+            | BundleError::Expired { .. }
             | BundleError::Damaged { .. }
             | BundleError::Invalid { .. } => ExitCode::Configuration,
             _ => ExitCode::Configuration,

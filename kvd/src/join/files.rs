@@ -50,13 +50,18 @@ fn write_file(file: &Path, text: &str, mode: u32) -> Result<(), JoinError> {
 }
 
 /// Writes `ca.pem`, `node.pem`, `node.key` and `deny`. Only the owner can read the key.
-pub(super) fn write_certificates(dir: &Path, bundle: &Bundle) -> Result<(), JoinError> {
+pub(super) fn write_certificates(
+    dir: &Path,
+    bundle: &Bundle,
+    denied: &[String],
+) -> Result<(), JoinError> {
     make_private_dir(dir)?;
     write_file(&dir.join("ca.pem"), &bundle.ca_pem, 0o644)?;
     write_file(&dir.join("node.pem"), &bundle.cert_pem, 0o644)?;
     write_file(&dir.join("node.key"), &bundle.key_pem, 0o600)?;
-    let deny = "# Names and serial numbers of certificates that are not served, one per line.\n";
-    write_file(&dir.join("deny"), deny, 0o644)
+    let head = "# Names and serial numbers of certificates that are not served, one per line.\n";
+    let lines: String = denied.iter().flat_map(|entry| [entry, "\n"]).collect();
+    write_file(&dir.join("deny"), &format!("{head}{lines}"), 0o644)
 }
 
 /// Writes the configuration. An existing one with another content is renamed, and its new name

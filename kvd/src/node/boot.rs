@@ -185,19 +185,23 @@ fn driver_options(
         election_timeout_ticks: u64::from(ticks(config.raft.election_timeout)),
         waiting_bytes: config.limits.uncommitted_bytes,
         waiting_count: WAITING_COUNT_MAX,
-        limits: CommandLimits {
-            key_bytes: usize::try_from(config.limits.key_bytes).unwrap_or(usize::MAX),
-            value_bytes: usize::try_from(config.limits.value_bytes).unwrap_or(usize::MAX),
-            txn_ops: config.limits.txn_ops,
-        },
+        limits: command_limits(config),
         snapshot_every_bytes: snapshot_every_bytes(config),
         hash_every: HASH_EVERY,
     }
 }
 
+pub(super) fn command_limits(config: &Config) -> CommandLimits {
+    CommandLimits {
+        key_bytes: usize::try_from(config.limits.key_bytes).unwrap_or(usize::MAX),
+        value_bytes: usize::try_from(config.limits.value_bytes).unwrap_or(usize::MAX),
+        txn_ops: config.limits.txn_ops,
+    }
+}
+
 /// The log is kept back to the oldest kept snapshot, and must stay below its size limit. At the
 /// limit nothing is proposed, so nothing is applied, so the next snapshot would never become due.
-fn snapshot_every_bytes(config: &Config) -> u64 {
+pub(super) fn snapshot_every_bytes(config: &Config) -> u64 {
     let kept = u64::try_from(config.snapshot.keep).unwrap_or(u64::MAX);
     let parts = kept.saturating_add(LOG_PARTS_BESIDE);
     let share = config.log.max_bytes / parts;

@@ -1,5 +1,5 @@
 //! Keeps the certificates of a running node current: loads changed files, and stores renewed
-//! certificates.
+//! certificates, trusted authorities and revocations.
 //!
 //! One task does both, one step at a time, so that the certificates in use are always the ones on
 //! the disk.
@@ -12,13 +12,14 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
-use kvd_api::protocol::{Refusal, Request, RequestFrame, Response, ResponseFrame};
+use kvd_api::control::TrustChange;
+use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_client::durable_file;
 use raft_net::{CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
 
-use super::clients::Outlet;
+use super::clients::Reply;
 use super::expiry;
 use crate::driver::refuse_rights;
 use crate::exit::Failure;
@@ -66,16 +67,12 @@ struct Renewal {
 enum Order {
     /// Load the files now.
     Load,
-    /// Add a client to the deny list.
-    Deny {
-        who: String,
-        request: u64,
-        outlet: Outlet,
-    },
-    Renew {
-        renewal: Renewal,
-        request: u64,
-        outlet: Outlet,
+    LoadFrom(PathBuf, oneshot::Sender<Result<(), String>>),
+    /// Answer a request whose rights are checked.
+    Answer {
+        by: String,
+        request: Box<Request>,
+        reply: Reply,
     },
 }
 
@@ -111,6 +108,11 @@ impl Certificates {
         self.order(Order::Load);
     }
 
+    /// Loads the files of a directory, which replaces the present one if they can be used.
+    pub(super) fn load_from(&self, dir: PathBuf, done: oneshot::Sender<Result<(), String>>) {
+        self.order(Order::LoadFrom(dir, done));
+    }
+
     fn order(&self, order: Order) {
         // The task ends only with the runtime.
         let _ = self.orders.send(order);
@@ -120,46 +122,21 @@ impl Certificates {
     pub(super) fn handles(&self, frame: &RequestFrame) -> bool {
         matches!(
             frame.body,
-            Request::Certificate | Request::RenewCertificate { .. } | Request::Deny { .. }
+            Request::Certificate
+                | Request::RenewCertificate { .. }
+                | Request::Deny { .. }
+                | Request::DenyList
+                | Request::Trust(_)
         )
     }
 
-    /// Answers a request about certificates; does nothing if the client has disconnected.
-    pub(super) fn handle(
-        &self,
-        principal: &Principal,
-        frame: &RequestFrame,
-        outlet: Option<Outlet>,
-    ) {
-        let Some(outlet) = outlet else { return };
-        if let Some(refusal) = refuse_rights(principal, &frame.body) {
-            return answer(&outlet, frame.id, Response::Refused(refusal));
+    /// Answers a request about certificates.
+    pub(super) fn handle(&self, principal: &Principal, request: &Request, reply: Reply) {
+        if let Some(refusal) = refuse_rights(principal, request) {
+            return reply.send(Response::Refused(refusal));
         }
-        if let Request::Deny { who } = &frame.body {
-            tracing::info!(by = principal.name, who, "a client is to be refused");
-            return self.order(Order::Deny {
-                who: who.clone(),
-                request: frame.id,
-                outlet,
-            });
-        }
-        let Request::RenewCertificate {
-            certificate,
-            authorities,
-        } = &frame.body
-        else {
-            let certificate = Bytes::copy_from_slice(self.endpoint.credentials().certificate());
-            return answer(&outlet, frame.id, Response::Certificate { certificate });
-        };
-        tracing::info!(by = principal.name, "renewed certificate received");
-        self.order(Order::Renew {
-            renewal: Renewal {
-                certificate: certificate.clone(),
-                authorities: authorities.clone(),
-            },
-            request: frame.id,
-            outlet,
-        });
+        let (by, request) = (principal.name.clone(), Box::new(request.clone()));
+        self.order(Order::Answer { by, request, reply });
     }
 
     /// Warnings about certificates that end soon. The log repeats them once a day.
@@ -178,11 +155,6 @@ impl Certificates {
         }
         warnings
     }
-}
-
-fn answer(outlet: &Outlet, id: u64, body: Response) {
-    // The send fails if the client has disconnected.
-    let _ = outlet.send(ResponseFrame { id, body });
 }
 
 /// The task.
@@ -205,19 +177,64 @@ impl Keeper {
             tokio::select! {
                 order = orders.recv() => match order {
                     None => return,
-                    Some(Order::Load) => {
-                        self.refused = None;
-                        self.load().await;
-                    }
-                    Some(Order::Renew { renewal, request, outlet }) => {
-                        answer(&outlet, request, response(self.renew(renewal).await));
-                    }
-                    Some(Order::Deny { who, request, outlet }) => {
-                        answer(&outlet, request, response(self.deny(who).await));
+                    // The error is logged.
+                    Some(Order::Load) => drop(self.load_from(self.dir.clone()).await),
+                    // The caller may have stopped waiting.
+                    Some(Order::LoadFrom(dir, done)) => drop(done.send(self.load_from(dir).await)),
+                    Some(Order::Answer { by, request, reply }) => {
+                        reply.send_result(self.answer(&by, *request).await);
                     }
                 },
                 _ = clock.tick() => self.check().await,
             }
+        }
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "other requests go to the driver"
+    )]
+    async fn answer(&mut self, by: &str, request: Request) -> Result<Response, String> {
+        let present = self.endpoint.credentials();
+        match request {
+            Request::Certificate => {
+                let certificate = Bytes::copy_from_slice(present.certificate());
+                Ok(Response::Certificate { certificate })
+            }
+            Request::DenyList => {
+                let lines = present
+                    .deny_list()
+                    .entries()
+                    .flat_map(|entry| [entry, "\n"]);
+                Ok(Response::DenyList {
+                    lines: lines.collect(),
+                })
+            }
+            Request::RenewCertificate {
+                certificate,
+                authorities,
+            } => {
+                tracing::info!(by, "renewed certificate received");
+                self.renew(Renewal {
+                    certificate,
+                    authorities,
+                })
+                .await
+            }
+            Request::Deny { who } => {
+                tracing::info!(by, who, "a client is to be refused");
+                self.deny(who).await
+            }
+            Request::Trust(change) => {
+                tracing::info!(
+                    by,
+                    trusted = change.trusted,
+                    "change of an authority received"
+                );
+                in_background(&self.dir, move |dir| store_trust(dir, &change)).await?;
+                self.load_stored().await
+            }
+            _ => Ok(Response::Refused(Refusal::Unsupported)),
         }
     }
 
@@ -228,16 +245,25 @@ impl Keeper {
         let is_settled = found == self.seen;
         self.seen = found;
         if is_settled && self.seen != self.loaded {
-            self.load().await;
+            // The error is logged.
+            let _ = self.load().await;
         }
     }
 
-    async fn load(&mut self) -> bool {
+    /// Loads files on request. A failure is logged even if it was logged before.
+    async fn load_from(&mut self, dir: PathBuf) -> Result<(), String> {
+        self.refused = None;
+        let before = std::mem::replace(&mut self.dir, dir);
+        let loaded = self.load().await;
+        loaded.inspect_err(|_| self.dir = before)
+    }
+
+    async fn load(&mut self) -> Result<(), String> {
         let load = |dir: &Path| (Stamp::of(dir), Credentials::load(dir));
         let (stamp, loaded) = in_background(&self.dir, load).await;
         let loaded = loaded.map_err(|error| (file_of(&error), error.to_string()));
         let used = loaded.and_then(|new| {
-            let reloaded = self.endpoint.reload(new);
+            let reloaded = self.endpoint.reload_and_retire(new);
             reloaded.map_err(|error| ("node.pem", error.to_string()))
         });
         match used {
@@ -245,21 +271,21 @@ impl Keeper {
                 tracing::info!("certificates reloaded");
                 self.refused = None;
                 self.loaded = stamp;
-                true
+                Ok(())
             }
             Err((file, reason)) => {
+                let file = self.dir.join(file);
                 if self.refused.as_ref() != Some(&stamp) {
-                    let file = self.dir.join(file);
                     tracing::error!(file = %file.display(), reason, "the certificates in use stay");
                     self.refused = Some(stamp);
                 }
-                false
+                Err(format!("{}: {reason}", file.display()))
             }
         }
     }
 
     /// Stores a renewed certificate and uses it.
-    async fn renew(&mut self, renewal: Renewal) -> Result<(), String> {
+    async fn renew(&mut self, renewal: Renewal) -> Result<Response, String> {
         let authorities = renewal.authorities.as_ref().map(String::as_bytes);
         let present = self.endpoint.credentials();
         let renewed = present.renewed(renewal.certificate.as_bytes(), authorities);
@@ -269,7 +295,7 @@ impl Keeper {
     }
 
     /// Adds a client to the deny list and uses the list.
-    async fn deny(&mut self, who: String) -> Result<(), String> {
+    async fn deny(&mut self, who: String) -> Result<Response, String> {
         let own = self.endpoint.credentials().identity().name().to_owned();
         if who == own {
             return Err(format!(
@@ -280,21 +306,33 @@ impl Keeper {
         self.load_stored().await
     }
 
-    async fn load_stored(&mut self) -> Result<(), String> {
+    async fn load_stored(&mut self) -> Result<Response, String> {
         match self.load().await {
-            true => Ok(()),
-            false => {
-                Err("it was stored but cannot be used; the log of the node says why".to_owned())
-            }
+            Ok(()) => Ok(Response::Done),
+            Err(why) => Err(format!("it was stored but cannot be used: {why}")),
         }
     }
 }
 
-fn response(done: Result<(), String>) -> Response {
-    match done {
-        Ok(()) => Response::Done,
-        Err(why) => Response::Refused(Refusal::BadRequest { why }),
+/// Adds an authority to `ca.pem`, or removes it. The change is checked against the files, because
+/// the next start reads those.
+fn store_trust(dir: &Path, change: &TrustChange) -> Result<(), String> {
+    let file = dir.join("ca.pem");
+    let stored = Credentials::load(dir)
+        .map_err(|error| format!("{}: {error}", dir.join(file_of(&error)).display()))?;
+    let present = std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
+    let changed = stored
+        .change_trust(
+            &present,
+            &change.authority,
+            change.trusted,
+            &change.signature,
+        )
+        .map_err(|error| format!("{}: {error}", file.display()))?;
+    if changed == present {
+        return Ok(());
     }
+    durable_file::replace(&file, changed.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
 }
 
 /// Adds a line to the deny list, unless it is there already.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
-use kvd_api::protocol::{RequestFrame, ResponseFrame};
+use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -25,7 +25,29 @@ const IN_FLIGHT_MAX: usize = 4096;
 const WRITE_BYTES: usize = 1 << 20;
 
 /// Sends answers to the writer of one client.
-pub(super) type Outlet = mpsc::UnboundedSender<ResponseFrame>;
+type Outlet = mpsc::UnboundedSender<ResponseFrame>;
+
+/// Answers one request from outside the loop.
+#[derive(Debug)]
+pub(super) struct Reply {
+    id: u64,
+    /// `None` if the client has disconnected.
+    outlet: Option<Outlet>,
+}
+
+impl Reply {
+    pub(super) fn send(self, body: Response) {
+        if let Some(outlet) = self.outlet {
+            // The send fails if the client has disconnected.
+            let _ = outlet.send(ResponseFrame { id: self.id, body });
+        }
+    }
+
+    /// Sends a response, or why the request could not be carried out.
+    pub(super) fn send_result(self, result: Result<Response, String>) {
+        self.send(result.unwrap_or_else(|why| Response::Refused(Refusal::BadRequest { why })));
+    }
+}
 
 /// The answer channels of all clients.
 #[derive(Default)]
@@ -78,9 +100,9 @@ impl Clients {
         }
     }
 
-    /// The answer channel of a client; `None` if it has disconnected.
-    pub(super) fn outlet(&self, client: ClientId) -> Option<Outlet> {
-        self.outlets.get(&client).cloned()
+    pub(super) fn reply(&self, client: ClientId, id: u64) -> Reply {
+        let outlet = self.outlets.get(&client).cloned();
+        Reply { id, outlet }
     }
 
     pub(super) fn forget(&mut self, client: ClientId) {
@@ -191,7 +213,7 @@ async fn write_all<W: AsyncWrite + Unpin>(
 mod tests {
     use super::*;
     use kvd_api::auth::Role;
-    use kvd_api::protocol::{Request, Response};
+    use kvd_api::protocol::Request;
 
     const FRAME_BYTES: usize = 1 << 20;
 
@@ -237,7 +259,7 @@ mod tests {
         let why = "x".repeat(WRITE_BYTES / 4);
         for id in 0..100 {
             let why = why.clone();
-            let body = Response::Refused(kvd_api::protocol::Refusal::BadRequest { why });
+            let body = Response::Refused(Refusal::BadRequest { why });
             outlet.send(ResponseFrame { id, body }).unwrap();
         }
         let permits = Semaphore::new(0);

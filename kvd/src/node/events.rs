@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use kvd_api::auth::Principal;
-use kvd_api::protocol::{Refusal, Request, RequestFrame, Response, ResponseFrame};
+use kvd_api::protocol::{Request, RequestFrame, Response};
 use kvd_client::events::{DIR, read};
 use kvd_timeline::Event;
 use raft_core::{Event as CoreEvent, NodeId};
 
-use super::clients::Outlet;
+use super::clients::Reply;
 use super::names::name_ids;
 use super::shell::Shell;
 use crate::driver::{WriteTimes, refuse_rights};
@@ -26,32 +26,22 @@ pub(super) fn is_asked(frame: &RequestFrame) -> bool {
 }
 
 /// Answers a request for events on a thread that may wait for the disk.
-pub(super) fn answer(
-    data: PathBuf,
-    principal: &Principal,
-    frame: &RequestFrame,
-    outlet: Option<Outlet>,
-) {
+pub(super) fn answer(data: PathBuf, principal: &Principal, frame: &RequestFrame, reply: Reply) {
     let Request::Events { after, since_us } = frame.body else {
         return;
     };
-    let (id, refusal) = (frame.id, refuse_rights(principal, &frame.body));
+    if let Some(refusal) = refuse_rights(principal, &frame.body) {
+        return reply.send(Response::Refused(refusal));
+    }
     tokio::task::spawn_blocking(move || {
-        let body = match refusal {
-            Some(refusal) => Response::Refused(refusal),
-            None => match read(&data.join(DIR), after, since_us, PAGE_BYTES) {
-                Ok(page) => Response::Events {
-                    lines: page.lines.into(),
-                    more: page.more,
-                    last: page.last,
-                },
-                Err(error) => Response::Refused(Refusal::BadRequest {
-                    why: format!("the event files cannot be read: {error}"),
-                }),
-            },
-        };
-        // The client may be gone.
-        let _ = outlet.map(|outlet| outlet.send(ResponseFrame { id, body }));
+        reply.send_result(match read(&data.join(DIR), after, since_us, PAGE_BYTES) {
+            Ok(page) => Ok(Response::Events {
+                lines: page.lines.into(),
+                more: page.more,
+                last: page.last,
+            }),
+            Err(error) => Err(format!("the event files cannot be read: {error}")),
+        });
     });
 }
 

@@ -21,14 +21,12 @@ const VALIDITY_PARTS: u32 = 3;
 pub(crate) fn warnings(credentials: &Credentials, now: SystemTime) -> Vec<String> {
     let own = [credentials.certificate()].into_iter();
     let own = own.map(|it| (it, "the certificate", "kvctl cert renew"));
+    let command = match credentials.authorities() {
+        [_] => "kvctl cert renew --authority",
+        _ => "kvctl cert retire",
+    };
     let authorities = credentials.authorities().iter();
-    let authorities = authorities.map(|it| {
-        let (what, command) = (
-            "the authority's certificate",
-            "kvctl cert renew --authority",
-        );
-        (it, what, command)
-    });
+    let authorities = authorities.map(|it| (it, "the authority's certificate", command));
     let warning = |(certificate, what, command)| {
         // Credentials hold only certificates that could be parsed.
         let when = end(Validity::of(certificate).ok()?, now)?;

@@ -30,6 +30,7 @@ const HOOK_FILE: &str = "KVD_BACKUP_FILE";
 /// A handle on the thread, which ends when this is dropped.
 pub(super) struct ScheduledBackups {
     _stop: Sender<()>,
+    config: BackupConfig,
     /// Why the last backup failed, if it did.
     failed: watch::Receiver<Option<String>>,
 }
@@ -47,7 +48,7 @@ impl ScheduledBackups {
         let (tell, failed) = watch::channel(None);
         let scheduled = Schedule {
             series: Series::new(&config.cluster.name, &config.node.name),
-            backup,
+            backup: backup.clone(),
             controls,
             stopped,
         };
@@ -57,8 +58,13 @@ impl ScheduledBackups {
             .spawn(move || scheduled.run(&tell))?;
         Ok(Some(ScheduledBackups {
             _stop: stop,
+            config: backup,
             failed,
         }))
+    }
+
+    pub(super) fn config(&self) -> &BackupConfig {
+        &self.config
     }
 
     /// Why the last backup failed, or that it succeeded, if that has changed since the last call.

@@ -38,7 +38,7 @@ use super::snapshot_tasks::SnapshotTasks;
 use super::survey::Survey;
 use super::tally::Tally;
 use super::unix_socket::{self, SocketClient};
-use super::{Asker, Control, Crash, admission, boot, events};
+use super::{Asker, Control, Crash, PendingOrder, admission, boot, events, orders};
 use crate::admission::{Admission, AdmissionOptions};
 use crate::config::Config;
 use crate::driver::{ClientId, Driver, Effect, Event, TICK_MS};
@@ -130,7 +130,10 @@ pub(super) struct Shell {
     pub(super) reader: raft_log::Reader<OsFs>,
     clients: Clients,
     backups: BackupStreams,
-    scheduled: Option<ScheduledBackups>,
+    pub(super) scheduled: Option<ScheduledBackups>,
+    pub(super) controls: mpsc::WeakSender<Control>,
+    /// Closed unless the program that runs the node takes orders.
+    pub(super) owner: mpsc::UnboundedSender<PendingOrder>,
     /// The identity file, which also decides which certificates are accepted.
     pub(super) members: Arc<admission::IdentityFile>,
     pub(super) admission: Admission,
@@ -250,7 +253,7 @@ impl Shell {
         };
         let (dir, loaded) = (config.tls.dir.clone(), booted.certificate_files);
         let certificates = Certificates::keep(dir, loaded, endpoint.clone());
-        let scheduled = ScheduledBackups::start(config, controls)
+        let scheduled = ScheduledBackups::start(config, controls.clone())
             .map_err(|error| Failure::start("a thread", &error))?;
         let (data, bytes) = (&config.node.data, config.recorder_bytes);
         let recorder = Recorder::start(data, bytes, &config.node.name, boot_counter, recent)
@@ -270,6 +273,8 @@ impl Shell {
             clients: Clients::default(),
             backups,
             scheduled,
+            controls,
+            owner: mpsc::unbounded_channel().0,
             members,
             admission,
             addresses,
@@ -451,13 +456,15 @@ impl Shell {
             frame,
         } = &event
         {
+            let reply = || self.clients.reply(*client, frame.id);
             if self.certificates.handles(frame) {
-                let outlet = self.clients.outlet(*client);
-                return self.certificates.handle(principal, frame, outlet);
+                return self.certificates.handle(principal, &frame.body, reply());
             }
             if events::is_asked(frame) {
-                let outlet = self.clients.outlet(*client);
-                return events::answer(self.data.clone(), principal, frame, outlet);
+                return events::answer(self.data.clone(), principal, frame, reply());
+            }
+            if let Some(order) = orders::for_owner(frame) {
+                return self.pass_order(principal, order.clone(), reply());
             }
             self.tally.begin(*client, frame, self.clock_us);
         }
@@ -583,6 +590,13 @@ impl Shell {
         match control {
             None | Some(Control::Crash) => return true,
             Some(Control::Reload) => self.certificates.load(),
+            Some(Control::LoadFrom(dir, done)) => self.certificates.load_from(dir, done),
+            Some(Control::Reconfigure(config, done)) => {
+                self.reconfigure(&config);
+                // The caller may have stopped waiting.
+                let _ = done.send(());
+            }
+            Some(Control::PassOrders(owner)) => self.owner = owner,
             Some(Control::Shutdown) => {
                 self.recorder.record(kvd_timeline::Event::Stopping);
                 self.stopping

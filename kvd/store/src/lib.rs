@@ -74,3 +74,7 @@ pub use snapshot::{
     SnapshotContext, SnapshotError, SnapshotHeader, SnapshotReader, SnapshotWriter,
 };
 pub use store::{Applied, ApplyRefusal, MachineRefusal, Store};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

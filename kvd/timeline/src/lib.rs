@@ -31,3 +31,7 @@ pub use parse::NodeRecords;
 pub use record::{Event, Reason, Record, Role, Stages};
 pub use text::draw_text;
 pub use why::Explanation;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

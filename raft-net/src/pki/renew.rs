@@ -13,12 +13,10 @@ use x509_parser::time::ASN1Time;
 use super::{Authority, CLOCK_SKEW, PkiError, Validity, authority_params, ia5};
 use crate::credentials::{parse_certificates, roots_of, verify_at};
 use crate::identity::Identity;
+use crate::trust::pem_blocks;
 
 /// The validity of a renewed certificate begins at most this part of its length before it is made.
 const SKEW_PART: u32 = 10;
-
-/// The last line of a certificate in PEM.
-const PEM_END: &str = "-----END CERTIFICATE-----";
 
 impl Validity {
     /// Reads the validity of a certificate.
@@ -101,8 +99,10 @@ impl Authority {
             return Err(PkiError::OtherAuthority);
         }
         // Other authorities in the bundle, which are trusted during a replacement, stay.
-        let others = self.ca_pem.split_once(PEM_END);
-        let others = others.map_or("", |(_, others)| others.trim_start());
+        let others = pem_blocks(&self.ca_pem)
+            .into_iter()
+            .skip(1)
+            .collect::<String>();
         let ca_pem = format!("{}{others}", new.pem());
         Authority::from_pem(self.cluster, &ca_pem, &self.key_pem)
     }

@@ -159,7 +159,14 @@ fn changed_files_are_taken_over_and_the_end_of_a_certificate_is_told() {
     assert_eq!(reported, format!("n1: {warning}"), "{status}");
     cluster.kvctl(&["health", "--require-all"]).ok();
 
-    let renewed = cluster.kvctl(&["cert", "renew", "--days", "400", "--authority"]);
+    let renewed = cluster.kvctl(&[
+        "cert",
+        "renew",
+        "--days",
+        "400",
+        "--authority",
+        "--same-key",
+    ]);
     assert!(renewed.ok().contains("ca.pem\trenewed\t"));
     eventually("the warning to go", || {
         !cluster.kvctl(&["health"]).ok().contains(warning)

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use kvd_client::durable_file;
 use raft_net::Identity;
-use raft_net::pki::{Authority, CertificateFacts, PkiError, read_certificate};
+use raft_net::pki::{CertificateFacts, PkiError, read_certificate};
 use serde_json::{Value, json};
 
-use super::{read_authority, shown};
+use super::{load_authorities, shown};
 use crate::cli::{Global, IssueArgs};
 use crate::command::Answer;
 use crate::connect::certificate_files;
@@ -17,14 +17,8 @@ use crate::output::{View, record};
 
 pub(super) fn run(args: &IssueArgs, global: &Global) -> Result<Answer, Fault> {
     let files = certificate_files(global)?;
-    let own = fs::read_to_string(&files.cert)
-        .map_err(|error| Fault::usage(format!("{}: {error}", files.cert.display())))?;
-    // The CA certificate does not name the cluster.
-    let cluster = Identity::from_certificate(&read_certificate(&own)?)
-        .map_err(|error| Fault::usage(format!("{}: {error}", files.cert.display())))?
-        .cluster();
-    let (ca, key) = read_authority(&files, args.ca_key.as_deref())?;
-    let authority = Authority::from_pem(cluster, &ca, &key)?;
+    let authorities = load_authorities(&files, args.ca_key.as_deref())?;
+    let authority = authorities.newest();
     let issued = match args.admin {
         true => authority.issue_admin(&args.name, args.days),
         false => authority.issue_client(&args.name, args.days),

@@ -6,15 +6,16 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use kvd_client::client::{CertificateError, Client, NodeReport};
+use kvd_client::client::{Client, NodeError, NodeReport};
 use kvd_client::durable_file;
-use raft_net::pki::{AUTHORITY_DAYS, Authority, Validity, plain_key, read_certificate};
-use raft_net::{CertificateDer, ClusterId, Identity};
+use raft_net::pki::{Authority, Validity, plain_key, read_certificate};
+use raft_net::{CertificateDer, Identity};
 use serde_json::{Value, json};
 
-use super::{read_authority, shown};
+use super::{load_authorities, replace, shown};
 use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
+use crate::command::authorities::Authorities;
 use crate::command::nodes::check_answered;
 use crate::connect::{CertificateFiles, Session, certificate_files};
 use crate::exit::ExitCode;
@@ -27,27 +28,30 @@ pub(super) async fn run(
     session: impl FnOnce() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let files = certificate_files(global)?;
-    let signer = Signer::load(args, &files)?;
+    let authorities = load_authorities(&files, args.ca_key.as_deref())?;
     if !args.file.is_empty() {
+        let signer = Signer::new(&authorities, args.days);
         let renewed = args.file.iter().map(|file| signer.renew_file(file));
         return Ok(answer(renewed.collect()));
     }
-    renew_all(signer, args, &files, session).await
+    renew_all(authorities, args, &files, session).await
 }
 
 /// Renews the user's own certificate first: it may have expired, and the connections to the nodes
 /// need it.
 async fn renew_all(
-    mut signer: Signer,
+    mut authorities: Authorities,
     args: &RenewArgs,
     files: &CertificateFiles,
     session: impl FnOnce() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let mut all = Vec::new();
-    if args.authority {
-        all.push(signer.renew_authority(&files.ca)?);
+    let mut renewed_ca = None;
+    if args.same_key {
+        renewed_ca = Some(authorities.renew_certificate()?);
+        all.push(Renewed::authority(&authorities)?);
     }
-    all.push(signer.renew_file(&files.cert));
+    all.push(Signer::new(&authorities, args.days).renew_file(&files.cert));
     rewrite_key(&files.key)?;
     let session = session()?;
     let client = session.client();
@@ -56,6 +60,18 @@ async fn renew_all(
         let done = all.iter().map(Renewed::sentence);
         done.fold(fault, Fault::with_known)
     })?;
+    if args.authority && !args.same_key {
+        replace::introduce(&mut authorities, &client, &cluster_status).await?;
+        let own = Signer::new(&authorities, args.days).renew_file(&files.cert);
+        all = vec![Renewed::authority(&authorities)?, own];
+    }
+    if !authorities.replaced().is_empty() {
+        session.printer.note(replace::next_steps(&authorities));
+    }
+    let signer = Signer {
+        renewed_ca,
+        ..Signer::new(&authorities, args.days)
+    };
     for node in &cluster_status.nodes {
         all.push(signer.renew_node(&client, node).await);
     }
@@ -81,23 +97,31 @@ fn answer(all: Vec<Renewed>) -> Answer {
 }
 
 /// Signs certificates with the key of the cluster's CA.
-struct Signer {
-    ca_pem: String,
-    key_pem: String,
+pub(super) struct Signer<'a> {
+    for_nodes: &'a Authority,
+    for_clients: &'a Authority,
     days: Option<u32>,
-    /// The CA certificate was renewed, so the nodes need the new one too.
-    is_renewed: bool,
+    /// The CA certificate was renewed, so the nodes need this new `ca.pem` too.
+    renewed_ca: Option<String>,
 }
 
-impl Signer {
-    fn load(args: &RenewArgs, files: &CertificateFiles) -> Result<Signer, Fault> {
-        let (ca_pem, key_pem) = read_authority(files, args.ca_key.as_deref())?;
-        Ok(Signer {
-            ca_pem,
-            key_pem,
-            days: args.days,
-            is_renewed: false,
-        })
+impl Signer<'_> {
+    fn new(authorities: &Authorities, days: Option<u32>) -> Signer<'_> {
+        Signer {
+            for_nodes: authorities.oldest(),
+            days,
+            ..Signer::of(authorities.newest())
+        }
+    }
+
+    /// Signs everything with one authority.
+    pub(super) fn of(authority: &Authority) -> Signer<'_> {
+        Signer {
+            for_nodes: authority,
+            for_clients: authority,
+            days: None,
+            renewed_ca: None,
+        }
     }
 
     /// Signs a new certificate for the same owner and key; returns it as PEM with its expiry time.
@@ -109,8 +133,10 @@ impl Signer {
             return Err(format!("it is valid until {ends}, which is later"));
         }
         let sign = || {
-            let owner = Identity::from_certificate(certificate)?;
-            let authority = Authority::from_pem(owner.cluster(), &self.ca_pem, &self.key_pem)?;
+            let authority = match Identity::from_certificate(certificate)? {
+                Identity::Node { .. } => self.for_nodes,
+                Identity::Client { .. } | Identity::Admin { .. } => self.for_clients,
+            };
             authority.renew(certificate, validity)
         };
         let renewed = sign().map_err(|error| error.to_string())?;
@@ -118,7 +144,7 @@ impl Signer {
     }
 
     /// Renews the certificate in a file, in place.
-    fn renew_file(&self, file: &Path) -> Renewed {
+    pub(super) fn renew_file(&self, file: &Path) -> Renewed {
         let renew = || -> Result<SystemTime, String> {
             let failed = |error: std::io::Error| error.to_string();
             let text = fs::read_to_string(file).map_err(failed)?;
@@ -134,26 +160,8 @@ impl Signer {
         }
     }
 
-    /// Renews the CA certificate for the same key, in place.
-    fn renew_authority(&mut self, file: &Path) -> Result<Renewed, Fault> {
-        // The CA certificate does not name a cluster.
-        let authority = Authority::from_pem(ClusterId(0), &self.ca_pem, &self.key_pem)?;
-        let renewed = authority.renewed(AUTHORITY_DAYS)?;
-        let written = durable_file::replace(file, renewed.ca_pem().as_bytes(), 0o644);
-        written.map_err(|error| {
-            Fault::new(ExitCode::Internal, format!("{}: {error}", file.display()))
-        })?;
-        self.ca_pem = renewed.ca_pem().to_owned();
-        self.is_renewed = true;
-        let ends = Validity::of(&read_certificate(&self.ca_pem)?)?.not_after;
-        Ok(Renewed {
-            what: Owner::File(file.to_owned()),
-            ends: Ok(ends),
-        })
-    }
-
     /// Renews the certificate that a node uses.
-    async fn renew_node(&self, client: &Client, node: &NodeReport) -> Renewed {
+    pub(super) async fn renew_node(&self, client: &Client, node: &NodeReport) -> Renewed {
         let ends = match &node.status {
             Ok(_) => self.deliver(client, node).await,
             Err(found) => Err(found.to_string()),
@@ -166,10 +174,10 @@ impl Signer {
     }
 
     async fn deliver(&self, client: &Client, node: &NodeReport) -> Result<SystemTime, String> {
-        let failed = |error: CertificateError| error.to_string();
+        let failed = |error: NodeError| error.to_string();
         let present = client.certificate(node).await.map_err(failed)?;
         let (renewed, ends) = self.renew(&CertificateDer::from(&*present))?;
-        let authorities = self.is_renewed.then(|| self.ca_pem.clone());
+        let authorities = self.renewed_ca.clone();
         let taken = client.renew_certificate(node, renewed, authorities).await;
         taken.map_err(failed)?;
         Ok(ends)
@@ -196,12 +204,28 @@ enum Owner {
 }
 
 /// The result for one certificate: its new expiry time, or why it was not renewed.
-struct Renewed {
+pub(super) struct Renewed {
     what: Owner,
     ends: Result<SystemTime, String>,
 }
 
 impl Renewed {
+    fn authority(authorities: &Authorities) -> Result<Renewed, Fault> {
+        let certificate = read_certificate(authorities.newest().ca_pem())?;
+        Ok(Renewed {
+            what: Owner::File(authorities.ca_file.clone()),
+            ends: Ok(Validity::of(&certificate)?.not_after),
+        })
+    }
+
+    /// Fails unless the certificate was renewed.
+    pub(super) fn check(&self) -> Result<(), Fault> {
+        match self.ends {
+            Ok(_) => Ok(()),
+            Err(_) => Err(Fault::no(self.sentence())),
+        }
+    }
+
     fn name(&self) -> String {
         match &self.what {
             Owner::Node(name) => name.clone(),

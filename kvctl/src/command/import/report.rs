@@ -17,6 +17,8 @@ pub(super) struct FileReport {
     pub(super) encoding: Encoding,
     pub(super) delimiter: Option<u8>,
     pub(super) keys: u64,
+    /// Covers all pairs, in their order.
+    pub(super) checksum: u32,
     /// Bytes of the longest key, and its line.
     pub(super) longest_key: (usize, u64),
     /// Bytes of the longest value, and its line.
@@ -45,6 +47,7 @@ impl FileReport {
             encoding,
             delimiter: None,
             keys: 0,
+            checksum: 0,
             longest_key: (0, 0),
             longest_value: (0, 0),
             first: Vec::new(),
@@ -60,6 +63,12 @@ impl FileReport {
 
     pub(super) fn count(&mut self, pair: &Pair) {
         self.keys += 1;
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.checksum);
+        for field in [&pair.key, &pair.value] {
+            hasher.update(&(field.len() as u64).to_le_bytes());
+            hasher.update(field);
+        }
+        self.checksum = hasher.finalize();
         self.longest_key = self.longest_key.max((pair.key.len(), pair.line));
         self.longest_value = self.longest_value.max((pair.value.len(), pair.line));
         if self.first.len() < PAIRS_SHOWN {

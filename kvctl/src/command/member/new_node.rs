@@ -1,34 +1,50 @@
 //! Prepares new nodes: gives each an id and addresses, and writes its secret bundle.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use kvd_api::names::check_address;
-use kvd_api::protocol::MemberAddress;
+use kvd_api::protocol::{MemberAddress, MemberRequest};
 use kvd_client::bootstrap;
-use kvd_client::bundle::Bundle;
-use kvd_client::client::{Greeting, MemberList};
+use kvd_client::bundle::{Bundle, JoinTerms};
+use kvd_client::client::{Client, ClientOptions, MemberList, NodeError};
 use raft_net::ClusterId;
-use raft_net::pki::Authority;
 
-use super::super::cluster;
 use super::http_ports::HttpPorts;
-use crate::cli::{Global, NewNodeArgs};
-use crate::connect::authority_file;
+use crate::cli::{Global, IdentityArgs, NewNodeArgs};
+use crate::command::authorities::Authorities;
+use crate::command::cluster;
+use crate::command::nodes::{check_answered, chosen, fault_of};
+use crate::connect::{Session, authority_file};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+
+/// How long to wait for a member that may be lost, such as the one that is replaced.
+const SILENCE: Duration = Duration::from_secs(2);
 
 /// A node that will join the cluster.
 pub(super) struct NewNode {
     pub(super) node: bootstrap::NewNode,
-    /// The file for its bundle; `None` if its certificate was issued elsewhere.
+    /// The file for its bundle; `None` if it gets a token, or has a certificate from elsewhere.
     pub(super) bundle: Option<PathBuf>,
 }
 
 impl NewNode {
     pub(super) fn member(&self) -> MemberAddress {
         self.node.member()
+    }
+
+    /// The change that adds this node, or lets it replace a member.
+    pub(super) fn request(&self, replaces: Option<&String>) -> MemberRequest {
+        match replaces {
+            None => MemberRequest::Add(self.member()),
+            Some(old) => MemberRequest::Replace {
+                old: old.clone(),
+                new: self.member(),
+            },
+        }
     }
 }
 
@@ -56,14 +72,6 @@ pub(super) async fn plan(
     global: &Global,
     table: &MemberList,
 ) -> Result<Vec<NewNode>, Fault> {
-    let given = args.bundle.len().max(args.id.len());
-    if given != nodes.len() {
-        return Err(Fault::usage(format!(
-            "there are {} new nodes, but {given} bundles or ids",
-            nodes.len()
-        ))
-        .with_help("give each new node a --bundle FILE, or the --id of a certificate it has"));
-    }
     let mut given = args
         .http
         .iter()
@@ -73,12 +81,9 @@ pub(super) async fn plan(
     let ca = authority_file(global).unwrap_or_default();
     let mut ports = HttpPorts::of(table, ca.parent().unwrap_or(Path::new("")));
     let mut planned = Vec::new();
-    for (at, text) in nodes.iter().enumerate() {
+    for text in nodes {
         let (name, address) = address_of(text).await?;
         let mut node = bootstrap::NewNode::new(&name, &address)?;
-        if let Some(id) = args.id.get(at) {
-            node.id = *id;
-        }
         let listen = match given.remove(&name) {
             Some(listen) => {
                 ports.take(node.host(), listen);
@@ -87,10 +92,7 @@ pub(super) async fn plan(
             None => ports.next(node.host()),
         };
         node.http = Some(listen);
-        planned.push(NewNode {
-            node,
-            bundle: args.bundle.get(at).cloned(),
-        });
+        planned.push(NewNode { node, bundle: None });
     }
     match given.keys().next() {
         Some(name) => Err(Fault::usage(format!(
@@ -100,57 +102,89 @@ pub(super) async fn plan(
     }
 }
 
-/// Issues certificates and writes the bundles. This happens before the cluster adds the nodes, so
-/// that it never has a member without a bundle to start it with.
-pub(super) fn write_bundles(
-    new: &[NewNode],
-    args: &NewNodeArgs,
-    global: &Global,
-    greeting: &Greeting,
-    table: &MemberList,
-) -> Result<(), Fault> {
-    if new.iter().all(|node| node.bundle.is_none()) {
-        return Ok(());
+/// Gives each node the file for its bundle, or the id in its certificate.
+pub(super) fn identify(nodes: &mut [NewNode], args: &IdentityArgs) -> Result<(), Fault> {
+    let given = args.bundle.len().max(args.id.len());
+    if given != nodes.len() {
+        return Err(Fault::usage(format!(
+            "there are {} new nodes, but {given} bundles or ids",
+            nodes.len()
+        ))
+        .with_help("give each new node a --bundle FILE, or the --id of a certificate it has"));
     }
-    let authority = authority(args, global, ClusterId(greeting.cluster))?;
-    for (at, node) in new.iter().enumerate() {
-        let Some(file) = &node.bundle else { continue };
-        let bundle = bundle(node, new, &authority, args, greeting, table)?;
-        if let Err(error) = bundle.write_file(file) {
-            return Err(remove_bundles(&new[..at], Fault::from(error)));
-        }
+    for (at, new) in nodes.iter_mut().enumerate() {
+        new.bundle = args.bundle.get(at).cloned();
+        new.node.id = args.id.get(at).copied().unwrap_or(new.node.id);
     }
     Ok(())
 }
 
-fn bundle(
-    node: &NewNode,
+/// Issues certificates and makes the bundles. This happens before the cluster adds the nodes, so
+/// that it never has a member without a bundle to start it with.
+pub(super) async fn bundles(
     new: &[NewNode],
-    authority: &Authority,
     args: &NewNodeArgs,
-    greeting: &Greeting,
+    global: &Global,
+    client: &Client,
     table: &MemberList,
-) -> Result<Bundle, Fault> {
-    let present = table.members.iter().map(|member| member.address.clone());
-    let members = present.chain(new.iter().map(NewNode::member));
-    let name = &greeting.cluster_name;
-    Ok(node
-        .node
-        .bundle(authority, name, members, true, args.days)?)
+) -> Result<Vec<Bundle>, Fault> {
+    let greeting = client.connect().await?;
+    let (cluster, name) = (ClusterId(greeting.cluster), &greeting.cluster_name);
+    let authorities = Authorities::load(cluster, &authority_file(global)?, args.ca_key.as_deref())?;
+    let bundle = |it: &NewNode| {
+        let present = table.members.iter().map(|member| member.address.clone());
+        let members = present.chain(new.iter().map(NewNode::member));
+        Ok(it
+            .node
+            .bundle(authorities.oldest(), name, members, true, args.days)?)
+    };
+    new.iter().map(bundle).collect()
 }
 
-fn authority(args: &NewNodeArgs, global: &Global, cluster: ClusterId) -> Result<Authority, Fault> {
-    let ca = authority_file(global)?;
-    let key = args.ca_key.clone();
-    let key = key.unwrap_or_else(|| ca.with_file_name("ca.key"));
-    let read = |file: &Path| {
-        fs::read_to_string(file).map_err(|error| {
-            Fault::usage(format!("{}: {error}", file.display()))
-                .with_known("a bundle needs the private key of the cluster's CA")
-                .with_help("--ca-key FILE; kvctl cluster init wrote it as ca.key")
-        })
-    };
-    Ok(Authority::from_pem(cluster, &read(&ca)?, &read(&key)?)?)
+/// The terms for new nodes: they refuse every client that a running member refuses.
+pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
+    let impatient = session.client_with(ClientOptions {
+        timeout: SILENCE,
+        ..session.options.clone()
+    });
+    let (client, mut status) = (session.client(), impatient.cluster_status().await);
+    if status.answers().next().is_none() {
+        status = client.cluster_status().await;
+    }
+    check_answered(&status, session.options.timeout)?;
+    let mut denied = BTreeSet::new();
+    for (name, node) in chosen(&status, &[])?
+        .into_iter()
+        .filter(|(_, it)| it.status.is_ok())
+    {
+        match client.deny_list(node).await {
+            Ok(entries) => denied.extend(entries),
+            Err(error @ NodeError::Older) => {
+                session.printer.note(format_args!(
+                    "note: the deny list of {name} is not copied: {error}"
+                ));
+            }
+            Err(error) => return Err(fault_of(name, &error).with_known("nothing was changed")),
+        }
+    }
+    let mut terms = JoinTerms::default();
+    terms.denied = denied.into_iter().collect();
+    Ok(terms)
+}
+
+/// Writes all bundles, or none.
+pub(super) fn write_bundles(
+    new: &[NewNode],
+    bundles: &[Bundle],
+    terms: &JoinTerms,
+) -> Result<(), Fault> {
+    for (at, (node, bundle)) in new.iter().zip(bundles).enumerate() {
+        let Some(file) = &node.bundle else { continue };
+        if let Err(error) = bundle.write_file_with(file, terms) {
+            return Err(remove_bundles(&new[..at], Fault::from(error)));
+        }
+    }
+    Ok(())
 }
 
 /// Removes the bundles after a refused change, because the nodes never became members. If the

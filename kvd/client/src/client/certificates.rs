@@ -2,40 +2,21 @@
 //! each node directly.
 
 use bytes::Bytes;
-use kvd_api::protocol::{CERTIFICATE_PROTOCOL, DENY_PROTOCOL, Refusal, Request, Response};
+use kvd_api::control::TrustChange;
+use kvd_api::protocol::{CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, DENY_PROTOCOL, Request, Response};
 
-use super::dial::{ask, reach};
-use super::error::Reachability;
-use super::{Client, NodeReport, cluster_of};
-
-/// Why a node did not return or replace its certificate.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum CertificateError {
-    /// The node could not be reached, or did not answer in time.
-    #[error("{0}")]
-    Unreachable(Reachability),
-    /// The release of the node does not know the request.
-    #[error("it runs an older release of kvd: upgrade it first")]
-    Older,
-    /// The node did not do it: it keeps its certificate or its deny list.
-    #[error("{why}")]
-    NotTaken {
-        /// What is wrong with the request, or why the file could not be written.
-        why: String,
-    },
-    /// The node refused the request.
-    #[error("{0}")]
-    Refused(Refusal),
-}
+use super::direct::{NodeError, done, refused};
+use super::{Client, NodeReport};
 
 impl Client {
     /// Returns the certificate that a node uses, in DER.
     ///
     /// # Errors
-    /// See [`CertificateError`].
-    pub async fn certificate(&self, node: &NodeReport) -> Result<Bytes, CertificateError> {
-        let answer = self.ask_node(node, Request::Certificate).await?;
+    /// See [`NodeError`].
+    pub async fn certificate(&self, node: &NodeReport) -> Result<Bytes, NodeError> {
+        let answer = self
+            .ask_node(node, CERTIFICATE_PROTOCOL, Request::Certificate)
+            .await?;
         let Response::Certificate { certificate } = answer else {
             return Err(refused(answer));
         };
@@ -47,22 +28,18 @@ impl Client {
     /// repeated.
     ///
     /// # Errors
-    /// See [`CertificateError`]. The node keeps its old certificate.
+    /// See [`NodeError`]. The node keeps its old certificate.
     pub async fn renew_certificate(
         &self,
         node: &NodeReport,
         certificate: String,
         authorities: Option<String>,
-    ) -> Result<(), CertificateError> {
+    ) -> Result<(), NodeError> {
         let request = Request::RenewCertificate {
             certificate,
             authorities,
         };
-        let answer = self.ask_node(node, request).await?;
-        let Response::Done = answer else {
-            return Err(refused(answer));
-        };
-        Ok(())
+        done(self.ask_node(node, CERTIFICATE_PROTOCOL, request).await?)
     }
 
     /// Lets a node refuse a client from now on: by its name, or by the serial number of its
@@ -70,48 +47,42 @@ impl Client {
     /// repeated.
     ///
     /// # Errors
-    /// See [`CertificateError`].
-    pub async fn deny(&self, node: &NodeReport, who: &str) -> Result<(), CertificateError> {
+    /// See [`NodeError`].
+    pub async fn deny(&self, node: &NodeReport, who: &str) -> Result<(), NodeError> {
         let who = who.to_owned();
-        let answer = self.ask_node(node, Request::Deny { who }).await?;
-        let Response::Done = answer else {
+        done(
+            self.ask_node(node, DENY_PROTOCOL, Request::Deny { who })
+                .await?,
+        )
+    }
+
+    /// Returns the names and serial numbers that a node refuses.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn deny_list(&self, node: &NodeReport) -> Result<Vec<String>, NodeError> {
+        let answer = self
+            .ask_node(node, CONTROL_PROTOCOL, Request::DenyList)
+            .await?;
+        let Response::DenyList { lines } = answer else {
             return Err(refused(answer));
         };
-        Ok(())
+        Ok(lines.lines().map(str::to_owned).collect())
     }
 
-    async fn ask_node(
+    /// Adds an authority to those that a node trusts, or removes one. When this returns, the change
+    /// is stored and in use. The call may be repeated.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn change_trust(
         &self,
         node: &NodeReport,
-        request: Request,
-    ) -> Result<Response, CertificateError> {
-        let needed = match matches!(request, Request::Deny { .. }) {
-            true => DENY_PROTOCOL,
-            false => CERTIFICATE_PROTOCOL,
-        };
-        let talk = async {
-            let reached = reach(&*self.dial, node.target(), cluster_of(&self.options)).await;
-            let (mut link, _) = reached.map_err(CertificateError::Unreachable)?;
-            if link.protocol < needed {
-                link.close().await;
-                return Err(CertificateError::Older);
-            }
-            let answer = ask(&mut link, request).await;
-            link.close().await;
-            answer.map_err(CertificateError::Unreachable)
-        };
-        let answer = tokio::time::timeout(self.options.timeout, talk).await;
-        answer.unwrap_or(Err(CertificateError::Unreachable(Reachability::TimedOut)))
+        change: TrustChange,
+    ) -> Result<(), NodeError> {
+        done(
+            self.ask_node(node, CONTROL_PROTOCOL, Request::Trust(change))
+                .await?,
+        )
     }
-}
-
-fn refused(response: Response) -> CertificateError {
-    // Any other response violates the protocol.
-    let Response::Refused(refusal) = response else {
-        return CertificateError::Refused(Refusal::Unsupported);
-    };
-    let Refusal::BadRequest { why } = refusal else {
-        return CertificateError::Refused(refusal);
-    };
-    CertificateError::NotTaken { why }
 }

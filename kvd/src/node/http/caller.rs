@@ -23,8 +23,8 @@ use crate::node::shell::principal_of;
 pub(super) enum Caller {
     /// Somebody on this machine.
     Local,
-    /// The owner of this certificate of the cluster's authorities.
-    Certificate(CertificateDer<'static>),
+    /// The owner of the first certificate in this chain, which a handshake has verified.
+    Certificate(Arc<[CertificateDer<'static>]>),
 }
 
 impl Connected<IncomingStream<'_, Bounded>> for Caller {
@@ -35,7 +35,7 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
 
 impl Connected<IncomingStream<'_, Secured>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Secured>) -> Caller {
-        Caller::Certificate(stream.io().certificate().clone())
+        Caller::Certificate(stream.io().chain().into())
     }
 }
 
@@ -43,10 +43,13 @@ impl Caller {
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
     fn principal(&self, site: &Site) -> Result<Principal, String> {
-        let Caller::Certificate(certificate) = self else {
+        let Caller::Certificate(chain) = self else {
             return Ok(Principal::new(Role::Http, "http"));
         };
-        let identity = site.endpoint.owner(certificate);
+        if site.endpoint.is_retired(chain) {
+            return Err("certificate refused: its authority was retired\n".to_owned());
+        }
+        let identity = site.endpoint.owner(&chain[0]);
         let identity = identity.map_err(|error| format!("certificate refused: {error}\n"))?;
         principal_of(&identity).ok_or_else(|| {
             "certificate refused: it is that of a node; use one of a client\n".to_owned()

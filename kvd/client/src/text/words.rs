@@ -1,11 +1,14 @@
-//! Splits a line of the shell into words. Pure.
+//! Splits a line of an interactive shell into words. Pure.
 //!
 //! A word that begins with a quote ends with the next one of the same kind, and may hold spaces.
 //! Between double quotes, `\"`, `\\`, `\n`, `\r` and `\t` are escapes. Everywhere else, quotes and
 //! backslashes are ordinary characters, so `it's` and `C:\temp` need no quotes.
 
-/// The words of a line. The error is shown to the user.
-pub(super) fn split(line: &str) -> Result<Vec<String>, String> {
+/// The words of a line.
+///
+/// # Errors
+/// A sentence for the user about a wrong quote or escape.
+pub fn split(line: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {

@@ -1,0 +1,104 @@
+//! The command line of `cert`.
+
+use std::path::PathBuf;
+
+use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use clap::{Args, Subcommand};
+
+/// The subcommands of `cert`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertVerb {
+    /// Make a certificate for a person or a program: kvctl cert issue prometheus
+    Issue(IssueArgs),
+    /// List the certificates of the authority, of this user and of all nodes: kvctl cert list
+    List,
+    /// Show the certificates in files: kvctl cert inspect admin.pem
+    Inspect {
+        /// The files, PEM.
+        #[arg(required = true, value_name = "FILE", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+        files: Vec<PathBuf>,
+    },
+    /// Let all nodes refuse a person or a program, and close their connections: kvctl cert revoke
+    /// prometheus
+    Revoke(RevokeArgs),
+    /// Renew the certificates of all nodes and of this user with the key of the CA: kvctl cert
+    /// renew
+    Renew(RenewArgs),
+    /// Stop trusting an authority that was replaced: kvctl cert retire
+    Retire(RetireArgs),
+}
+
+/// `cert issue`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Writes NAME.pem and NAME.key. The certificate may read and write data and see the status."
+)]
+pub(crate) struct IssueArgs {
+    /// Name of the person or program.
+    pub(crate) name: String,
+    /// The certificate may also administer the cluster.
+    #[arg(long)]
+    pub(crate) admin: bool,
+    /// Validity of the certificate, in days.
+    #[arg(long, value_name = "N", default_value_t = raft_net::pki::CERTIFICATE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    pub(crate) days: u32,
+    /// Private key of the cluster's CA; by default ca.key beside the CA certificate.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ca_key: Option<PathBuf>,
+    /// Directory for the files; by default the current one.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: Option<PathBuf>,
+}
+
+/// `cert revoke`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A name refuses all certificates with this name, a serial number only one of them. Nodes that are added later get the list with their bundle or token."
+)]
+pub(crate) struct RevokeArgs {
+    /// Name of the person or program, or the serial number of a certificate.
+    #[arg(value_name = "NAME|SERIAL")]
+    pub(crate) who: String,
+    /// Change nothing; print which nodes would refuse it.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+/// `cert renew`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Names and private keys do not change, and the CA's key is never sent. The nodes use their new certificates at once, without a restart."
+)]
+pub(crate) struct RenewArgs {
+    /// Validity of the new certificates, in days; by default the same as that of the present ones.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=3650))]
+    pub(crate) days: Option<u32>,
+    /// Private key of the cluster's CA; by default ca.key beside the CA certificate.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ca_key: Option<PathBuf>,
+    /// Replace the CA by one with a new key, valid for ten years; both are trusted until `cert
+    /// retire`.
+    #[arg(long, conflicts_with = "file")]
+    pub(crate) authority: bool,
+    /// Keep the key of the CA and renew only its certificate; there is nothing to retire then.
+    #[arg(long, requires = "authority")]
+    pub(crate) same_key: bool,
+    /// Renew only the certificate in this file, without contacting a node; repeated for several
+    /// files.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) file: Vec<PathBuf>,
+}
+
+/// `cert retire`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Ends the replacement that cert renew --authority began. Clients that lack the new ca.pem or a certificate of the new authority are shut out."
+)]
+pub(crate) struct RetireArgs {
+    /// Private keys of both authorities; by default ca.key beside the CA certificate.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ca_key: Option<PathBuf>,
+    /// Change nothing; print which authority would be retired on which nodes.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}

@@ -1,0 +1,43 @@
+//! Runs `kvctl` again with the global options of a command line, for the shell and for completion.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::process::Command;
+
+use clap::CommandFactory as _;
+use clap::parser::ValueSource;
+
+use crate::cli::Cli;
+
+/// Global options as environment variables, so that the options of a command override them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Inherited(Vec<(OsString, OsString)>);
+
+impl Inherited {
+    /// Adds the global options of a command line, which may be incomplete.
+    pub(crate) fn with(mut self, words: impl IntoIterator<Item = OsString>) -> Inherited {
+        let mut root = Cli::command().ignore_errors(true);
+        let Ok(matches) = root.try_get_matches_from_mut(words) else {
+            return self;
+        };
+        for arg in root.get_arguments() {
+            let id = arg.get_id().as_str();
+            if let Some(name) = arg.get_env()
+                && matches.value_source(id) == Some(ValueSource::CommandLine)
+            {
+                let values: Vec<&OsStr> = matches.get_raw(id).into_iter().flatten().collect();
+                if !values.iter().all(|value| value.is_empty()) {
+                    self.0.push((name.to_owned(), values.join(OsStr::new(","))));
+                }
+            }
+        }
+        self
+    }
+
+    /// This program, without arguments.
+    pub(crate) fn kvctl(&self) -> io::Result<Command> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.envs(self.0.iter().cloned());
+        Ok(command)
+    }
+}

@@ -1,0 +1,107 @@
+//! Requests that control one running node. They need no quorum and are not replicated.
+
+use serde::{Deserialize, Serialize};
+
+use crate::bounded::vec_at_most;
+
+/// The most configuration keys in one list of [`Reloaded`].
+const KEYS_CEILING: usize = 1024;
+
+/// What an administrator tells a node. Each order may be repeated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum NodeOrder {
+    /// Reads the configuration and the certificates again. Nothing changes if one of them is
+    /// invalid.
+    Reload,
+    /// Hands leadership over, leaves elections to other nodes, and reports that the node is not
+    /// ready. The node still votes and answers requests. A restart ends this.
+    Drain,
+    /// Ends [`NodeOrder::Drain`].
+    Undrain,
+    /// Changes what the process logs.
+    LogLevel {
+        /// A level such as `debug`, or a filter such as `info,raft_net=debug`.
+        filter: String,
+        /// The time after which the last filter without a time returns.
+        for_ms: Option<u64>,
+    },
+    /// Stops the node as SIGTERM does.
+    Stop,
+}
+
+/// The configuration keys that a reload found changed, such as `limits.value_bytes`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reloaded {
+    /// Their new values are in use.
+    #[serde(deserialize_with = "vec_at_most::<_, _, KEYS_CEILING>")]
+    pub applied: Vec<String>,
+    /// Their old values stay in use until the node restarts.
+    #[serde(deserialize_with = "vec_at_most::<_, _, KEYS_CEILING>")]
+    pub need_restart: Vec<String>,
+}
+
+/// A change of the certificate authorities that a node trusts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrustChange {
+    /// The certificate of one authority, in PEM.
+    pub authority: String,
+    /// The authority is added; otherwise it is removed.
+    pub trusted: bool,
+    /// The signature of an authority that the node trusts. Without it, an administrator could
+    /// install an authority of their own, and make certificates that outlast a revocation.
+    pub signature: bytes::Bytes,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::golden;
+    use crate::protocol::{Request, RequestFrame, Response, ResponseFrame};
+
+    #[test]
+    fn requests_and_responses_keep_their_bytes() {
+        let level = NodeOrder::LogLevel {
+            filter: "debug".into(),
+            for_ms: Some(300),
+        };
+        let orders = [
+            NodeOrder::Reload,
+            NodeOrder::Drain,
+            NodeOrder::Undrain,
+            level,
+            NodeOrder::Stop,
+        ];
+        let trust = Request::Trust(TrustChange {
+            authority: "pem".into(),
+            trusted: true,
+            signature: "signed".into(),
+        });
+        let requests = orders.map(Request::Control).into_iter();
+        let requests = requests.chain([trust, Request::DenyList]).map(|body| {
+            (
+                format!("{body:?}"),
+                RequestFrame { id: 1, body }.encode().to_vec(),
+            )
+        });
+        let responses = [
+            Response::Reloaded(Reloaded {
+                applied: vec!["a.b".into()],
+                need_restart: vec!["c.d".into()],
+            }),
+            Response::DenyList {
+                lines: "bob\n".into(),
+            },
+        ];
+        let responses = responses.map(|body| {
+            (
+                format!("{body:?}"),
+                ResponseFrame { id: 1, body }.encode().to_vec(),
+            )
+        });
+        golden::check(
+            concat!(env!("CARGO_MANIFEST_DIR"), "/src/golden/control.txt"),
+            &requests.chain(responses).collect::<Vec<_>>(),
+        );
+    }
+}

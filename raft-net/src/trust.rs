@@ -1,0 +1,100 @@
+//! Changing the trusted authorities, so that a new one can replace the old one while a cluster
+//! serves. Each change is signed by an authority that is trusted already.
+
+use rustls_pki_types::CertificateDer;
+
+use crate::credentials::{CredentialError, Credentials, parse_certificates, provider, roots_of};
+use crate::identity::ClusterId;
+
+/// Why the trusted authorities stay as they are.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TrustError {
+    /// A text is not a certificate, or the own certificate would not be valid after the change.
+    #[error("{0}")]
+    Credentials(#[from] CredentialError),
+    /// The text has more or less than one certificate.
+    #[error("the change must name exactly one authority")]
+    NotOne,
+    /// The signature is not that of a trusted authority for this change.
+    #[error("the change was not signed by a trusted authority")]
+    NotSigned,
+}
+
+/// The certificates or keys of a PEM text. Each block has the comments before it, and ends with a
+/// newline.
+#[must_use]
+pub fn pem_blocks(text: &str) -> Vec<String> {
+    let mut blocks = Vec::new();
+    let mut block = String::new();
+    for line in text.lines() {
+        block.extend([line, "\n"]);
+        if line.starts_with("-----END ") {
+            blocks.push(std::mem::take(&mut block));
+        }
+    }
+    blocks
+}
+
+/// The bytes that an authority signs. They cannot be mistaken for a certificate, which is DER.
+pub(crate) fn statement(
+    cluster: ClusterId,
+    authority: &CertificateDer<'_>,
+    trusted: bool,
+) -> Vec<u8> {
+    let verb = if trusted { "trust" } else { "distrust" };
+    [format!("kvd {verb} {cluster}\n").as_bytes(), authority].concat()
+}
+
+impl Credentials {
+    /// Adds an authority to the CA bundle `present`, or removes it, and returns the new bundle. All
+    /// are PEM. A change that is in force already needs no valid signature, so it can be repeated
+    /// after its signer was removed.
+    ///
+    /// # Errors
+    ///
+    /// See [`TrustError`].
+    pub fn change_trust(
+        &self,
+        present: &str,
+        authority: &str,
+        trusted: bool,
+        signature: &[u8],
+    ) -> Result<String, TrustError> {
+        let certificates = parse_certificates("CA", authority.as_bytes())?;
+        let ([certificate], [block]) = (&certificates[..], &pem_blocks(authority)[..]) else {
+            return Err(TrustError::NotOne);
+        };
+        // Name and key identify an authority, whose certificate may have been renewed.
+        let root = roots_of(&certificates)?.roots;
+        let (mut others, mut is_present) = (String::new(), false);
+        for block in pem_blocks(present) {
+            match roots_of(&parse_certificates("CA", block.as_bytes())?)?.roots == root {
+                true => is_present = true,
+                false => others.push_str(&block),
+            }
+        }
+        if is_present == trusted {
+            return Ok(present.to_owned());
+        }
+        let statement = statement(self.identity().cluster(), certificate, trusted);
+        if !self
+            .authorities()
+            .iter()
+            .any(|it| has_signed(it, &statement, signature))
+        {
+            return Err(TrustError::NotSigned);
+        }
+        let bundle = if trusted { others + block } else { others };
+        let authorities = parse_certificates("CA", bundle.as_bytes())?;
+        Credentials::of(authorities, self.chain(), self.key())?;
+        Ok(bundle)
+    }
+}
+
+fn has_signed(authority: &CertificateDer<'_>, statement: &[u8], signature: &[u8]) -> bool {
+    let mut algorithms = provider().signature_verification_algorithms.all.iter();
+    webpki::EndEntityCert::try_from(authority).is_ok_and(|signer| {
+        algorithms.any(|it| signer.verify_signature(*it, statement, signature).is_ok())
+    })
+}
