@@ -26,14 +26,14 @@ mod terminal;
 mod tls;
 mod wait;
 
-pub use binaries::{Binaries, binaries};
+pub use binaries::{Binaries, binaries, build_tool, run_build};
 pub use browser::open_page;
 pub use cluster::{Cluster, ClusterBuilder};
 pub use facts::machine_facts;
 pub use flood::Flood;
 pub use http::{HttpAnswer, HttpEvent, http_events, http_request};
 pub use kvctl::{Ran, run as run_command};
-pub use load::{Acknowledged, Load, client_options, dump, open_runtime};
+pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
 pub use node::NodeProcess;
 pub use page::{Typed, commands_of_chapter, commands_of_page};
 pub use ports::free_port;

@@ -1,5 +1,6 @@
 //! Builds the programs under test, once per test process.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -27,6 +28,7 @@ impl Binaries {
 }
 
 /// Builds `kvd` and `kvctl` with the profile of the running program, and returns their paths.
+/// `KVD_TEST_PROGRAMS` names a directory with programs that are built already.
 ///
 /// # Panics
 /// The build fails; its errors are shown.
@@ -44,13 +46,10 @@ pub(super) fn target_dir() -> PathBuf {
 }
 
 fn build() -> Binaries {
-    let output = build_command().output().expect("cargo runs");
-    assert!(
-        output.status.success(),
-        "cannot build the programs under test:\n{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let messages = String::from_utf8_lossy(&output.stdout);
+    if let Some(dir) = std::env::var_os("KVD_TEST_PROGRAMS") {
+        return Binaries::of_dir(dir.as_ref());
+    }
+    let messages = run_build(&mut build_command());
     Binaries {
         kvd: executable(&messages, "kvd"),
         kvctl: executable(&messages, "kvctl"),
@@ -58,7 +57,7 @@ fn build() -> Binaries {
 }
 
 fn build_command() -> Command {
-    let mut command = Command::new(env!("CARGO"));
+    let mut command = build_tool(env!("CARGO"));
     command
         .args([
             "build",
@@ -70,11 +69,17 @@ fn build_command() -> Command {
             "--message-format=json",
         ])
         .arg("--target-dir")
-        .arg(target_dir())
-        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+        .arg(target_dir());
     if !cfg!(debug_assertions) {
         command.arg("--release");
     }
+    command
+}
+
+/// A command for cargo or for a script that runs it, in the root of the workspace.
+pub fn build_tool(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
     // The variables that cargo set for this program must not reach the inner cargo. Build scripts
     // would see other values than in an ordinary build, and dependencies would be compiled again
     // each time.
@@ -87,8 +92,19 @@ fn build_command() -> Command {
     command
 }
 
+/// Runs a build without a time limit, and returns its standard output.
+///
+/// # Panics
+/// The build fails; its errors are shown.
+pub fn run_build(command: &mut Command) -> String {
+    let output = command.output().expect("the tool is installed");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?}:\n{errors}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
 /// Whether cargo sets this variable for a program that it runs.
-pub(super) fn is_set_by_cargo(name: &str) -> bool {
+fn is_set_by_cargo(name: &str) -> bool {
     name.starts_with("CARGO_PKG_")
         || name.starts_with("CARGO_BIN_")
         || name.starts_with("CARGO_MANIFEST_")

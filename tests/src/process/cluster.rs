@@ -342,6 +342,12 @@ impl Cluster {
         self.kvctl_with(words, b"")
     }
 
+    /// As [`kvctl`](Cluster::kvctl), with arguments that are separated by spaces.
+    #[must_use]
+    pub fn kvctl_line(&self, line: &str) -> Ran {
+        self.kvctl(&line.split(' ').collect::<Vec<_>>())
+    }
+
     /// Runs `kvctl` with these arguments and this standard input.
     #[must_use]
     pub fn kvctl_with(&self, words: &[&str], stdin: &[u8]) -> Ran {

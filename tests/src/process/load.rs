@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -134,6 +134,7 @@ enum Work {
 pub struct Load {
     stop: Arc<AtomicBool>,
     pulses: Arc<Pulses>,
+    clients: Vec<Client>,
     thread: Option<JoinHandle<Acknowledged>>,
 }
 
@@ -156,19 +157,38 @@ impl Load {
         Load::start(cluster, clients, Work::Count(key.to_owned()))
     }
 
+    /// As [`writing_and_reading`](Load::writing_and_reading), for a cluster that runs elsewhere.
+    #[must_use]
+    pub fn with_options(options: ClientOptions, clients: usize, prefix: &str) -> Load {
+        Load::spawn(options, clients, Work::KeysAndReads(prefix.to_owned()))
+    }
+
+    /// Gives the clients a renewed certificate.
+    pub fn use_credentials(&self, credentials: &Credentials) {
+        for client in &self.clients {
+            client.use_credentials(credentials.clone());
+        }
+    }
+
     fn start(cluster: &Cluster, clients: usize, work: Work) -> Load {
+        Load::spawn(client_options(cluster, TIMEOUT), clients, work)
+    }
+
+    fn spawn(options: ClientOptions, clients: usize, work: Work) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let pulses = Arc::new(Pulses::of(clients));
-        let options = client_options(cluster, TIMEOUT);
+        let (created, handles) = mpsc::channel();
         let shared = (stop.clone(), pulses.clone());
         let thread = std::thread::spawn(move || {
             let (stop, pulses) = shared;
-            open_runtime()
-                .block_on(LocalSet::new().run_until(run(options, clients, work, stop, pulses)))
+            open_runtime().block_on(
+                LocalSet::new().run_until(run(options, clients, work, stop, pulses, created)),
+            )
         });
         Load {
             stop,
             pulses,
+            clients: handles.iter().take(clients).collect(),
             thread: Some(thread),
         }
     }
@@ -238,6 +258,7 @@ async fn run(
     work: Work,
     stop: Arc<AtomicBool>,
     pulses: Arc<Pulses>,
+    created: mpsc::Sender<Client>,
 ) -> Acknowledged {
     let work = Rc::new(work);
     let tasks: Vec<_> = (0..clients)
@@ -247,8 +268,12 @@ async fn run(
             // Spreads the clients over the nodes.
             let endpoints = options.endpoints.len();
             options.endpoints.rotate_left(number % endpoints);
+            let client = Client::new(options);
+            created
+                .send(client.clone())
+                .expect("the load waits for its clients");
             tokio::task::spawn_local(async move {
-                one_client(options, number, &work, &stop, &pulses).await
+                one_client(client, number, &work, &stop, &pulses).await
             })
         })
         .collect();
@@ -260,13 +285,12 @@ async fn run(
 }
 
 async fn one_client(
-    options: ClientOptions,
+    client: Client,
     number: usize,
     work: &Work,
     stop: &AtomicBool,
     pulses: &Pulses,
 ) -> Acknowledged {
-    let client = Client::new(options);
     let mut outcomes = Acknowledged::default();
     let mut count = 0_u64;
     while !stop.load(Ordering::Relaxed) {
@@ -405,8 +429,17 @@ pub fn client_options(cluster: &Cluster, timeout: Duration) -> ClientOptions {
 /// It cannot be read.
 #[must_use]
 pub fn dump(cluster: &Cluster) -> Vec<KeyValue> {
+    dump_with(client_options(cluster, TIMEOUT))
+}
+
+/// As [`dump`], for a cluster that runs elsewhere.
+///
+/// # Panics
+/// It cannot be read.
+#[must_use]
+pub fn dump_with(options: ClientOptions) -> Vec<KeyValue> {
     open_runtime().block_on(async {
-        let client = Client::new(client_options(cluster, TIMEOUT));
+        let client = Client::new(options);
         let mut items: Vec<KeyValue> = Vec::new();
         loop {
             let mut query = RangeQuery::new(KeyRange::All);

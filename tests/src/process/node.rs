@@ -37,7 +37,9 @@ pub struct NodeProcess {
 }
 
 impl NodeProcess {
-    pub(super) fn new(
+    /// A node that is not started.
+    #[must_use]
+    pub fn new(
         name: String,
         dir: PathBuf,
         address: SocketAddr,
@@ -189,7 +191,7 @@ impl NodeProcess {
         self.signal(Signal::STOP);
     }
 
-    /// Sends SIGHUP, so that the node reloads its certificates.
+    /// Sends SIGHUP, so that the node reloads its configuration and its certificates.
     pub fn hang_up(&self) {
         self.signal(Signal::HUP);
     }

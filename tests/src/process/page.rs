@@ -11,13 +11,13 @@ pub struct Typed {
     pub line: String,
 }
 
-/// All commands in a chapter of `docs/recovery.md`, in order.
+/// All commands in a chapter of a page in `docs`, in order.
 ///
 /// # Panics
 /// There is no such chapter, or no command in it.
 #[must_use]
-pub fn commands_of_chapter(title: &str) -> Vec<Typed> {
-    let typed = commands(&read("recovery.md"), title);
+pub fn commands_of_chapter(file: &str, title: &str) -> Vec<Typed> {
+    let typed = commands(&read(file), title);
     assert!(!typed.is_empty(), "no commands in the chapter {title}");
     typed
 }

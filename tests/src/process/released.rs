@@ -2,10 +2,9 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::OnceLock;
 
-use super::binaries::{Binaries, is_set_by_cargo, target_dir};
+use super::binaries::{Binaries, build_tool, target_dir};
 
 /// Exit code of the build script if this checkout lacks the commits that it needs.
 const CANNOT: i32 = 3;
@@ -30,13 +29,7 @@ pub fn released(test: &str) -> Option<&'static Binaries> {
 /// Builds the programs; the error says in one line why this is impossible.
 fn build() -> Result<Binaries, String> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.ci/released-programs");
-    let mut command = Command::new(script);
-    for (name, _) in std::env::vars_os() {
-        if is_set_by_cargo(&name.to_string_lossy()) {
-            command.env_remove(name);
-        }
-    }
-    let output = command
+    let output = build_tool(script)
         .env("CARGO_TARGET_DIR", target_dir())
         .output()
         .expect("the script can be started");

@@ -1,12 +1,10 @@
 //! Tests nodes whose addresses change: they find each other again, and only `node.listen` must be
 //! edited.
 
-mod machines;
-
 use kvd_sim::process::{Cluster, eventually};
 use tempfile::TempDir;
 
-use self::machines::{Machines, with_own_network};
+use crate::machines::{Machines, with_own_network};
 
 /// The old and the new address of each of the three machines.
 const IPV4: [[&str; 2]; 3] = [

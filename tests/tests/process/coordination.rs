@@ -252,3 +252,25 @@ fn watch_is_not_held_up_by_thousands_of_waiting_ones_of_its_client() {
         assert_eq!(change.expect("in time").expect("a change").revision, 1);
     });
 }
+
+#[test]
+fn dry_runs_count_and_destroy_nothing() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let lease = cluster.kvctl_line("lease grant --ttl 1h").ok();
+    let lease = lease.trim();
+    for color in ["red", "green", "blue"] {
+        cluster
+            .kvctl_line(&format!("set color {color} --lease {lease}"))
+            .ok();
+    }
+    let plan = |line: &str| {
+        cluster
+            .kvctl_line(&format!("{line} --dry-run -o json"))
+            .json()
+    };
+    assert_eq!(plan(&format!("lease revoke {lease}"))["deleted"], 1);
+    assert_eq!(plan("compact")["dropped"], 2);
+    assert_eq!(plan("compact --max-bytes 1KiB")["max_bytes"], 1024);
+    assert_eq!(cluster.kvctl_line("get color --rev 1").ok(), "red");
+    assert_eq!(cluster.kvctl_line("get color").ok(), "blue");
+}

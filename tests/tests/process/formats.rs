@@ -1,5 +1,7 @@
 //! Runs every command of `kvctl` in every format. The manual pages tell which commands exist.
 
+mod schema;
+
 use std::collections::BTreeSet;
 
 use kvd_sim::process::{Cluster, Ran, run_command};
@@ -79,12 +81,34 @@ const LINES: &[&str] = &[
     "txn steps",
     "txn steps --explain",
     "compact --max-age 1h",
+    "compact --dry-run",
     "compact",
+    "lease revoke LEASE --dry-run",
+    "lock job -- true",
+    "shell",
+    "node reload",
+    "node log-level info --for 1m",
+    "node stop n2 --dry-run",
+    "node drain n2",
+    "node drain n2 --undo",
+    "member promote n2",
+    "cert renew --authority",
+    "cert retire --dry-run",
+    "token create --bundle SECRETS/n1.kvd",
+    "token create n9=127.0.0.1:9 --dry-run",
+    "token list",
+    "token revoke n9 --dry-run",
+    "completions bash",
 ];
 
-/// Commands that print a script or what their own command prints, whatever the format, and those
-/// that need a member that is not ready to vote.
-const OTHERS: &[&str] = &["completions", "lock", "member promote"];
+/// Commands without JSON of their own.
+const NO_SCHEMA: [&str; 3] = ["completions", "lock", "shell"];
+
+fn begins_with(line: &str, command: &str) -> bool {
+    format!("{line} ")
+        .replace('-', " ")
+        .starts_with(&format!("{command} "))
+}
 
 /// The commands with a manual page and none below them.
 fn commands(cluster: &Cluster) -> BTreeSet<String> {
@@ -117,7 +141,7 @@ fn run(cluster: &Cluster, line: &str, format: &str, number: usize) -> Ran {
     }
     let mut command = cluster.kvctl_command(&["-o", format]);
     command.args(line.split(' ')).env("EDITOR", "true");
-    run_command(command, b"")
+    run_command(command, if line == "shell" { b"version" } else { b"" })
 }
 
 /// An object with the version of the format.
@@ -129,6 +153,9 @@ fn check_object(text: &str, line: &str) {
 
 fn check_output(line: &str, format: &str, text: &str) {
     match format {
+        // These print a script, or what their own command prints.
+        _ if line.starts_with("completions") => assert!(text.contains("complete -o"), "{text}"),
+        _ if line.starts_with("lock") => assert_eq!(text, ""),
         "json" if line.starts_with("top") || line.starts_with("watch") => {
             text.lines().for_each(|it| check_object(it, line))
         }
@@ -151,14 +178,7 @@ fn check_output(line: &str, format: &str, text: &str) {
 #[test]
 fn every_command_has_every_format() {
     let cluster = Cluster::start();
-    let known = |command: &String| {
-        let mut lines = LINES.iter().chain(OTHERS);
-        lines.any(|line| {
-            format!("{line} ")
-                .replace('-', " ")
-                .starts_with(&format!("{command} "))
-        })
-    };
+    let known = |command: &String| LINES.iter().any(|line| begins_with(line, command));
     let commands = commands(&cluster);
     assert!(commands.len() > 35, "{commands:?}");
     let missing: Vec<&String> = commands.iter().filter(|it| !known(it)).collect();
@@ -173,6 +193,9 @@ fn every_command_has_every_format() {
     let formats = ["auto", "table", "plain", "json", "jsonl", "fields", "raw"];
     let mut number = 0;
     for line in LINES {
+        if *line == "token list" {
+            cluster.kvctl_line("token create n9=127.0.0.1:9").ok();
+        }
         for format in formats {
             number += 1;
             let ran = run(&cluster, line, format, number);
@@ -182,6 +205,14 @@ fn every_command_has_every_format() {
                 false => ran.expect_code(0),
             };
             check_output(line, format, &ran.text());
+            let command = commands.iter().find(|command| begins_with(line, command));
+            if let Some(command) =
+                command.filter(|it| format == "json" && !NO_SCHEMA.contains(&it.as_str()))
+            {
+                ran.text()
+                    .lines()
+                    .for_each(|object| schema::check(command, object));
+            }
         }
     }
 }

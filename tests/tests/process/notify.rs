@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::net::UnixDatagram;
+use std::path::Path;
 use std::time::Duration;
 
 use kvd_sim::process::{Cluster, NodeProcess, PATIENCE};
@@ -51,20 +52,24 @@ impl Manager {
 /// here a named pipe, which a node reads before it serves. It reads the list twice: first to check
 /// that its certificate is valid yet, and then during the start.
 fn start_slowly(node: &mut NodeProcess) -> File {
-    let list = node.dir.join("tls/deny");
+    hold_up_start(&node.dir.join("tls/deny"), || node.start())
+}
+
+/// As [`start_slowly`], for a node with this deny list.
+pub(crate) fn hold_up_start(list: &Path, start: impl FnOnce()) -> File {
     let make = || {
-        std::fs::remove_file(&list).expect("join makes an empty one");
-        let mode = Mode::RUSR | Mode::WUSR;
-        mknodat(CWD, &list, FileType::Fifo, mode, 0).expect("the test owns the directory");
+        std::fs::remove_file(list).expect("join makes an empty one");
+        let mode = Mode::RUSR | Mode::WUSR | Mode::ROTH;
+        mknodat(CWD, list, FileType::Fifo, mode, 0).expect("the test owns the directory");
     };
     make();
-    node.start();
+    start();
     // This blocks until the node opens the pipe.
-    let first = File::create(&list).expect("the test owns the file");
+    let first = File::create(list).expect("the test owns the file");
     make();
     drop(first);
-    let second = File::create(&list).expect("the test owns the file");
-    std::fs::remove_file(&list).expect("the test owns the file");
+    let second = File::create(list).expect("the test owns the file");
+    std::fs::remove_file(list).expect("the test owns the file");
     second
 }
 

@@ -1,181 +1,158 @@
-//! Tests the unit file in `deploy` with a real systemd, which runs in its own namespaces and
-//! cgroup.
+//! Tests the unit file in `deploy` with a real systemd.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::io::Write as _;
+use std::time::{Duration, Instant};
 
-use kvd_sim::process::{Cluster, PATIENCE, Ran, eventually, run_command, wait_for};
+use kvd_sim::process::{binaries, eventually};
 
-use crate::privileges::{missing, skip};
+use crate::install::follow_readme;
+use crate::notify::hold_up_start;
+use crate::site::{Site, with_site};
 
-const TOOLS: [&str; 5] = ["unshare", "nsenter", "setpriv", "ip", "systemctl"];
-const SYSTEMD: &str = "/usr/lib/systemd/systemd";
-const OWN_NAMESPACES: [&str; 9] = [
-    "--mount",
-    "--propagation=private",
-    "--pid",
-    "--fork",
-    "--kill-child",
-    "--cgroup",
-    "--uts",
-    "--ipc",
-    "--net",
-];
 /// More failures than systemd tolerates by default before it stops restarting a service.
 const FAILURES: usize = 7;
-
-/// A running systemd, which ends when this is dropped.
-struct Machine {
-    /// `unshare`, whose only child is systemd.
-    child: Child,
-    /// The process id of systemd, outside its namespace.
-    init: String,
-    cgroup: PathBuf,
-}
-
-impl Machine {
-    fn boot(cluster: &Cluster, cgroups: &Path) -> Machine {
-        let cgroup = cgroups.join(format!("kvd-test-{}", std::process::id()));
-        fs::create_dir(&cgroup).expect("root may make cgroups");
-        let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-        // The child enters the cgroup before it creates its cgroup namespace, and is killed when
-        // this thread ends.
-        let enter = r#"echo $$ >"$0/cgroup.procs" && exec setpriv --pdeathsig KILL unshare "$@""#;
-        let child = Command::new("sh")
-            .args(["-c", enter])
-            .arg(&cgroup)
-            .args(OWN_NAMESPACES)
-            .arg("sh")
-            .arg(tests.join("tests/process/unit/boot.sh"))
-            .arg(cluster.home())
-            .args([&cluster.programs.kvd, &cluster.programs.kvctl])
-            .arg(tests.join("../deploy"))
-            .arg(cluster.secrets().join("n1.kvd"))
-            .stdout(Stdio::null())
-            .stderr(
-                fs::File::create(cluster.home().join("boot.log"))
-                    .expect("the test owns the directory"),
-            )
-            .spawn();
-        let child = child.expect("a shell");
-        // Until the child has become systemd, commands would still use the files and services of
-        // this machine.
-        let init = wait_for("systemd to boot", PATIENCE, || {
-            only_child(&child, "systemd")
-        });
-        Machine {
-            child,
-            init,
-            cgroup,
-        }
-    }
-
-    /// Runs a command inside the namespaces.
-    fn run(&self, words: &[&str]) -> Ran {
-        let mut command = Command::new("nsenter");
-        command.args(["--all", "--target", &self.init]).args(words);
-        run_command(command, b"")
-    }
-
-    /// A property of the service, from `systemctl show`.
-    fn property(&self, name: &str) -> String {
-        let shown = self.run(&["systemctl", "show", "kvd", "--value", "--property", name]);
-        shown.text().trim().to_owned()
-    }
-
-    fn wait_until(&self, name: &str, value: &str) {
-        let what = format!("{name}={value}");
-        eventually(&what, || self.property(name) == value);
-    }
-}
-
-impl Drop for Machine {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("{}", self.run(&["cat", "/var/log/kvd.log"]).text());
-        }
-        // This also ends systemd, and with it all processes in its namespace.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        eventually("the end of the cgroup", || remove(&self.cgroup).is_ok());
-    }
-}
-
-/// The process id of the only child of a process, if the child already runs this program.
-fn only_child(parent: &Child, program: &str) -> Option<String> {
-    let parent = parent.id();
-    let children = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).ok()?;
-    let child = children.trim();
-    let runs = fs::read_to_string(format!("/proc/{child}/comm")).ok()?;
-    (runs.trim() == program).then(|| child.to_owned())
-}
-
-fn remove(cgroup: &Path) -> std::io::Result<()> {
-    for entry in fs::read_dir(cgroup)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            remove(&entry.path())?;
-        }
-    }
-    fs::remove_dir(cgroup)
-}
-
-/// The mount point of cgroup v2.
-fn cgroups() -> Option<PathBuf> {
-    let mounts = fs::read_to_string("/proc/self/mounts").ok()?;
-    let mut mounts = mounts.lines().map(|line| line.split(' '));
-    mounts.find_map(|mut fields| {
-        let at = fields.nth(1)?;
-        (fields.next()? == "cgroup2").then(|| PathBuf::from(at))
-    })
-}
-
-fn lacks() -> Option<String> {
-    if let Some(missing) = missing(&TOOLS) {
-        return Some(missing);
-    }
-    if !Path::new(SYSTEMD).exists() {
-        return Some("there is no systemd".to_owned());
-    }
-    let mut trial = Command::new("unshare");
-    trial.args(OWN_NAMESPACES).arg("true");
-    let trial = run_command(trial, b"");
-    (trial.code != 0).then_some(trial.stderr)
-}
+const STORAGE_DELAY: Duration = Duration::from_secs(30);
+/// Longer than the interval at which a starting node asks for more time.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
 fn unit_restarts_what_failed_without_end_and_not_what_a_restart_cannot_mend() {
-    let name = "unit";
-    if let Some(why) = lacks() {
-        return skip(name, &why);
-    }
-    let Some(cgroups) = cgroups() else {
-        return skip(name, "there are no cgroups of version 2");
-    };
-    let cluster = Cluster::builder().nodes(1).not_started().build();
-    let machine = Machine::boot(&cluster, &cgroups);
-    machine.wait_until("ActiveState", "active");
-    let written = machine.run(&["kvctl", "set", "color", "red", "--timeout", "60s"]);
-    written.ok();
-    for failures in 1..=FAILURES {
-        machine
-            .run(&["systemctl", "kill", "--signal=KILL", "kvd"])
-            .ok();
-        machine.wait_until("NRestarts", &failures.to_string());
-        machine.wait_until("ActiveState", "active");
-    }
-    machine.run(&["systemctl", "reload", "kvd"]).ok();
-    let read = machine.run(&["kvctl", "get", "color", "--timeout", "60s"]);
-    assert_eq!(read.ok(), "red");
+    let name = "unit::unit_restarts_what_failed_without_end_and_not_what_a_restart_cannot_mend";
+    with_site(name, |site| {
+        site.provide(binaries(), "bin");
+        let run = |line| site.run("n1", line).ok();
+        run("kvctl cluster init one n1=127.0.0.1:7400; kvd install; kvd join one/n1.kvd --start");
+        run("kvctl set color red --timeout 60s");
+        for failures in 1..=FAILURES {
+            run("kill -KILL $(systemctl show kvd --value --property MainPID)");
+            site.wait_until("n1", "NRestarts", &failures.to_string());
+            site.wait_until("n1", "ActiveState", "active");
+        }
+        run("systemctl reload kvd");
+        assert_eq!(run("kvctl get color --timeout 60s"), "red");
 
-    machine
-        .run(&["sh", "-c", "echo unknown = 1 >>/etc/kvd/kvd.toml"])
+        run("echo unknown = 1 >>/etc/kvd/kvd.toml");
+        run("kill -KILL $(systemctl show kvd --value --property MainPID)");
+        site.wait_until("n1", "ActiveState", "failed");
+        assert_eq!(site.property("n1", "ExecMainStatus"), "78");
+        assert_eq!(site.property("n1", "NRestarts"), (FAILURES + 1).to_string());
+    });
+}
+
+#[test]
+fn unit_reloads_hands_over_and_survives_hangs_and_slow_starts() {
+    with_site(
+        "unit::unit_reloads_hands_over_and_survives_hangs_and_slow_starts",
+        |site| {
+            // `kvd join --start` returns on n1 before n2 exists: a node is ready without a quorum.
+            follow_readme(site, binaries());
+            check_reload(site);
+            check_stop(site);
+            let begun = start_without_storage(site);
+            check_watchdog(site);
+            check_long_start(site);
+            check_late_storage(site, begun);
+            site.run("admin", "kvctl health --wait 60s --require-all")
+                .ok();
+            assert_eq!(site.run("n3", "kvctl get color --timeout 60s").ok(), "red");
+        },
+    );
+}
+
+fn override_unit(site: &Site, name: &str, setting: &str) {
+    let file = "/etc/systemd/system/kvd.service.d/test.conf";
+    site.run(
+        name,
+        &format!("echo {setting} >>{file}; systemctl daemon-reload"),
+    )
+    .ok();
+}
+
+fn check_reload(site: &Site) {
+    let run = |line| site.run("n1", line);
+    let pid = site.property("n1", "MainPID");
+    run("printf '[limits]\\nvalue_bytes = 4\\n' >>/etc/kvd/kvd.toml; systemctl reload kvd").ok();
+    run("kvctl set color yellow").expect_code(7);
+    run("sed -i s/value_bytes/value_bites/ /etc/kvd/kvd.toml; systemctl reload kvd").expect_code(1);
+    run("kvctl set color yellow").expect_code(7);
+    run("sed -i /value_bites/d /etc/kvd/kvd.toml; systemctl reload kvd").ok();
+    assert_eq!(site.property("n1", "MainPID"), pid);
+}
+
+/// n3 leads and is stopped.
+fn check_stop(site: &Site) {
+    site.run("admin", "kvctl leader transfer n3 --timeout 60s")
         .ok();
-    machine
-        .run(&["systemctl", "kill", "--signal=KILL", "kvd"])
+    site.run("n3", "systemctl stop kvd").ok();
+    assert_eq!(site.property("n3", "Result"), "success");
+    // Only a node that has handed over lives to see its successor.
+    let events = site
+        .run("n3", "kvctl events --data-dir /var/lib/kvd -o jsonl")
         .ok();
-    machine.wait_until("ActiveState", "failed");
-    assert_eq!(machine.property("ExecMainStatus"), "78");
-    assert_eq!(machine.property("NRestarts"), (FAILURES + 1).to_string());
+    let (_, after) = events.rsplit_once(r#""stopping""#).expect("it was stopped");
+    assert!(
+        [r#""leader":"n1""#, r#""leader":"n2""#]
+            .iter()
+            .any(|it| after.contains(it)),
+        "{after}"
+    );
+}
+
+fn start_without_storage(site: &Site) -> Instant {
+    override_unit(
+        site,
+        "n3",
+        &format!("TimeoutStartSec={}", START_TIMEOUT.as_secs()),
+    );
+    site.run(
+        "n3",
+        "mv /var/lib/kvd /var/lib/late; systemctl start --no-block kvd",
+    )
+    .ok();
+    Instant::now()
+}
+
+fn check_late_storage(site: &Site, begun: Instant) {
+    eventually("the storage to be due", || begun.elapsed() >= STORAGE_DELAY);
+    let status = site.property("n3", "StatusText");
+    assert!(status.contains("is its disk mounted?"), "{status}");
+    site.run("n3", "mount --bind /var/lib/late /var/lib/kvd")
+        .ok();
+    site.wait_until("n3", "ActiveState", "active");
+    assert_eq!(site.property("n3", "NRestarts"), "0");
+    // n1 has answered its watchdog meanwhile.
+    assert_eq!(site.property("n1", "NRestarts"), "1");
+}
+
+fn check_watchdog(site: &Site) {
+    override_unit(site, "n1", "WatchdogSec=8");
+    site.run(
+        "n1",
+        "systemctl restart kvd; systemctl kill --signal=STOP kvd",
+    )
+    .ok();
+    site.wait_until("n1", "NRestarts", "1");
+    site.wait_until("n1", "ActiveState", "active");
+}
+
+/// n2 reads for longer than its start may take.
+fn check_long_start(site: &Site) {
+    override_unit(
+        site,
+        "n2",
+        &format!("TimeoutStartSec={}", START_TIMEOUT.as_secs()),
+    );
+    site.run("n2", "systemctl stop kvd").ok();
+    let start = || drop(site.run("n2", "systemctl start --no-block kvd").ok());
+    let mut list = hold_up_start(&site.file("n2", "/etc/kvd/tls/deny"), start);
+    let begun = Instant::now();
+    eventually("the timeout to pass", || {
+        list.write_all(&b"# nobody\n".repeat(100))
+            .expect("the node reads");
+        begun.elapsed() > START_TIMEOUT * 3 / 2
+    });
+    assert_eq!(site.property("n2", "ActiveState"), "activating");
+    drop(list);
+    site.wait_until("n2", "ActiveState", "active");
+    assert_eq!(site.property("n2", "NRestarts"), "0");
 }

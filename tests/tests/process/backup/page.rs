@@ -91,7 +91,7 @@ fn page_leads_from_a_backup_to_a_new_cluster() {
         cluster,
         strange: Vec::new(),
     };
-    for typed in commands_of_chapter("Back up and restore") {
+    for typed in commands_of_chapter("recovery.md", "Back up and restore") {
         operator.carry_out(typed);
     }
     assert_eq!(

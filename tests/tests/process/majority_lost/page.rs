@@ -56,7 +56,7 @@ fn page_leads_from_one_server_back_to_three() {
         std::fs::remove_dir_all(&cluster.nodes[node].dir).expect("the test owns the directory");
     }
     cluster.nodes.truncate(1);
-    for typed in commands_of_chapter("A majority is lost") {
+    for typed in commands_of_chapter("recovery.md", "A majority is lost") {
         let is_known = carry_out(&mut cluster, &typed);
         assert!(is_known, "this test does not know {typed:?}");
     }

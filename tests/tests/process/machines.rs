@@ -5,13 +5,14 @@
 //! namespaces, and they disappear with the processes of the test, even if these are killed.
 
 use std::fs;
-use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kvd_sim::process::{Cluster, binaries, run_command};
+
+use crate::privileges::{missing, skip};
 
 /// Programs that this needs, besides root.
 const TOOLS: [&str; 5] = ["ip", "mount", "nsenter", "sh", "unshare"];
@@ -22,16 +23,19 @@ const INSIDE: &str = "KVD_TEST_OWN_NETWORK";
 /// Port of every node.
 const PORT: u16 = 7400;
 
+/// Whether this process runs inside the namespaces.
+pub(crate) fn is_inside() -> bool {
+    std::env::var_os(INSIDE).is_some()
+}
+
 /// Runs the test with this name in its own network namespace. If this is impossible, the test is
 /// skipped with a message.
-pub(super) fn with_own_network(name: &str, test: impl FnOnce()) {
-    if std::env::var_os(INSIDE).is_some() {
+pub(crate) fn with_own_network(name: &str, test: impl FnOnce()) {
+    if is_inside() {
         return test();
     }
-    if let Some(missing) = missing() {
-        // Written directly, because the test harness captures `eprintln!`.
-        let _ = writeln!(std::io::stderr(), "{name}: skipped: {missing}");
-        return;
+    if let Some(why) = lacks() {
+        return skip(name, &why);
     }
     // Built before, because cargo may not work inside the namespaces.
     binaries();
@@ -46,14 +50,9 @@ pub(super) fn with_own_network(name: &str, test: impl FnOnce()) {
 }
 
 /// What is missing on this machine, or for this user.
-fn missing() -> Option<String> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("not root".to_owned());
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_there = |tool: &&str| std::env::split_paths(&path).any(|dir| dir.join(tool).is_file());
-    if let Some(tool) = TOOLS.iter().find(|tool| !is_there(tool)) {
-        return Some(format!("there is no {tool}"));
+fn lacks() -> Option<String> {
+    if let Some(missing) = missing(&TOOLS) {
+        return Some(missing);
     }
     let mut trial = private_network();
     trial.args([
@@ -81,7 +80,7 @@ fn run(line: &str) {
 
 /// Machines `n1`, `n2`... on one network, to which the test itself is connected too.
 #[derive(Debug)]
-pub(super) struct Machines {
+pub(crate) struct Machines {
     /// The file that replaces `/etc/hosts`.
     hosts: PathBuf,
     addresses: Vec<Vec<IpAddr>>,
@@ -89,12 +88,14 @@ pub(super) struct Machines {
 
 impl Machines {
     /// Creates machines without addresses.
-    pub(super) fn new(count: usize, dir: &Path) -> Machines {
+    pub(crate) fn new(count: usize, dir: &Path) -> Machines {
         run("mount -t tmpfs none /run");
         run("ip link set lo up");
         run("ip link add lan type bridge");
         run("ip link set lan up");
         run("ip addr add 10.7.255.1/16 dev lan");
+        // The network of the documentation.
+        run("ip addr add 10.0.255.1/16 dev lan");
         run("ip addr add fd07::ffff/64 dev lan nodad");
         for number in 1..=count {
             let name = format!("n{number}");
@@ -116,7 +117,7 @@ impl Machines {
     }
 
     /// Sets the addresses of a machine, and what its name resolves to.
-    pub(super) fn place(&mut self, machine: usize, addresses: &[&str]) {
+    pub(crate) fn place(&mut self, machine: usize, addresses: &[&str]) {
         let name = format!("n{}", machine + 1);
         run(&format!("ip -n {name} addr flush dev eth0 scope global"));
         let parse = |text: &&str| text.parse::<IpAddr>().expect("an address");
@@ -139,12 +140,12 @@ impl Machines {
     }
 
     /// The address of the node on this machine: the first address of the machine.
-    pub(super) fn address(&self, machine: usize) -> SocketAddr {
+    pub(crate) fn address(&self, machine: usize) -> SocketAddr {
         SocketAddr::new(self.addresses[machine][0], PORT)
     }
 
     /// Makes the nodes of a cluster start on these machines.
-    pub(super) fn house(&self, cluster: &mut Cluster) {
+    pub(crate) fn house(&self, cluster: &mut Cluster) {
         for (at, node) in cluster.nodes.iter_mut().enumerate() {
             let script = node.dir.with_extension("sh");
             let text = format!(

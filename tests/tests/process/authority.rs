@@ -1,0 +1,111 @@
+//! Replaces the authority of a running cluster.
+
+use std::fs;
+
+use kvd::client::Client;
+use kvd_sim::process::{Cluster, PATIENCE, client_options, open_runtime};
+use raft_net::pem_blocks;
+
+/// The exit codes of a request of a client to each node.
+fn codes(cluster: &Cluster, name: &str, ca: &str) -> Vec<i32> {
+    let code = |address| {
+        let line = format!(
+            "-e {address} --ca {ca} --cert {name}.pem --key {name}.key ls --consistency local"
+        );
+        cluster.kvctl_line(&line).code
+    };
+    cluster
+        .nodes
+        .iter()
+        .map(|node| code(node.address))
+        .collect()
+}
+
+fn trusted_by_nodes(cluster: &Cluster) -> Vec<String> {
+    let files = cluster.nodes.iter().map(|node| node.dir.join("tls/ca.pem"));
+    files
+        .map(|file| fs::read_to_string(file).expect("joined"))
+        .collect()
+}
+
+#[test]
+fn both_authorities_are_valid_until_the_old_one_is_retired() {
+    let mut cluster = Cluster::builder().nodes(2).build();
+    let keep = |cluster: &Cluster, name| {
+        fs::write(cluster.home().join(name), cluster.secret("ca.pem")).expect("a file")
+    };
+    cluster.kvctl_line("cert issue forgotten").ok();
+    cluster.kvctl_line("cert issue moved").ok();
+    cluster.kvctl_line("cert retire").expect_code(1);
+    keep(&cluster, "old.pem");
+    let old_key = cluster.secret("ca.key");
+
+    cluster.kvctl_line("cert renew --authority").ok();
+    cluster.kvctl_line("cert renew --authority").ok();
+    assert_eq!(pem_blocks(&cluster.secret("ca.pem")).len(), 2);
+    keep(&cluster, "both.pem");
+    cluster.kvctl_line("cert renew --file moved.pem").ok();
+    cluster.add_node("n3", &["add"]);
+    cluster.wait_converged();
+    cluster.kvctl_line("cert retire --dry-run").ok();
+    assert_eq!(codes(&cluster, "forgotten", "old.pem"), [0; 3]);
+    assert_eq!(codes(&cluster, "moved", "both.pem"), [0; 3]);
+
+    cluster.kvctl_line("cert retire").ok();
+    assert_eq!(codes(&cluster, "forgotten", "both.pem"), [6; 3]);
+    assert_eq!(codes(&cluster, "moved", "both.pem"), [0; 3]);
+    assert!(!cluster.secret("ca.key").contains(&old_key));
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.start_all();
+    cluster.kvctl_line("health --wait 60s --require-all").ok();
+}
+
+#[test]
+fn open_connection_ends_with_its_authority() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let options = client_options(&cluster, PATIENCE / 6);
+    open_runtime().block_on(async {
+        let [forgotten, moved] = [(); 2].map(|()| Client::new(options.clone()));
+        cluster.kvctl_line("cert renew --authority").ok();
+        for client in [&forgotten, &moved] {
+            client.put("color", "red").await.expect("both are valid");
+        }
+        let new = client_options(&cluster, PATIENCE).credentials;
+        moved.use_credentials(new.expect("renewed"));
+        cluster.kvctl_line("cert retire").ok();
+        forgotten
+            .get("color")
+            .await
+            .expect_err("its connection is closed");
+        moved.get("color").await.expect("it connects again");
+    });
+}
+
+#[test]
+fn interrupted_replacement_is_completed_by_the_same_command() {
+    let mut cluster = Cluster::start();
+    let before = trusted_by_nodes(&cluster);
+    cluster.nodes[2].stop();
+    cluster.kvctl_line("cert renew --authority").expect_code(3);
+    assert_eq!(trusted_by_nodes(&cluster), before);
+    cluster.nodes[2].start();
+    cluster.nodes[2].wait_listening();
+
+    // A directory in the place of its temporary file keeps n2 from storing a change.
+    let interrupt = |line: &str, file: &str| {
+        let obstacle = cluster.nodes[1].dir.join(format!("tls/{file}.tmp"));
+        fs::create_dir(&obstacle).expect("the test owns the directory");
+        let ran = cluster.kvctl_line(line);
+        assert!(ran.code != 0 && ran.stderr.contains(file), "{ran:?}");
+        cluster.kvctl_line("health --wait 60s --require-all").ok();
+        fs::remove_dir(obstacle).expect("it was created");
+    };
+    interrupt("cert renew --authority", "ca.pem");
+    cluster.kvctl_line("cert renew --authority").ok();
+    assert_eq!(trusted_by_nodes(&cluster), [&*cluster.secret("ca.pem"); 3]);
+    interrupt("cert retire", "node.pem");
+    interrupt("cert retire", "ca.pem");
+    cluster.kvctl_line("cert retire").ok();
+    assert_eq!(trusted_by_nodes(&cluster), [&*cluster.secret("ca.pem"); 3]);
+    assert_eq!(pem_blocks(&cluster.secret("ca.pem")).len(), 1);
+}

@@ -1,0 +1,115 @@
+//! Adds nodes with tokens.
+
+use std::net::SocketAddr;
+use std::time::{Duration, SystemTime};
+
+use kvd::bundle::Bundle;
+use kvd_sim::process::{Cluster, NodeProcess, PATIENCE, Ran, eventually, free_port, run_command};
+use raft_net::pki::{Validity, read_certificate};
+
+/// Adds n2, and returns it with its token.
+fn create(cluster: &Cluster, ttl: &str) -> (NodeProcess, String) {
+    let [address, http] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], free_port())));
+    let token = cluster
+        .kvctl_line(&format!(
+            "token create n2={address} --http n2={http} --ttl {ttl}"
+        ))
+        .ok();
+    assert_eq!(token.lines().count(), 1, "{token}");
+    let (dir, program) = (cluster.home().join("n2"), cluster.programs.kvd.clone());
+    (
+        NodeProcess::new("n2".to_owned(), dir, address, http, program),
+        token,
+    )
+}
+
+fn join(cluster: &Cluster, token: &str) -> Ran {
+    cluster.kvd(&["join", "--token", token, "--dir", "n2"])
+}
+
+#[test]
+fn node_joins_with_a_token_and_refuses_revoked_clients() {
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("cert issue robot").ok();
+    cluster.kvctl_line("cert revoke robot").ok();
+    let (mut node, token) = create(&cluster, "1h");
+    let listed = cluster.kvctl_line("token list").ok();
+    assert!(
+        listed.starts_with(&format!("n2\t{}\twaiting\t2", node.address)),
+        "{listed}"
+    );
+    run_command(
+        cluster.kvd_command(&["join", "--token", "-", "--dir", "n2"]),
+        token.as_bytes(),
+    )
+    .ok();
+    node.start();
+    eventually("n2 to vote", || {
+        cluster
+            .kvctl_line("health")
+            .text()
+            .contains("2 of 2 voters")
+    });
+    assert_eq!(cluster.kvctl_line("token list").ok(), "");
+    cluster.kvctl_line("token revoke n2").expect_code(1);
+    let robot = format!("-e {} --cert robot.pem --key robot.key ls", node.address);
+    cluster.kvctl_line(&robot).expect_code(6);
+}
+
+#[test]
+fn cluster_refuses_the_node_of_a_revoked_token() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let (mut node, token) = create(&cluster, "1h");
+    cluster.kvctl_line("token revoke n2 --dry-run").ok();
+    cluster.kvctl_line("token revoke n2").ok();
+    join(&cluster, &token).ok();
+    node.start();
+    assert_eq!(node.wait_exit(PATIENCE).code(), Some(67));
+}
+
+#[test]
+fn unusable_tokens_and_bundles_change_nothing() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let (node, token) = create(&cluster, "1ms");
+    assert!(cluster.kvctl_line("token list").ok().contains("expired"));
+    let refused = |ran: Ran, words: &[&str]| {
+        let message = ran.expect_code(78).stderr;
+        assert!(words.iter().all(|word| message.contains(word)), "{message}");
+        assert!(!message.contains(&token[..40]), "a secret is printed");
+        assert!(!node.dir.exists());
+    };
+    refused(join(&cluster, &token), &["the token expired"]);
+    refused(join(&cluster, &token[..900]), &["copy it again"]);
+    refused(cluster.kvd(&["join", &token, "--dir", "n2"]), &["--token"]);
+
+    let (good, _) = Bundle::from_token(&token).expect("a token");
+    let day = Duration::from_secs(86_400);
+    let past = Validity {
+        not_before: SystemTime::now() - 2 * day,
+        not_after: SystemTime::now() - day,
+    };
+    let certificate = read_certificate(&good.cert_pem).expect("a certificate");
+    let cert_pem = cluster
+        .authority()
+        .renew(&certificate, past)
+        .expect("signed");
+    let expired = Bundle {
+        cert_pem,
+        ..good.clone()
+    };
+    let other = cluster
+        .authority()
+        .issue_node("n9", 9, 1, &[])
+        .expect("signed");
+    let foreign = Bundle {
+        cert_pem: other.cert_pem,
+        key_pem: other.key_pem,
+        ..good
+    };
+    for (bundle, file, why) in [(expired, "a.kvd", "expired"), (foreign, "b.kvd", "node/n9")] {
+        bundle
+            .write_file(&cluster.home().join(file))
+            .expect("a new file");
+        refused(cluster.kvd(&["join", file, "--dir", "n2"]), &[file, why]);
+    }
+}
