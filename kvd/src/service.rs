@@ -64,12 +64,11 @@ pub(crate) fn run(
         .map_err(|error| Failure::new(ExitCode::CannotStart, error))?;
     let mut signals = runtime.block_on(async { Signals::catch() })?;
     raise_descriptor_limit();
-    if !runtime.block_on(wait_for_mount(
-        &config.node.data,
-        wait_for_data,
-        &mut signals,
-    )) || !runtime.block_on(has_valid_certificate(&config.tls.dir, &mut signals))
-    {
+    let may_start = runtime.block_on(async {
+        wait_for_mount(&config.node.data, wait_for_data, &mut signals).await
+            && has_valid_certificate(&config.tls.dir, &mut signals).await
+    });
+    if !may_start {
         return Ok(Ended::Stopped);
     }
     let name = config.node.name.clone();

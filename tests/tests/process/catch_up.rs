@@ -14,10 +14,16 @@ const VALUE_BYTES: usize = 1 << 10;
 const HISTORY_BYTES: u64 = MIB;
 
 fn small_log() -> Cluster {
-    small_segments()
+    let cluster = small_segments()
         .set("log", "max_bytes", "1MiB")
         .set("snapshot", "every_bytes", "256KiB")
-        .build()
+        .build();
+    // A full log refuses writes that wait for a snapshot for more than a second. With all past
+    // revisions, a snapshot takes that long on a busy machine.
+    cluster
+        .kvctl_line("compact --max-bytes 256KiB --timeout 60s")
+        .ok();
+    cluster
 }
 
 /// Overwrites the same keys with this number of bytes in total.
