@@ -609,7 +609,7 @@ impl Driver {
         replica.now += 1;
         let age = replica.syncs.age_ticks(replica.now);
         replica.node.report_sync_age(age);
-        replica.space.tick(self.snapshots.is_writing());
+        replica.space.tick(replica.now, self.snapshots.is_writing());
         replica.report_room();
         // A removed node that lacks the entry which says so would stand for election for ever.
         if !replica.is_removed() && replica.second_history.is_none() {

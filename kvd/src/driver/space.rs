@@ -1,7 +1,7 @@
 //! The space in the log that a leader may propose into, and what a node does when there is none.
 //!
 //! ```text
-//!              the log says full                    for 200 ms, snapshots apart
+//!              full, or a write starves             for 200 ms, snapshots apart
 //!   has room ---------------------> snapshot ordered -------------------------> lacks room
 //!      ^                                  |                                         |
 //!      +----------------------------------+------------- the log has room ----------+
@@ -25,8 +25,8 @@ pub(super) const ENTRY_OVERHEAD_BYTES: u64 = 256;
 /// Ticks after which missing room is more than a segment that is just being prepared.
 const STARVED_TICKS: u64 = 100;
 
-/// Ticks after which a full log is not expected to get room by itself any more. Not counted while a
-/// snapshot is being written, after which the log can be purged.
+/// Ticks after which a log that is full, or starves a write, is not expected to get room by itself
+/// any more. Not counted while a snapshot is being written, after which the log can be purged.
 const FULL_TICKS: u64 = 20;
 
 /// Ticks after which a part that a full log has been given waits for room, and not just for its
@@ -46,6 +46,9 @@ pub(super) struct LogSpace {
     full_ticks: u64,
     /// Since which tick a write waits that has no room.
     starved_since: Option<u64>,
+    /// For how long beyond [`STARVED_TICKS`], without the time in which a snapshot was being
+    /// written.
+    overdue_ticks: u64,
     /// Writes have waited for room in vain, and none has come since then.
     lacks_room: bool,
     /// What the core knows.
@@ -61,6 +64,7 @@ impl LogSpace {
             full: report.full,
             full_ticks: 0,
             starved_since: None,
+            overdue_ticks: 0,
             lacks_room: false,
             reported_lack: false,
         }
@@ -70,6 +74,7 @@ impl LogSpace {
     pub(super) fn report(&mut self, report: &LogReport) -> bool {
         if report.prepared_bytes > self.prepared {
             self.lacks_room = false;
+            self.overdue_ticks = 0;
         }
         self.prepared = report.prepared_bytes;
         let was_full = std::mem::replace(&mut self.full, report.full);
@@ -100,19 +105,22 @@ impl LogSpace {
     }
 
     /// One tick has gone by.
-    pub(super) fn tick(&mut self, is_writing_snapshot: bool) {
-        if self.full && !is_writing_snapshot {
-            self.full_ticks += 1;
+    pub(super) fn tick(&mut self, now: u64, is_writing_snapshot: bool) {
+        if !is_writing_snapshot {
+            self.full_ticks += u64::from(self.full);
+            self.overdue_ticks += u64::from(self.has_starved(now));
         }
     }
 
     /// Notes at each turn of a leader whether a write waits that has no room.
     pub(super) fn note_starved(&mut self, starved: bool, now: u64) {
-        self.starved_since = match starved {
-            true => self.starved_since.or(Some(now)),
-            false => None,
-        };
-        self.lacks_room |= self.has_starved(now);
+        if starved {
+            self.starved_since.get_or_insert(now);
+            self.lacks_room |= self.overdue_ticks >= FULL_TICKS;
+        } else {
+            self.starved_since = None;
+            self.overdue_ticks = 0;
+        }
     }
 
     /// Whether writes have waited for so long that it is not just the next segment being prepared.

@@ -115,6 +115,8 @@ fn leader_that_lacks_space_says_so_until_there_is_some() {
     world.tick(1, 90);
     assert!(world.is_unanswered(write));
     world.tick(1, 20);
+    world.snapshot_written(1, None);
+    world.tick(1, 25);
     assert_eq!(
         world.refusal(write),
         &Refusal::NoSpace,
@@ -131,6 +133,29 @@ fn leader_that_lacks_space_says_so_until_there_is_some() {
     world.turn(1);
     world.sync(1);
     world.written(write);
+}
+
+/// The log has reached its limit, or has too little left for this write. The disk has room.
+#[test]
+fn write_waits_for_a_slow_snapshot_that_makes_room() {
+    for is_full in [true, false] {
+        let mut world = held_leader(0);
+        world.node_mut(1).disk.full = is_full;
+        world.look(1);
+        let write = world.write(1, Write::bare(put("k", "v")).within(1000));
+        world.turn(1);
+        world.tick(1, 500);
+        assert_eq!(world.answer(write), None, "full: {is_full}");
+        world.snapshot_written(1, None);
+        world.tick(1, 5);
+
+        world.node_mut(1).disk.full = false;
+        world.node_mut(1).disk.prepared_bytes = 1 << 20;
+        world.look(1);
+        world.turn(1);
+        world.sync(1);
+        world.written(write);
+    }
 }
 
 #[test]
