@@ -3,6 +3,8 @@
 //! Each has one request in flight, sends it again through another node if no answer comes, and
 //! records what it was told. `verdict` compares that with the log.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use kvd::kv::command::{Command, CommandResult, KeyRange, Op, OpResult, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
@@ -24,7 +26,7 @@ const TIMEOUT_MS: u32 = 1_000;
 /// Pause after a refusal, and between two looks at the lock.
 const PAUSE_US: Us = 50_000;
 /// Times to live of the leases.
-const TTL_MS: std::ops::Range<u64> = 1_000..3_000;
+const TTL_MS: Range<u64> = 1_000..3_000;
 
 /// The key that only the holder of the lock writes.
 pub(super) const GUARDED: &str = "guarded";
@@ -53,8 +55,8 @@ enum Task {
 #[derive(Debug)]
 pub(super) struct Watched {
     pub(super) range: KeyRange,
-    /// The first revision that it wants.
-    pub(super) begun: u64,
+    /// Revisions that it skipped, because it was told that they are not kept.
+    pub(super) skipped: Vec<Range<u64>>,
     pub(super) next: Position,
     pub(super) changes: Vec<KeyChange>,
 }
@@ -103,7 +105,7 @@ impl Actor {
         };
         let task = Task::Watch(Watched {
             range,
-            begun: 1,
+            skipped: Vec::new(),
             next: Position::at(1),
             changes: Vec::new(),
         });
@@ -193,12 +195,7 @@ impl Actor {
         if let (Task::Watch(watched), Response::Refused(Refusal::NoSuchRevision { oldest, .. })) =
             (&mut self.task, &response)
         {
-            // The cluster may have written something before all its members could keep a history.
-            assert!(
-                watched.next == Position::at(1),
-                "the history of {watched:?} is gone"
-            );
-            watched.begun = *oldest;
+            watched.skipped.push(watched.next.revision..*oldest);
             watched.next = Position::at(*oldest);
         }
         if let Response::Refused(refusal) = &response

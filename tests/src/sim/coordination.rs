@@ -106,7 +106,10 @@ fn check_watched(watched: &Watched, revisions: &Revisions) -> Result<(), Violati
     let bounds = watched.range.bounds();
     let received_until = watched.next.revision;
     let mut received = watched.changes.iter().peekable();
-    for (revision, changes) in revisions.range(watched.begun..received_until) {
+    for (revision, changes) in revisions.range(..received_until) {
+        if watched.skipped.iter().any(|it| it.contains(revision)) {
+            continue;
+        }
         let expected = changes.values().filter(|it| bounds.contains(&it.key));
         let mut expected: BTreeMap<&Bytes, &KeyChange> =
             expected.map(|change| (&change.key, change)).collect();

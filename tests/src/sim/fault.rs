@@ -160,6 +160,11 @@ pub enum Fault {
         /// The machine.
         node: Place,
     },
+    /// The leader is asked to drop past revisions.
+    Compact {
+        /// Number of revisions before the newest one that are kept.
+        kept: u64,
+    },
     /// The process is killed, and records of its log are damaged while it is down. Only records are
     /// chosen whose index modulo the number of machines is this machine's number, so every entry is
     /// damaged on one machine at most. Nothing is damaged unless the last leader had several
@@ -254,6 +259,7 @@ impl Fault {
             Fault::ClockJump { .. }
             | Fault::Transfer { .. }
             | Fault::DiscardLog { .. }
+            | Fault::Compact { .. }
             | Fault::Add { .. }
             | Fault::Remove { .. }
             | Fault::Replace { .. }
@@ -289,6 +295,7 @@ impl Fault {
             | Fault::Loss { .. }
             | Fault::Transfer { .. }
             | Fault::DiscardLog { .. }
+            | Fault::Compact { .. }
             | Fault::Add { .. }
             | Fault::Remove { .. }
             | Fault::Replace { .. }
@@ -325,7 +332,10 @@ impl Fault {
             Fault::Transfer { to } => vec![to],
             Fault::Split { side, .. } => places(side).collect(),
             Fault::Members { add, remove } => places(add | remove).collect(),
-            Fault::Blackout { .. } | Fault::Loss { .. } | Fault::LoseAnswers { .. } => Vec::new(),
+            Fault::Blackout { .. }
+            | Fault::Loss { .. }
+            | Fault::Compact { .. }
+            | Fault::LoseAnswers { .. } => Vec::new(),
         }
     }
 }
@@ -381,6 +391,7 @@ impl fmt::Display for Fault {
             Fault::ClockJump { node, ms } => write!(f, "clock-jump n{} {ms}", n(node)),
             Fault::Transfer { to } => write!(f, "transfer n{}", n(to)),
             Fault::DiscardLog { node } => write!(f, "discard-log n{}", n(node)),
+            Fault::Compact { kept } => write!(f, "compact {kept}"),
             Fault::Rot {
                 node,
                 records,
@@ -448,7 +459,7 @@ fn parse(words: &mut Words<'_>) -> Option<Fault> {
     let name = words.word()?;
     match name {
         "members" => parse_members(words),
-        "blackout" | "loss" | "lose-answers" | "split" => parse_world(name, words),
+        "blackout" | "compact" | "loss" | "lose-answers" | "split" => parse_world(name, words),
         "cut" | "slow-link" | "transfer" | "replace" | "add" | "remove" => parse_link(name, words),
         _ => parse_node(name, words),
     }
@@ -459,6 +470,9 @@ fn parse_world(name: &str, words: &mut Words<'_>) -> Option<Fault> {
     Some(match name {
         "blackout" => Fault::Blackout {
             down_ms: words.number()?,
+        },
+        "compact" => Fault::Compact {
+            kept: words.number()?,
         },
         "loss" => Fault::Loss {
             permille: words.number()?.try_into().ok()?,

@@ -213,7 +213,8 @@ fn expect(
     what: &'static str,
     done: impl Fn(&World) -> bool,
 ) -> Result<bool, Violation> {
-    let us = election_timeouts * ELECTION_TIMEOUT_US;
+    // A slow disk is a fault until its last slow sync is done.
+    let us = world.pending_sync_us() + election_timeouts * ELECTION_TIMEOUT_US;
     if world.run_until(us, done)? {
         return Ok(true);
     }

@@ -1,4 +1,5 @@
-//! Lets watchers and holders act, and checks that no lease ends early.
+//! Lets watchers and holders act, and checks that no lease ends early and no watcher is refused
+//! without cause.
 
 use kvd::driver::{ClientId, TICK_MS};
 use kvd::wire::client::ResponseFrame;
@@ -28,6 +29,7 @@ impl World {
     pub(super) fn wake_actors(&mut self) -> Result<(), Violation> {
         self.plan_in(TICK_MS * 1_000, Due::Actors);
         self.check_leases()?;
+        self.check_skipped()?;
         for number in 0..self.actors.len() {
             let asked = self.actors[number].act(self.now, self.nodes.len());
             let Some((place, id, request)) = asked else {
@@ -50,6 +52,19 @@ impl World {
             Some(lease) => Err(Violation {
                 rule: "no lease ends early",
                 text: format!("lease {lease} is gone"),
+            }),
+        }
+    }
+
+    /// A watcher is told to skip only revisions that the committed history lacks.
+    fn check_skipped(&self) -> Result<(), Violation> {
+        let oldest = self.replayed().oldest_change();
+        let mut skipped = self.watched().filter_map(|watched| watched.skipped.last());
+        match skipped.find(|revisions| revisions.is_empty() || revisions.end > oldest) {
+            None => Ok(()),
+            Some(revisions) => Err(Violation {
+                rule: "watchers are refused only what is dropped",
+                text: format!("one was told to skip {revisions:?}; the history begins at {oldest}"),
             }),
         }
     }

@@ -83,6 +83,7 @@ impl World {
             } => self.rot(node, records, down_ms * 1_000)?,
             Fault::Transfer { to } => self.transfer(to)?,
             Fault::DiscardLog { node } => self.discard_log(node)?,
+            Fault::Compact { kept } => self.compact(kept)?,
             Fault::Add { node } => self.add(node)?,
             Fault::Remove { node } => self.remove(node)?,
             Fault::Replace { old, new } => self.replace(old, new)?,
@@ -303,6 +304,13 @@ impl World {
             self.move_waiting(place, paused_until, self.now);
         }
         self.check_links()
+    }
+
+    /// Time until all syncs that have begun are done. [`World::heal`] does not shorten them.
+    pub(in crate::sim) fn pending_sync_us(&self) -> Us {
+        let is_sync = |due: &Due| matches!(due, Due::Log { .. } | Due::Identity { .. });
+        let last = self.queue.iter().rfind(|(_, due)| is_sync(due));
+        last.map_or(0, |((at, _), _)| at - self.now)
     }
 
     /// Pauses a process. If it is paused already, it continues at the later of the two times.

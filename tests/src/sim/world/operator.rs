@@ -1,8 +1,11 @@
-//! Sends the requests of a simulated operator: transfers, log discards and changes of members. The
-//! answers are ignored, because refusals are expected.
+//! Sends the requests of a simulated operator: transfers, log discards, compactions and changes of
+//! members. The answers are ignored, because refusals are expected.
 
 use std::collections::BTreeSet;
 
+use kvd::kv::command::{Command, command_crc};
+use kvd::kv::envelope::SessionRef;
+use kvd::kv::history::HistoryChange;
 use kvd::wire::client::{MemberAddress, MemberRequest, Request};
 
 use super::{Due, World};
@@ -18,6 +21,19 @@ const TIMEOUT_MS: u32 = 5_000;
 impl World {
     pub(super) fn discard_log(&mut self, place: Place) -> Result<(), Violation> {
         self.order(place, Request::DiscardLog)
+    }
+
+    pub(super) fn compact(&mut self, kept: u64) -> Result<(), Violation> {
+        let revision = self.replayed().revision().saturating_sub(kept);
+        let command = Command::History(HistoryChange::Compact { revision }).encode();
+        self.order_leader(Request::Write {
+            session: SessionRef::None,
+            sequence: 0,
+            done_below: 0,
+            crc: command_crc(&command),
+            command,
+            timeout_ms: TIMEOUT_MS,
+        })
     }
 
     pub(super) fn transfer(&mut self, to: Place) -> Result<(), Violation> {
