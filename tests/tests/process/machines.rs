@@ -12,7 +12,7 @@ use std::process::Command;
 
 use kvd_sim::process::{Cluster, binaries, run_command};
 
-use crate::privileges::{missing, skip};
+use crate::privileges::{missing, run_again, skip};
 
 /// Programs that this needs, besides root.
 const TOOLS: [&str; 5] = ["ip", "mount", "nsenter", "sh", "unshare"];
@@ -39,14 +39,7 @@ pub(crate) fn with_own_network(name: &str, test: impl FnOnce()) {
     }
     // Built before, because cargo may not work inside the namespaces.
     binaries();
-    let program = std::env::current_exe().expect("a test knows its program");
-    let mut inside = private_network();
-    inside
-        .arg(program)
-        .args(["--exact", name, "--nocapture"])
-        .env(INSIDE, "1");
-    let status = inside.status().expect("unshare is there");
-    assert!(status.success(), "see above");
+    run_again(private_network(), name, INSIDE);
 }
 
 /// What is missing on this machine, or for this user.

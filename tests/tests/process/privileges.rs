@@ -1,7 +1,7 @@
-//! Checks whether a test can change mounts or namespaces. If not, the test is skipped with a
-//! message.
+//! Runs a test in namespaces of its own, or skips it with a message if that is impossible.
 
 use std::io::Write as _;
+use std::process::Command;
 
 /// What is missing: root privileges, or one of these programs.
 pub(crate) fn missing(tools: &[&str]) -> Option<String> {
@@ -18,4 +18,15 @@ pub(crate) fn missing(tools: &[&str]) -> Option<String> {
 pub(crate) fn skip(test: &str, why: &str) {
     // Written directly, because the test harness captures `eprintln!`.
     let _ = writeln!(std::io::stderr(), "{test}: skipped: {why}");
+}
+
+/// Runs a test of this program under `unshare`, with the environment variable `marker` set.
+pub(crate) fn run_again(mut unshare: Command, test: &str, marker: &str) {
+    let program = std::env::current_exe().expect("a test knows its program");
+    unshare
+        .arg(program)
+        .args(["--exact", test, "--nocapture"])
+        .env(marker, "1");
+    let status = unshare.status().expect("unshare is there");
+    assert!(status.success(), "see above");
 }

@@ -11,7 +11,7 @@ use std::process::Command;
 use kvd_sim::process::{Cluster, run_command, scratch_root};
 use tempfile::TempDir;
 
-use crate::privileges::{missing, skip};
+use crate::privileges::{missing, run_again, skip};
 
 /// Programs that this needs, besides root.
 const TOOLS: [&str; 4] = ["mkfs.ext4", "mount", "umount", "unshare"];
@@ -31,14 +31,7 @@ pub(super) fn with_own_mounts(name: &str, test: impl FnOnce()) {
     if let Some(why) = lacks() {
         return skip(name, &why);
     }
-    let program = std::env::current_exe().expect("a test knows its program");
-    let mut inside = private_mounts();
-    inside
-        .arg(program)
-        .args(["--exact", name, "--nocapture"])
-        .env(INSIDE, "1");
-    let status = inside.status().expect("unshare is there");
-    assert!(status.success(), "see above");
+    run_again(private_mounts(), name, INSIDE);
 }
 
 /// What is missing on this machine, or for this user.

@@ -1,0 +1,24 @@
+//! Tests of the log through its public interface.
+//!
+//! They are one program, so that the generic log is compiled once. Tests that measure or restart
+//! their process are programs of their own.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+mod corruption;
+mod crash;
+mod disk;
+mod faults;
+mod format;
+mod group;
+mod mirrored;
+mod nonce;
+mod preparer_thread;
+mod random;
+mod repair;
+mod scrub;
+mod seal;
+mod sim;
+#[path = "../support/mod.rs"]
+mod support;
+mod waldump;
