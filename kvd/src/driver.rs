@@ -775,6 +775,8 @@ impl Driver {
             .stopwatch
             .note_committed(replica.node.commit_index(), replica.clock_us);
         self.apply(ready.committed);
+        self.watches
+            .note_reads(&ready.read_states, &ready.read_failures);
         self.reads.confirmed(ready.read_states);
         self.reads.failed(&ready.read_failures);
         let fetches = ready.fetches.into_iter().map(Effect::Fetch);

@@ -80,6 +80,7 @@ pub(super) struct Reads {
     waiting: Vec<Read>,
     asked: BTreeMap<ReadId, Round>,
     confirmed: BTreeMap<LogIndex, Vec<Read>>,
+    /// The id of the last round. Id 0 belongs to the watches.
     last: u64,
     count: usize,
     /// A round was refused; nothing is asked before this tick.

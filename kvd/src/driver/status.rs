@@ -153,6 +153,13 @@ impl Driver {
             reasons.push("this node was removed from the cluster".into());
         } else if replica.leader.is_none() {
             reasons.push(replica.no_leader().to_string());
+        } else if let Some(leader) = replica.leader.filter(|leader| *leader != replica.id)
+            && !replica.node.configuration().is_voter(replica.id)
+            && !replica.links.contains(&leader)
+        {
+            // Only a node that stands for election forgets its leader.
+            let leader = replica.name_of(leader);
+            reasons.push(format!("no connection to the leader {leader}"));
         }
         if replica.space.is_short() {
             reasons.push("no space left for the log".into());

@@ -6,6 +6,8 @@
 //! After each turn, the keys that were changed are looked up among the waiting requests. Only those
 //! that they concern read the history, from the first revision of the turn on.
 
+mod progress;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeBounds;
 
@@ -13,7 +15,9 @@ use bytes::Bytes;
 use kvd_api::command::KeyRange;
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::protocol::{Refusal, Response};
+use raft_core::{ReadId, ReadState};
 
+use self::progress::Progress;
 use super::ClientId;
 use super::replica::Replica;
 
@@ -55,6 +59,7 @@ pub(super) struct Watches {
     oldest: u64,
     /// The last tick at which this node knew a leader.
     led_at: u64,
+    progress: Progress,
 }
 
 impl Watches {
@@ -104,8 +109,14 @@ impl Watches {
         match () {
             () if replica.is_outside() => Some("this node is not a member"),
             () if self.led_at + patience < replica.now => Some("this node knows no leader"),
+            () if self.progress.is_stalled(replica) => Some("this node receives no changes"),
             () => None,
         }
+    }
+
+    /// Takes the core's answers to all reads; one of them may show that no change is missing.
+    pub(super) fn note_reads(&mut self, confirmed: &[ReadState], failed: &[ReadId]) {
+        self.progress.note_reads(confirmed, failed);
     }
 
     /// Answers the requests that the new revisions of the store concern.
@@ -218,6 +229,7 @@ impl Watches {
         if replica.leader.is_some() {
             self.led_at = replica.now;
         }
+        self.progress.tick(!self.waiting.is_empty(), replica);
         if !self.waiting.is_empty()
             && let Some(why) = self.cut_off(replica)
         {

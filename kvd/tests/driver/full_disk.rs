@@ -34,7 +34,7 @@ fn leader(world: &World) -> u64 {
     leaders.next().expect("somebody leads")
 }
 
-fn health(world: &mut World, id: u64) -> (bool, Vec<String>) {
+pub fn health(world: &mut World, id: u64) -> (bool, Vec<String>) {
     let asked = world.ask(id, Request::Health);
     world.turn(id);
     match world.answer(asked) {

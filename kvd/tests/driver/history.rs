@@ -9,9 +9,12 @@ use kvd::kv::history::{Changes, HistoryChange, Position, WatchQuery};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
+use kvd::wire::status::NodeRole;
 use raft_core::Term;
 
+use crate::full_disk::health;
 use crate::make::present_peer_up;
+use crate::members::add;
 use crate::world::{ET, World, Write, put};
 
 const TTL_MS: u64 = 2_000;
@@ -322,4 +325,84 @@ fn watchers_are_sent_away_from_a_node_without_a_leader() {
     assert!(world.is_unanswered(watch), "an election is no reason");
     world.tick(3, 5 * ET);
     world.assert_no_leader(watch);
+}
+
+fn assert_sent_to_n1(world: &World, watch: u64) {
+    let refusal = world.refusal(watch);
+    assert!(
+        matches!(refusal, Refusal::NotLeader { leader: Some(it) } if it.name == "n1"),
+        "{refusal:?}"
+    );
+}
+
+/// A cluster whose n4 has the whole state, and is cut off before it becomes a voter. A learner never
+/// stands for election, so it keeps naming its last leader.
+fn with_lonely_learner() -> World {
+    let mut world = cluster();
+    world.start_later(4, 3);
+    for id in 1..=3 {
+        world.handle(id, present_peer_up(4));
+    }
+    world.isolate(4);
+    world.change(1, vec![add(4)]);
+    world.run(ET);
+    // A snapshot needs no answer, which would make the leader promote it.
+    world.ask_for_snapshot(1);
+    let staged = World::stage(&world.node(1).orders[0], 1, 1, 4, Term(1));
+    world.handle(4, staged);
+    world.settle();
+    assert_eq!(world.node(4).driver.status().role, NodeRole::Learner);
+    world
+}
+
+#[test]
+fn watchers_are_sent_away_from_a_learner_that_is_cut_off() {
+    let mut world = with_lonely_learner();
+    let watch = watch(&mut world, 4, KeyRange::All, 1);
+    assert!(world.is_unanswered(watch));
+    world.run(8 * ET);
+    assert_sent_to_n1(&world, watch);
+}
+
+/// Otherwise a load balancer would bring the watchers back.
+#[test]
+fn learner_that_is_cut_off_is_not_ready() {
+    let mut world = with_lonely_learner();
+    world.run(8 * ET);
+    let (healthy, reasons) = health(&mut world, 4);
+    assert!(!healthy);
+    assert_eq!(reasons[0], "no connection to the leader n1");
+}
+
+/// A follower whose disk is full or hangs gets heartbeats, but no more entries.
+#[test]
+fn watchers_are_sent_away_from_a_follower_until_it_gets_entries_again() {
+    let mut world = cluster();
+    let first = watch(&mut world, 3, KeyRange::All, 1);
+    world.lose_appends(1, 3);
+    set(&mut world, "a", "1");
+    world.run(8 * ET);
+    assert_sent_to_n1(&world, first);
+    let second = watch(&mut world, 3, KeyRange::All, 1);
+    assert_sent_to_n1(&world, second);
+
+    world.allow_appends();
+    world.run(4 * ET);
+    let third = watch(&mut world, 3, KeyRange::All, 1);
+    assert_eq!(changed(&world, third), ["a"]);
+}
+
+#[test]
+fn watchers_stay_at_every_node_of_a_quiet_cluster_also_after_a_partition() {
+    let mut world = cluster();
+    watch(&mut world, 3, KeyRange::All, 1);
+    world.isolate(3);
+    world.run(8 * ET);
+    world.rejoin(3);
+    world.run(2 * ET);
+    let watches = [1, 2, 3].map(|id| watch(&mut world, id, KeyRange::All, 1));
+    world.run(9 * ET);
+    for watch in watches {
+        assert_eq!(world.answer(watch), None);
+    }
 }

@@ -38,6 +38,8 @@ const LOCK: &str = "lock/";
 pub(super) struct Actor {
     rng: StdRng,
     task: Task,
+    /// The receiver of the last request.
+    node: Option<Place>,
     attempts: u64,
     /// The request in flight and when it is sent again.
     attempt: Option<(u64, Us)>,
@@ -133,6 +135,7 @@ impl Actor {
         Actor {
             rng,
             task,
+            node: None,
             attempts: 0,
             attempt: None,
             not_before: 0,
@@ -179,7 +182,12 @@ impl Actor {
         };
         self.attempts += 1;
         self.attempt = Some((self.attempts, now + retry_us));
-        Some((self.rng.random_range(0..nodes), self.attempts, request))
+        // Like the real client, a watcher stays with a node for as long as that one answers.
+        let stays = is_new && matches!(self.task, Task::Watch(_));
+        let node = self.node.filter(|_| stays);
+        let node = node.unwrap_or_else(|| self.rng.random_range(0..nodes));
+        self.node = Some(node);
+        Some((node, self.attempts, request))
     }
 
     /// The last request was refused, or its receiver is down. It is sent again soon.

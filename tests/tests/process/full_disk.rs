@@ -96,6 +96,10 @@ fn leader_with_a_full_disk_hands_over() {
         assert_ne!(small.cluster.leader(), full, "it leads again");
         small.cluster.kvctl(&["set", "last", "one"]).ok();
         small.assert_read("last", "one");
+        // The full node does not get this change, so it must send its watcher to another node.
+        let watch = ["watch", "last", "--rev", "1", "--count", "1"];
+        let change = small.cluster.kvctl_at(full, &watch).ok();
+        assert!(change.trim_end().ends_with("one"), "{change}");
 
         small.disks.free(full);
         small.assert_recovers();
