@@ -35,7 +35,7 @@ const LOCK_PAUSE: Duration = Duration::from_millis(10);
 /// First bytes of each copy of the file.
 const MAGIC: [u8; 8] = *b"kvdident";
 /// Epoch of a cluster that never lost its majority.
-const FIRST_EPOCH: u32 = 1;
+pub(crate) const FIRST_EPOCH: u32 = 1;
 
 /// The old name of [`MemberAddress`].
 #[deprecated(note = "use `kvd::wire::client::MemberAddress`")]

@@ -88,10 +88,7 @@ pub(super) fn examine(data: &Path, machines: &Machines) -> Result<Examined, Fail
 fn read(data: &Path, machines: &Machines) -> Result<Examined, Failure> {
     let lock = lock(data)?;
     let owner = identity::look(&ReadOnlyFs, data)?;
-    if owner.lineage.starts.newest().counter == 0 {
-        let what = format!("{} was never started: there is nothing in it", owner.name);
-        return Err(Failure::new(ExitCode::NoIdentity, what).in_file(data));
-    }
+    check_started(data, &owner)?;
     let log = inspect(&ReadOnlyFs, &log_dir(data), Depth::Headers)?;
     let mut reading = Reading::begin(data, &owner, &log, machines)?;
     let damage = match reading.follows_log {
@@ -136,6 +133,35 @@ fn read(data: &Path, machines: &Machines) -> Result<Examined, Failure> {
         state: reading.state,
         lock,
     })
+}
+
+/// Refuses a directory that was never started. A recovered or restored one is not empty, and may
+/// hold the only copy of the data, so the failure says what is in it.
+fn check_started(data: &Path, owner: &Owner) -> Result<(), Failure> {
+    if owner.lineage.starts.newest().counter > 0 {
+        return Ok(());
+    }
+    let refusal = |what| Failure::new(ExitCode::NoIdentity, format!("{} {what}", owner.name));
+    let snapshots = snapshots_of(data, owner).list();
+    if snapshots.map_err(|error| Failure::from(&error))?.is_empty() {
+        return Err(refusal("was never started: there is nothing in it"));
+    }
+    let what = match owner.epoch {
+        identity::FIRST_EPOCH => "was never started: it holds a restored backup",
+        _ => "is already recovered, and was not started since",
+    };
+    Err(refusal(what).with_help("start the node"))
+}
+
+fn snapshots_of(data: &Path, owner: &Owner) -> SnapshotDir<ReadOnlyFs> {
+    let options = SnapshotOptions {
+        cluster: owner.cluster.0,
+        members: Vec::new(),
+        keep: 1,
+        reserve_bytes: 0,
+        received_bytes_max: 0,
+    };
+    SnapshotDir::look(&ReadOnlyFs, &snapshot_dir(data), options)
 }
 
 fn id(index: u64, term: u64) -> EntryId {
@@ -183,14 +209,7 @@ impl Reading {
         log: &Inspection<ReadOnlyFs>,
         machines: &Machines,
     ) -> Result<Reading, Failure> {
-        let options = SnapshotOptions {
-            cluster: owner.cluster.0,
-            members: Vec::new(),
-            keep: 1,
-            reserve_bytes: 0,
-            received_bytes_max: 0,
-        };
-        let snapshots = SnapshotDir::look(&ReadOnlyFs, &snapshot_dir(data), options);
+        let snapshots = snapshots_of(data, owner);
         let is_comparable = |snapshot: EntryId| {
             let index = snapshot.index.0;
             let is_stored = (log.floor.0..=log.last_index).contains(&index);

@@ -17,7 +17,7 @@ use kvd::kv::command::Op;
 use kvd::node::Node;
 use kvd_sim::process::{
     Cluster, NodeProcess, PATIENCE, Ran, client_options, dump, eventually, open_runtime, released,
-    wait_for,
+    scratch_root, wait_for,
 };
 use tokio::task::LocalSet;
 
@@ -281,7 +281,7 @@ fn directories_that_cannot_be_used_are_named_and_nothing_is_changed() {
     both(&[n1, &n1.join("data")], 2, &["n1/data", "twice"]);
     both(&[&cluster.home().join("none")], 2, &["/none", "No such"]);
     both(&[&cluster.secrets()], 76, &["secrets", "no identity"]);
-    both(&[&never], 76, &["never started"]);
+    both(&[&never], 76, &["never started", "nothing in it"]);
     // With a majority of the disks, no recovery is needed.
     let two = recover(&cluster, "apply", &[n1, n2], &["--confirm", "test"]);
     assert_refused(two, 2, &["majority", "start them"]);
@@ -298,6 +298,43 @@ fn directories_that_cannot_be_used_are_named_and_nothing_is_changed() {
         &["n2/data/identity", "leave this directory out"],
     );
     both(&[n1, &other], 76, &["n1", "belongs to cluster other"]);
+}
+
+/// A recovered or restored directory may hold the only copy of the data before its first start. An
+/// operator who is told that it is empty may delete it.
+#[test]
+fn directory_with_data_is_not_called_empty_before_its_first_start() {
+    let check = |mut cluster: Cluster, what: &str| {
+        let dir = cluster.nodes[N1].dir.clone();
+        let before = files(&dir);
+        for (verb, flags) in [("plan", &[][..]), ("apply", &["--confirm", "test"])] {
+            let ran = recover(&cluster, verb, &[&dir], flags);
+            assert_refused(ran, 76, &[what, "start the node"]);
+        }
+        assert!(files(&dir) == before, "something was changed");
+        cluster.nodes[N1].start();
+        cluster.leader();
+        assert_eq!(cluster.kvctl_at(N1, &["get", "k"]).ok().trim_end(), "v");
+    };
+    let scratch = tempfile::tempdir_in(scratch_root()).expect("a directory for a test");
+    let backup = scratch.path().join("test.kvdbackup");
+
+    let mut recovered = Cluster::start();
+    recovered.kvctl(&["set", "k", "v"]).ok();
+    recovered
+        .kvctl(&["snapshot", "save", &backup.display().to_string()])
+        .ok();
+    recovered.wait_converged();
+    for node in &mut recovered.nodes {
+        node.kill();
+    }
+    recovered.nodes.truncate(1);
+    let dir = &recovered.nodes[N1].dir;
+    recover(&recovered, "apply", &[dir], &["--confirm", "test"]).ok();
+    check(recovered, "already recovered");
+
+    let restored = Cluster::builder().nodes(1).restored_from(&backup);
+    check(restored.not_started().build(), "restored backup");
 }
 
 /// The data directory of another cluster with one node, which has run once or never.
@@ -390,10 +427,10 @@ fn apply_that_is_killed_leaves_one_whole_state() {
         let ended = child.wait().expect("a child can be signalled");
         let plan = cluster.kvd(&["recover", "plan", &dir]);
         if ended.success() || plan.code != 0 {
-            assert!(
-                ended.success() || plan.stderr.contains("interrupted"),
-                "{plan:?}"
-            );
+            // The kill can also come between the last step and the end of the process.
+            let is_complete = plan.stderr.contains("already recovered");
+            let is_interrupted = !ended.success() && plan.stderr.contains("interrupted");
+            assert!(is_complete || is_interrupted, "{plan:?}");
             break;
         }
     }
