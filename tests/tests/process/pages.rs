@@ -43,6 +43,8 @@ fn keys_written_together_are_read_together() {
     cluster
         .kvctl_with(&["import", "--format", "tsv", "-"], lines.as_bytes())
         .ok();
+    // Any node may answer the local read.
+    cluster.wait_converged();
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| write_pairs(&cluster, &stop));

@@ -79,7 +79,12 @@ fn leader_that_is_killed_or_stopped_is_replaced_and_follows_when_it_returns() {
         let rest = without(&all, old);
         let led = agree(&cluster, &rest);
         assert!(led.1 > before, "term {} after term {before}", led.1);
-        assert_eq!(held(&cluster, led.0, &key).as_deref(), Some("value"));
+        // The read is linearizable: the leader's own state may lack the key until it has committed
+        // an entry of its term.
+        assert_eq!(
+            cluster.kvctl_at(led.0, &["get", &key]).ok().trim_end(),
+            "value"
+        );
         set_ok(&cluster, rest[0], &format!("meanwhile-{kills}"));
         if kills {
             cluster.nodes[old].start();
