@@ -108,7 +108,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Creates the cluster and waits until it has a leader.
+    /// Creates the cluster and waits until all nodes have applied the first entry of a leader.
     ///
     /// # Panics
     /// A step fails.
@@ -135,6 +135,7 @@ impl ClusterBuilder {
         if self.started {
             cluster.start_all();
             cluster.leader();
+            cluster.wait_converged();
         }
         cluster
     }
@@ -458,7 +459,7 @@ impl Cluster {
         (agreed * 2 > self.nodes.len()).then_some(position)
     }
 
-    /// Waits until all nodes have applied the same index and have the same state hash.
+    /// Waits until all nodes have applied their whole logs, and have the same index and state hash.
     ///
     /// # Panics
     /// They do not agree within a minute, or have different states at the same index.
@@ -475,8 +476,9 @@ impl Cluster {
         let Some(first) = views.first() else {
             return false;
         };
+        // After a restart, all nodes may have the same outdated commit index.
         let applied = views.iter().all(|view| {
-            view.last_applied == first.last_applied && view.commit_index == view.last_applied
+            view.last_applied == first.last_applied && view.last_index == view.last_applied
         });
         if views.len() != self.nodes.len() || !applied {
             return false;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::http::{HttpAnswer, http_request};
-use super::wait::{PATIENCE, wait_for};
+use super::wait::{PATIENCE, eventually, wait_for};
 
 /// Number of lines of a node's log that a failed test prints.
 const SHOWN_LINES: usize = 60;
@@ -287,6 +287,16 @@ impl NodeProcess {
             |error| format!("no log: {error}"),
             |bytes| String::from_utf8_lossy(&bytes).into_owned(),
         )
+    }
+
+    /// Waits until its log contains a text. A thread of its own writes the log, so a line may come
+    /// later than the answer that shows its effect.
+    ///
+    /// # Panics
+    /// The text does not appear in time.
+    pub fn wait_logged(&self, text: &str) {
+        let what = format!("{text:?} in the log of {}", self.name);
+        eventually(&what, || self.log().contains(text));
     }
 
     /// The last line of its log.

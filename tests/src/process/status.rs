@@ -30,6 +30,8 @@ pub struct NodeView {
     pub last_applied: u64,
     /// Oldest entry in its log.
     pub first_index: u64,
+    /// Newest entry in its log.
+    pub last_index: u64,
     /// Last entry in its newest snapshot.
     pub snapshot_index: u64,
     /// Index and hash of its state.
@@ -103,6 +105,7 @@ impl NodeView {
             commit_index: number("commit_index"),
             last_applied: number("last_applied"),
             first_index: number("first_index"),
+            last_index: number("last_index"),
             snapshot_index: number("snapshot_index"),
             state_hash: (
                 hash["applied"].as_u64().unwrap_or_default(),

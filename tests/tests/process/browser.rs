@@ -5,7 +5,9 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
-use kvd_sim::process::{Cluster, HttpAnswer, eventually, http_request, open_page};
+use kvd_sim::process::{
+    Cluster, HttpAnswer, PATIENCE, eventually, http_request, open_page, wait_for,
+};
 use kvd_timeline::{NodeRecords, Story, draw_html};
 use serde_json::{Value, json};
 
@@ -21,7 +23,7 @@ fn live_page_shows_members_and_events_as_they_are() {
     cluster.nodes[dead].kill();
     let (leader, dead) = (&cluster.nodes[leader], &cluster.nodes[dead].name);
     let get = |path: &str| leader.get(path).expect("an answer");
-    eventually("the link to be lost", || {
+    eventually("the node to be unreachable", || {
         get("/cluster").json()["nodes"]
             .as_array()
             .is_some_and(|nodes| {
@@ -35,14 +37,22 @@ fn live_page_shows_members_and_events_as_they_are() {
     let others = told["nodes"].as_array().expect("a list").iter();
     let disks = others.filter(|node| node["storage"]["disk_free_bytes"].as_u64() > Some(0));
     assert_eq!(disks.count(), 2, "{told}");
-    let events = get("/events").json()["events"].clone();
-    let last = events.as_array().and_then(|it| it.last()).expect("events");
-    assert!(
-        last["text"].is_string() && last["event"].is_string(),
-        "{last}"
-    );
-    let newer = get(&format!("/events?after={}", last["n"])).json();
-    assert_eq!(newer, json!({ "v": 1, "events": [] }));
+    let events = |path: &str| {
+        let answer = get(path).json();
+        assert_eq!(answer["v"], 1, "{answer}");
+        answer["events"].as_array().expect("a list").clone()
+    };
+    // A node is unreachable for requests before its link has timed out.
+    let lost = wait_for("the link to be lost", PATIENCE, || {
+        let is_loss = |event: &Value| event["event"] == "link_down" && event["peer"] == **dead;
+        events("/events").into_iter().find(is_loss)
+    });
+    assert_eq!(lost["text"], format!("lost the link to {dead}"));
+    // The node may record more events between two requests.
+    let all = events("/events");
+    let newer = events(&format!("/events?after={}", all[0]["n"]));
+    assert!(newer.starts_with(&all[1..]), "{newer:?} of {all:?}");
+    assert!(events(&format!("/events?after={}", u64::MAX)).is_empty());
     assert_eq!(get("/events?since=1").code, 400);
 
     let Some(page) = open_page(&format!("http://{}/", leader.http)) else {

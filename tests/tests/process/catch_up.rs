@@ -101,10 +101,16 @@ fn a_node_that_was_away_gets_another_snapshot_when_the_first_has_rotted() {
             .view(leader)
             .filter(|view| view.first_index > last_seen + 1)
     });
+    // After a snapshot of the last entry, no other one is under way or due.
+    let name = &cluster.nodes[leader].name;
+    cluster
+        .kvctl(&["log", "discard", name, "--timeout", "60s"])
+        .ok();
     let rotten = rot_snapshots(&cluster, leader);
     cluster.nodes[away].start();
     let target = cluster.view(leader).expect("it runs").commit_index;
     cluster.wait_applied(away, target);
+    cluster.nodes[leader].wait_logged("snapshot not delivered");
     let log = cluster.nodes[leader].log();
     let is_reported = log
         .lines()
@@ -116,6 +122,8 @@ fn a_node_that_was_away_gets_another_snapshot_when_the_first_has_rotted() {
 
 /// Flips a bit in every snapshot of a node, and returns the name of the newest.
 fn rot_snapshots(cluster: &Cluster, node: usize) -> String {
+    // A running node may remove an old snapshot meanwhile.
+    cluster.nodes[node].pause();
     let dir = cluster.nodes[node].data_dir().join("snapshots");
     let mut files: Vec<_> = std::fs::read_dir(dir)
         .expect("a data directory can be read")
@@ -129,6 +137,7 @@ fn rot_snapshots(cluster: &Cluster, node: usize) -> String {
         // Changed in place, as by bit rot; the node may have the file open.
         std::fs::write(file, bytes).expect("a snapshot can be written");
     }
+    cluster.nodes[node].resume();
     let newest = files.last().and_then(|file| file.file_name());
     newest.expect("there is one").display().to_string()
 }

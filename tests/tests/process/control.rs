@@ -21,7 +21,7 @@ fn reload_takes_what_it_can_and_names_the_rest() {
     );
     assert_eq!(reloaded["need_restart"], json!(["raft.heartbeat"]));
     cluster.kvctl_line("set color yellow").expect_code(7);
-    eventually("a backup", || node.log().contains("backup written"));
+    node.wait_logged("backup written");
 
     node.configure(&[("limits", "value_bytes", 6.into())]);
     node.hang_up();
@@ -74,11 +74,9 @@ fn log_level_returns_after_its_time() {
         .kvctl_line("node log-level info,kvd=debug --for 1h")
         .ok();
     cluster.kvctl_line("set color red").ok();
-    eventually("more lines", || node.log().contains("DEBUG"));
+    node.wait_logged("DEBUG");
     cluster.kvctl_line("node log-level error --for 10ms").ok();
-    eventually("the first level", || {
-        node.log().contains(r#"restored filter="info""#)
-    });
+    node.wait_logged(r#"restored filter="info""#);
 }
 
 #[test]

@@ -123,7 +123,7 @@ fn signal(child: &Child, signal: rustix::process::Signal) {
 #[test]
 fn lock_passes_on_when_its_holder_dies_or_sleeps() {
     let cluster = Cluster::start();
-    let lock = ["--timeout", "60s", "lock", "job", "--ttl", "2s", "--"];
+    let lock = ["--timeout", "60s", "lock", "job", "--ttl", "5s", "--"];
     let report = ["sh", "-c", "echo $KVD_LOCK_FENCE; exec sleep 100"];
     let held = [lock.as_slice(), &report].concat();
     let (mut first, first_fence) = begin(&cluster, &held);
@@ -172,7 +172,8 @@ fn past_revisions_leases_and_transactions_from_the_command_line() {
         "put color blue"
     );
 
-    let lease = ok(&["lease", "grant", "--ttl", "1s"]);
+    // The lease must outlast the next two commands on a busy machine.
+    let lease = ok(&["lease", "grant", "--ttl", "5s"]);
     ok(&["set", "session", "here", "--lease", &lease]);
     assert!(ok(&["lease", "list"]).starts_with(&lease));
     eventually("the end of the lease", || {

@@ -174,8 +174,7 @@ fn damage_on_two_nodes_in_different_entries_is_repaired() {
     cluster.leader();
     for node in 0..2 {
         wait_repaired(&cluster, node);
-        let log = cluster.nodes[node].log();
-        assert!(log.contains("damage found in the log"), "{log}");
+        cluster.nodes[node].wait_logged("damage found in the log");
     }
     outcomes.check(&dump(&cluster));
     cluster.kvctl(&["set", "damage-after", "repaired"]).ok();
@@ -241,10 +240,7 @@ fn rot_under_a_running_node_is_found_and_repaired() {
     let records = acknowledged_records(&cluster, follower);
     let record = &records[rng.random_range(0..records.len())];
     damage(record, &mut rng);
-    let repaired = "repaired 1, 0 left";
-    eventually("the damage to be found and repaired", || {
-        cluster.nodes[follower].log().contains(repaired)
-    });
+    cluster.nodes[follower].wait_logged("repaired 1, 0 left");
     wait_repaired(&cluster, follower);
     cluster.nodes[follower].kill();
     cluster.nodes[follower].start();

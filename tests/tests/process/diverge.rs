@@ -54,7 +54,11 @@ fn a_node_with_a_wrong_snapshot_takes_itself_out_and_is_rebuilt() {
     cluster.wait_converged();
     let leader = cluster.leader();
     let node = (leader + 1) % 3;
-    assert!(cluster.view(node).expect("it runs").snapshot_index > 0);
+    eventually("a snapshot", || {
+        cluster
+            .view(node)
+            .is_some_and(|view| view.snapshot_index > 0)
+    });
     cluster.nodes[node].kill();
     exchange_snapshot(&cluster, node, "cold");
     cluster.nodes[node].start();
@@ -64,9 +68,7 @@ fn a_node_with_a_wrong_snapshot_takes_itself_out_and_is_rebuilt() {
         "no node has noticed it yet"
     );
     write(&cluster, HASH_EVERY);
-    eventually("the node to be in service again", || {
-        cluster.nodes[node].log().contains("in service again")
-    });
+    cluster.nodes[node].wait_logged("in service again");
     let log = cluster.nodes[node].log();
     assert!(log.contains("out of service until it is rebuilt"), "{log}");
     cluster.wait_converged();

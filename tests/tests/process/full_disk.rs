@@ -132,12 +132,12 @@ fn writes_are_refused_at_once_when_no_majority_has_room() {
             let endpoint = small.cluster.nodes[leader].http;
             let answer = http_request(endpoint, "POST", "/set/key", &[], b"value");
             assert_eq!(answer.expect("it runs").code, 507);
-            let health = small.cluster.kvctl(&["health"]).expect_code(1).text();
             for node in ["n1", "n2", "n3"] {
-                assert!(
-                    health.contains(&format!("{node}: no space left")),
-                    "{node} in {health}"
-                );
+                let full = format!("{node}: no space left");
+                eventually(&full, || {
+                    let health = small.cluster.kvctl(&["health"]);
+                    health.expect_code(1).text().contains(&full)
+                });
             }
             small.assert_read("before", "it");
             for node in &small.cluster.nodes {

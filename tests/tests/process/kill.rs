@@ -33,14 +33,14 @@ fn an_import_and_a_counter_survive_the_death_of_the_leader() {
     let input = word_list(count);
     let file = cluster.home().join("words.tsv");
     std::fs::write(&file, &input).expect("the test owns the directory");
+    let counter = Load::counting(&cluster, 16, "~counter");
+    counter.wait_for_more(200);
+    let leader = cluster.leader();
     // Slow enough for the import to last longer than several elections.
     let rate = (count / 5).to_string();
     let path = file.display().to_string();
     let command = cluster.kvctl_command(&["import", "--timeout", "60s", "--rate", &rate, &path]);
     let import = std::thread::spawn(move || run_command(command, b""));
-    let counter = Load::counting(&cluster, 16, "~counter");
-    counter.wait_for_more(200);
-    let leader = cluster.leader();
     let first = format!("/get/{}", input.split('\t').next().unwrap_or_default());
     eventually("the first line of the import", || {
         cluster.nodes[leader]

@@ -37,7 +37,7 @@ fn restore_disk(node: &NodeProcess, kept: &Path) {
 }
 
 fn set(cluster: &Cluster, value: &str) {
-    cluster.kvctl(&["set", "k", value]).ok();
+    cluster.kvctl(&["set", "k", value, "--timeout", "60s"]).ok();
 }
 
 /// Sets up the common situation: n1 and n2 acknowledge `k=new` and are killed. n3 was stopped

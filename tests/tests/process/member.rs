@@ -31,10 +31,7 @@ fn wait_told(node: &NodeProcess) {
         (view.role == "removed").then_some(view)
     });
     assert_eq!(view.name, node.name);
-    // The log output is written by a thread of its own.
-    eventually("the removal in the log output", || {
-        node.log().contains("was removed from the cluster")
-    });
+    node.wait_logged("was removed from the cluster");
 }
 
 /// Scenario 22, and more: a fourth node joins three nodes under load and becomes a voter; then the
@@ -236,6 +233,9 @@ fn two_nodes_join_five_at_once_and_two_leave_at_once_under_load() {
     let leavers = [(leader + 1) % 5, (leader + 2) % 5].map(|node| cluster.nodes[node].name.clone());
     let removed = cluster.kvctl(&["member", "remove", &leavers[0], &leavers[1], "-o", "json"]);
     assert_eq!(removed.json()["after"]["voters"], 5);
+    eventually("both steps in the log output", || {
+        proposed(&cluster.nodes[leader]).len() >= before.len() + 2
+    });
     let steps = proposed(&cluster.nodes[leader]).split_off(before.len());
     let joint: Vec<bool> = steps.iter().map(|it| it.contains("outgoing")).collect();
     assert_eq!(joint, [true, false], "{steps:?}");

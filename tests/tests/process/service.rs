@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use kvd_sim::process::{Cluster, PATIENCE, binaries, eventually};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
 fn full() -> File {
@@ -16,13 +17,16 @@ fn full() -> File {
 /// A pseudoterminal: the side for the program, and the side of the terminal window, which keeps it
 /// open.
 pub(crate) fn terminal() -> (File, File) {
-    let window = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
+    // A child that inherited the window would keep the terminal open.
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let window = openpt(flags).expect("a terminal");
     grantpt(&window).expect("it is ours");
     unlockpt(&window).expect("it is ours");
     let name = ptsname(&window, Vec::new()).expect("it has a name");
-    let name = name.into_string().expect("a path");
-    let terminal = OpenOptions::new().read(true).write(true).open(name);
-    (terminal.expect("it is unlocked"), File::from(window))
+    // Without NOCTTY, a test program that leads a session gets SIGHUP when the window is closed.
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let terminal = open(name, flags, Mode::empty()).expect("it is unlocked");
+    (terminal.into(), window.into())
 }
 
 /// The log output of n1 goes to a pipe that is not read, that of n2 to a full disk, and that of n3
@@ -90,9 +94,7 @@ fn hang_up_loads_certificates_anew() {
     let good = std::fs::read(file("node.pem")).expect("join wrote it");
     std::fs::write(file("node.pem"), "?").expect("the test owns the directory");
     node.hang_up();
-    eventually("a complaint", || {
-        node.log().contains("the certificates in use stay")
-    });
+    node.wait_logged("the certificates in use stay");
     assert_eq!(read(), 6);
     std::fs::write(file("node.pem"), good).expect("the test owns the directory");
     node.hang_up();

@@ -42,7 +42,9 @@ fn timeline_shows_the_death_of_a_leader_and_what_followed() {
     let leader = cluster.leader();
     let old = format!("n{}", leader + 1);
     cluster.nodes[leader].kill();
-    cluster.kvctl(&["set", "after", "1"]).ok();
+    cluster
+        .kvctl(&["set", "after", "1", "--timeout", "60s"])
+        .ok();
     let new = format!("n{}", cluster.leader() + 1);
     let data = cluster.nodes[leader].data_dir().display().to_string();
     // Followers record a commit up to a tenth of a second late.

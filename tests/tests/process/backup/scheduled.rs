@@ -70,9 +70,9 @@ fn failed_backup_shows_until_one_succeeds_and_the_cluster_stays_healthy() {
             .ok()
             .starts_with("healthy: 1 of 1")
     );
-    assert!(cluster.nodes[0].log().contains("backup failed"));
+    cluster.nodes[0].wait_logged("backup failed");
     fs::remove_file(&dir).expect("the test owns the directory");
     eventually("health to forget it", || !shows(&["health"]));
     assert!(!backups(&dir).is_empty());
-    assert!(cluster.nodes[0].log().contains("backups succeed again"));
+    cluster.nodes[0].wait_logged("backups succeed again");
 }

@@ -1,14 +1,13 @@
 //! The demo as a person uses it, at a terminal.
 
-use std::fs::{File, OpenOptions};
 use std::io::Read as _;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use kvd_sim::process::{PATIENCE, Terminal, binaries, run_command, wait_for};
-use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use tempfile::TempDir;
 
 use super::{Running, assert_nothing_left, command, home};
+use crate::service::terminal;
 
 /// So large that no line is broken and nothing scrolls away.
 const SIZE: (u16, u16) = (250, 1_000);
@@ -24,7 +23,7 @@ impl Person {
         person.wait_for("first prompt", |text| ends_with_prompt(text).then_some(()));
         let text = person.text();
         let last = text.lines().next_back();
-        assert!(last.is_some_and(|it| it.contains("term 1")), "{text}");
+        assert!(last.is_some_and(|it| it.contains(" term ")), "{text}");
         person
     }
 
@@ -112,7 +111,7 @@ fn the_menu_works_at_a_terminal() {
         ("12 n4", "n4 left for good"),
         ("3 greeting", "hello world"),
         ("2 greeting", "usage: 2 KEY VALUE [@n2]"),
-        ("timeline", "leader, term 1: elected"),
+        ("timeline", ": elected"),
     ] {
         let printed = person.enter(line);
         assert!(printed.contains(answer), "{line}:\n{printed}");
@@ -140,7 +139,8 @@ fn stories_are_played_to_their_end() {
         assert!(is_healthy && printed.contains(told), "{name}:\n{printed}");
     }
     let drawn = person.enter("timeline");
-    assert!(drawn.contains("leader, term 2: elected"), "{drawn}");
+    // A term with a split vote has no leader, so the numbers of the terms vary.
+    assert!(drawn.matches(": elected").count() >= 2, "{drawn}");
     person.press("quit\r");
     person.end();
     assert_nothing_left(&home);
@@ -211,16 +211,8 @@ fn ctrl_c_leaves_nothing_behind() {
 #[test]
 fn a_closed_terminal_leaves_nothing_behind() {
     let home = home();
-    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-    let window = openpt(flags).expect("a terminal");
-    grantpt(&window).expect("an own terminal");
-    unlockpt(&window).expect("an own terminal");
-    let name = ptsname(&window, Vec::new()).expect("an own terminal");
-    let name = name.to_str().expect("a path in ASCII");
-    let stream = || {
-        let opened = OpenOptions::new().read(true).write(true).open(name);
-        Stdio::from(opened.expect("an own terminal"))
-    };
+    let (terminal, mut window) = terminal();
+    let stream = || terminal.try_clone().expect("an own terminal");
     let demo = command(&home, &["--nodes", "1"]);
     let mut session = Command::new("setsid");
     session.arg("--ctty").arg(demo.get_program());
@@ -232,9 +224,8 @@ fn a_closed_terminal_leaves_nothing_behind() {
     session.env("TERM", "xterm");
     session.stdin(stream()).stdout(stream()).stderr(stream());
     let mut running = Running(session.spawn().expect("setsid starts the demo"));
-    drop(session);
+    drop((session, terminal));
 
-    let mut window = File::from(window);
     let (mut shown, mut bytes) = (Vec::new(), [0; 4096]);
     while !String::from_utf8_lossy(&shown).contains("term 1> ") {
         let count = window.read(&mut bytes).expect("the demo runs");
