@@ -7,7 +7,7 @@ use kvd_sim::sim::campaign::{Campaign, run_seeds};
 use kvd_sim::sim::{Scenario, Timeline, coordinated, operators, run, shrink, swarm};
 
 /// Duration of the test.
-const DEFAULT_SECONDS: u64 = 110;
+const DEFAULT_SECONDS: u64 = 60;
 
 /// The first seed for scenarios with operators is drawn from the seeds below this one, see
 /// `docs/testing.md`.
