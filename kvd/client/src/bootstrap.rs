@@ -22,6 +22,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use kvd_api::names::{before_port, check_address, check_name};
 use kvd_api::protocol::MemberAddress;
@@ -478,10 +479,31 @@ fn listen_ip(host: &str) -> IpAddr {
 /// # Errors
 /// There is no free port.
 pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
-    // All sockets stay open until the last one is bound, so that no port is returned twice.
-    let sockets = (0..count).map(|_| UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)));
-    let sockets = sockets.collect::<io::Result<Vec<_>>>()?;
-    sockets.iter().map(UdpSocket::local_addr).collect()
+    // Below the ephemeral ports (from 32768 on Linux). Any client could get one of those by chance
+    // while the node is down.
+    const FIRST: u16 = 20_000;
+    const PORTS: u16 = 10_000;
+    // Each search continues the last one, whose nodes may not listen yet.
+    static OFFSET: LazyLock<Mutex<u16>> = LazyLock::new(|| rand::random_range(0..PORTS).into());
+
+    let mut offset = OFFSET.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut free = Vec::new();
+    for _ in 0..PORTS {
+        if free.len() == count {
+            return Ok(free);
+        }
+        *offset = (*offset + 1) % PORTS;
+        match UdpSocket::bind((Ipv4Addr::LOCALHOST, FIRST + *offset)) {
+            Ok(socket) => free.push(socket.local_addr()?),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let why = format!(
+        "too few free UDP ports from {FIRST} to {}",
+        FIRST + PORTS - 1
+    );
+    Err(io::Error::new(io::ErrorKind::AddrInUse, why))
 }
 
 /// Creates the directory. An existing one must be empty: keys of a cluster are never overwritten.

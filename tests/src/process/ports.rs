@@ -7,8 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use rand::RngExt as _;
 
 /// These are below the ports that Linux uses for outgoing connections (from 32768). So no other
-/// program gets a node's port by chance while the node is down.
-const PORTS: std::ops::Range<u16> = 15_000..32_000;
+/// program gets a node's port by chance while the node is down. Demos use the ports from 20000.
+const PORTS: std::ops::Range<u16> = 10_000..20_000;
 
 /// A loopback port that is free for UDP and TCP, and that this function has not returned before.
 ///
