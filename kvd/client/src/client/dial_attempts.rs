@@ -40,7 +40,7 @@ impl DialAttempts {
         self.under_way += 1;
     }
 
-    /// Records a failed attempt. The next target becomes due.
+    /// Records an attempt that failed, or whose link is not used. The next target becomes due.
     pub(crate) fn failed(&mut self, now: Instant) {
         self.under_way = self.under_way.saturating_sub(1);
         self.due = self.due.map(|_| now);

@@ -176,11 +176,12 @@ impl Engine {
             if let Some(done) = self.closing.take() {
                 return self.close(done).await;
             }
+            let turn = Instant::now();
             self.expire();
             self.leave_if_time();
             self.send();
             self.dial_if_needed();
-            let wake = self.next_wake();
+            let wake = self.next_wake(turn);
             tokio::select! {
                 first = self.inbox.recv(), if self.open => self.take_inbox(first),
                 frames = frames_of(&mut self.connected) => self.take_frames(frames),
@@ -438,9 +439,13 @@ impl Engine {
         }
     }
 
+    fn needs_link(&self) -> bool {
+        !self.requests.is_empty() || !self.greetings.is_empty()
+    }
+
     fn dial_if_needed(&mut self) {
         let now = Instant::now();
-        let wanted = !self.requests.is_empty() || !self.greetings.is_empty();
+        let wanted = self.needs_link();
         if !wanted {
             self.attempts.stop();
         }
@@ -510,6 +515,8 @@ impl Engine {
         let leads = greeting.leader == Some(greeting.node_id);
         let better = self.options.prefer_leader && leads && !self.is_at_leader();
         if self.connected.is_some() && !(better && self.requests.in_flight() == 0) {
+            // No new round of dialling begins while an attempt counts as in progress.
+            self.attempts.failed(Instant::now());
             tokio::spawn(link.close());
             return;
         }
@@ -560,16 +567,17 @@ impl Engine {
         }
     }
 
-    fn next_wake(&self) -> Instant {
-        let now = Instant::now();
-        let mut wake = now + IDLE_WAKE;
+    /// `turn` is the time at which this turn of the loop began. A delay that has ended since then
+    /// may have held something back, and needs another turn.
+    fn next_wake(&self, turn: Instant) -> Instant {
+        let mut wake = turn + IDLE_WAKE;
         if let Some(deadline) = self.requests.next_deadline() {
             wake = wake.min(self.began + deadline);
         }
         if let Some((deadline, _)) = self.greetings.iter().min_by_key(|(deadline, _)| *deadline) {
             wake = wake.min(*deadline);
         }
-        if now < self.not_before && !self.requests.is_empty() {
+        if turn < self.not_before && self.needs_link() {
             wake = wake.min(self.not_before);
         }
         if self.connected.is_none()

@@ -284,6 +284,34 @@ async fn a_silent_node_is_left_for_another() {
     client.write(put("a")).await.unwrap();
 }
 
+/// The leader answers early, while the write waits at the follower, or after the follower was left.
+#[tokio::test(start_paused = true)]
+async fn a_lost_link_is_replaced_however_late_the_preferred_leader_answers() {
+    let script = |name: &str, request: &RequestFrame, seen: &mut Seen| match name {
+        "n2" if seen.writes.len() == 1 => Act::Nothing,
+        _ => done(request),
+    };
+    for ms in (0..2000).step_by(100) {
+        let mut nodes = nodes(&["n1", "n2"], script);
+        nodes
+            .delays
+            .insert("n1".to_owned(), Duration::from_millis(ms));
+        let (client, _) = nodes.client(&["n2"], |options| options.prefer_leader = true);
+        let result = client.write(put("a")).await;
+        assert!(result.is_ok(), "after {ms} ms: {result:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_waits_for_a_greeting_keeps_dialling() {
+    let nodes = nodes(&["n1"], |_, _, _| Act::Nothing);
+    let nodes = nodes.without("n1", Reachability::ConnectionRefused);
+    let (client, seen) = nodes.client(&["n1"], |_| {});
+    client.connect().await.unwrap_err();
+    let dialled = seen.lock().unwrap().dialled.len();
+    assert!(dialled > 10, "dialled {dialled} times");
+}
+
 #[tokio::test(start_paused = true)]
 async fn only_refusals_until_the_deadline_mean_that_nothing_was_written() {
     let nodes = nodes(&["n1", "n2", "n3"], |_, _, _| refuse(no_leader()));

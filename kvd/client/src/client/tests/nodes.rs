@@ -30,6 +30,8 @@ pub(super) struct Nodes {
     pub(super) later: Option<Vec<String>>,
     pub(super) leader: Option<usize>,
     pub(super) unreachable: BTreeMap<String, Reachability>,
+    /// The time that a connection to a node takes.
+    pub(super) delays: BTreeMap<String, Duration>,
     pub(super) seen: Arc<Mutex<Seen>>,
     pub(super) script: Arc<Script>,
 }
@@ -43,6 +45,7 @@ pub(super) fn nodes(
         later: None,
         leader: Some(0),
         unreachable: BTreeMap::new(),
+        delays: BTreeMap::new(),
         seen: Arc::default(),
         script: Arc::new(script),
     }
@@ -142,6 +145,9 @@ impl Dial for Cluster {
                 .unwrap()
                 .dialled
                 .push(target.address.clone());
+            if let Some(delay) = nodes.delays.get(&target.address) {
+                tokio::time::sleep(*delay).await;
+            }
             match nodes.unreachable.get(&target.address) {
                 Some(Reachability::TimedOut) => std::future::pending().await,
                 Some(found) => return Err(found.clone()),
