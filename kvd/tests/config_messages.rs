@@ -302,7 +302,12 @@ fn bad_values_of_environment_and_flags_name_their_origin() {
 fn a_misspelt_variable_is_a_warning_and_another_programs_variable_is_none() {
     let loaded = Config::load_text(
         &sources(
-            &[("KVD_RAFT_ELECTION_TIMOUT", "1s"), ("KVD_TEST_LONG", "1")],
+            &[
+                ("KVD_RAFT_ELECTION_TIMOUT", "1s"),
+                ("KVD_LOG", "debug"),
+                ("KVD_LOG_FORMAT", "json"),
+                ("KVD_TEST_LONG", "1"),
+            ],
             &[],
         ),
         MINIMAL.to_owned(),

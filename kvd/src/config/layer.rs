@@ -177,7 +177,9 @@ pub(crate) fn add_environment(
 
 /// Variables that look like settings but have no key, with the most similar name.
 pub(crate) fn unknown_variables(environment: &[(String, String)]) -> Vec<Problem> {
-    let known: Vec<String> = KEYS.iter().map(Key::variable).collect();
+    let mut known: Vec<String> = KEYS.iter().map(Key::variable).collect();
+    // These stand for flags, but begin like the settings of `[log]`.
+    known.extend(["KVD_LOG", "KVD_LOG_FORMAT"].map(str::to_owned));
     let looks_like_setting = |name: &str| {
         let rest = name.strip_prefix("KVD_")?;
         let section = rest.split('_').next()?.to_ascii_lowercase();
