@@ -27,7 +27,7 @@ pub(crate) use token::{TokenArgs, TokenVerb};
 #[derive(Debug, Parser)]
 #[command(
     name = "kvctl",
-    version,
+    version = env!("KVD_VERSION"),
     disable_help_subcommand = true,
     after_help = "Exit codes: 0 done, found, healthy; 1 the answer is no (absent, comparison failed, unhealthy);\n2 usage; 3 no node could be reached; 4 no leader or quorum, nothing was written;\n5 outcome unknown, the write may have taken effect; 6 not authorised;\n7 refused (too large, overloaded, no space); 70 a bug or this machine failed;\n130 a backup was interrupted; 141 the reader of the output closed it early.\n\nOptions may stand anywhere. A value that looks like an option goes after --:\nkvctl set flags -- --fast"
 )]

@@ -13,7 +13,7 @@ pub const DEFAULT_CONFIG: &str = "/etc/kvd/kvd.toml";
 #[derive(Debug, Parser)]
 #[command(
     name = "kvd",
-    version,
+    version = env!("KVD_VERSION"),
     disable_help_subcommand = true,
     after_help = "First steps:\n  kvd demo                      three nodes in this process, and a shell on them\n  kvctl cluster init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400 n3=10.0.0.3:7400\n  kvd join n1.kvd --start       on each node, with its own bundle"
 )]
@@ -41,7 +41,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// The commands of release 0.1.0. Later commands are defined in the program only: a new variant
+/// The commands of release `ed58980`. Later commands are defined in the program only: a new variant
 /// here would break programs that match on this enum.
 #[derive(Debug, Subcommand)]
 pub enum Verb {

@@ -74,7 +74,7 @@ fn run(program: Program, logging: &Logging) -> Result<Ended, Failure> {
         Verb::Join(args) => kvd::join::run(&args)?,
         Verb::Config(args) => config(args.verb, logging)?,
         Verb::Wal(args) => wal(args.verb)?,
-        Verb::Version => print(&format!("kvd {}\n", env!("CARGO_PKG_VERSION")))?,
+        Verb::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
     }
     Ok(Ended::Stopped)
 }

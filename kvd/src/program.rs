@@ -30,7 +30,7 @@ pub(crate) struct Program {
 /// A command of `kvd`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AnyVerb {
-    /// A command of release 0.1.0.
+    /// A command of release `ed58980`.
     #[command(flatten)]
     First(Verb),
     /// A later command.

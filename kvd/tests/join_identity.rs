@@ -1,7 +1,5 @@
 //! The identity of a data directory on a disk that loses power at every call.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::collections::BTreeSet;
 use std::path::Path;
 

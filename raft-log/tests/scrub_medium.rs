@@ -5,12 +5,22 @@
 
 mod support;
 
-use raft_log::fs::{File as _, Fs as _};
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
 use raft_log::{Options, OsFs, Wal};
+use rustix::fs::{Mode, OFlags};
 use support::{BINDING, append, payload};
+use test_tier::{Missing, skip};
 
 const ENTRIES: u64 = 64;
 const ENTRY_BYTES: usize = 64 << 10;
+const BLOCK_BYTES: usize = 4096;
+
+/// Direct reads need aligned memory.
+#[repr(align(4096))]
+struct Block([u8; BLOCK_BYTES]);
 
 /// Bytes that this process has fetched from devices so far.
 fn read_from_devices() -> Option<u64> {
@@ -21,19 +31,29 @@ fn read_from_devices() -> Option<u64> {
     line?.parse().ok()
 }
 
+/// Checks that a direct read from this directory is counted. It does not use the file system of the
+/// log, whose fault would skip the test.
+fn need_counted_reads(dir: &Path) -> Result<(), Missing> {
+    let lacks = |what: &str| Missing::Capability(format!("this file system {what}"));
+    let path = dir.join("probe");
+    std::fs::write(&path, [7; BLOCK_BYTES]).unwrap();
+    File::open(&path).unwrap().sync_all().unwrap();
+    let direct = rustix::fs::open(&path, OFlags::RDONLY | OFlags::DIRECT, Mode::empty());
+    let mut direct = File::from(direct.map_err(|_| lacks("has no direct reads"))?);
+    let mut block = Block([0; BLOCK_BYTES]);
+    let before = read_from_devices();
+    direct.read_exact(&mut block.0).unwrap();
+    if read_from_devices() == before {
+        return Err(lacks("has no device whose reads are counted"));
+    }
+    Ok(())
+}
+
 #[test]
 fn walk_over_a_log_that_is_in_memory_reads_the_disk() {
     let temporary = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let probe = OsFs.create_new(&temporary.path().join("probe")).unwrap();
-    probe.write_at(&[7; 1 << 20], 0).unwrap();
-    probe.sync_all().unwrap();
-    let before = read_from_devices();
-    let mut block = vec![0; 1 << 20];
-    probe.read_stored_at(&mut block, 0).unwrap();
-    assert_eq!(block, [7; 1 << 20]);
-    if before.is_none() || read_from_devices() == before {
-        eprintln!("skipped: this file system has no device whose reads are counted");
-        return;
+    if let Err(missing) = need_counted_reads(temporary.path()) {
+        return skip(&missing);
     }
 
     let (dir, options) = (temporary.path().join("log"), Options::default());

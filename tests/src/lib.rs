@@ -1,20 +1,86 @@
-//! Tools for testing kvd as a whole: a simulator, process clusters, and consistency checkers.
+//! Runs clusters of real `kvd` processes on loopback.
 //!
-//! - [`check`]: checkers of recorded histories: linearizability, strict serializability,
-//!   exactly-once.
-//! - [`mutants`]: deliberate bugs in the product that the tests must find.
-//! - [`process`]: clusters of real `kvd` processes on loopback, driven through `kvctl`, HTTP and
-//!   the client library.
-//! - [`sim`]: a deterministic simulator of a cluster, with faults of disks, network and clocks.
-//! - [`watch`]: checks of safety properties while a cluster runs.
+//! A [`Cluster`] is created with the same commands as a user's cluster: `kvctl cluster init`,
+//! `kvd join --dir`, `kvd run`. Its nodes can be killed, paused and stopped cleanly. If a test
+//! fails, their logs are printed. All files are removed at the end.
 //!
-//! This crate is not published and is not part of a running system. Its functions panic with a
-//! description of the error, because their callers are tests.
+//! Functions panic with a description if something does not happen in time. This crate is
+//! not published, and its callers are tests and benchmarks.
 
 #![forbid(unsafe_code)]
 
-pub mod check;
 pub mod mutants;
-pub mod process;
-pub mod sim;
-pub mod watch;
+pub mod older_disk;
+pub mod small_log;
+
+mod binaries;
+mod cluster;
+mod facts;
+mod flood;
+mod http;
+mod kvctl;
+mod load;
+mod node;
+mod page;
+mod ports;
+mod pulse;
+mod quic;
+mod record;
+mod slow_start;
+mod status;
+mod stress;
+mod terminal;
+mod tls;
+mod wait;
+
+pub use binaries::{Binaries, binaries, build_tool, run_build, target_dir};
+pub use cluster::{Cluster, ClusterBuilder};
+pub use facts::{bench_arguments, machine_facts};
+pub use flood::Flood;
+pub use http::{HttpAnswer, HttpEvent, http_events, http_request};
+pub use kvctl::{Ran, run as run_command};
+pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
+pub use node::NodeProcess;
+pub use page::{Typed, commands_of_chapter, commands_of_examples, commands_of_page};
+pub use ports::free_port;
+pub use quic::{Dialled, Dialler};
+pub use record::{RecordPlace, find_records};
+pub use slow_start::hold_up_start;
+pub use status::{ClusterStatus, NodeView};
+pub use stress::stress;
+pub use terminal::Terminal;
+pub use test_tier::long;
+pub use tls::{Https, Presented};
+pub use wait::{PATIENCE, eventually, wait_for};
+
+use std::path::PathBuf;
+
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+
+/// Directory for temporary files of tests. It is below the build directory, so on the same disk as
+/// the binaries.
+///
+/// # Panics
+/// The directory cannot be created.
+#[must_use]
+pub fn scratch_root() -> PathBuf {
+    let root = target_dir().join("tmp");
+    std::fs::create_dir_all(&root).expect("the build directory is writable");
+    root
+}
+
+/// A random generator for a test. Its seed is printed, so that a failed test shows it;
+/// `KVD_TEST_SEED` sets it.
+///
+/// # Panics
+/// `KVD_TEST_SEED` is not a number.
+#[must_use]
+pub fn seeded_rng() -> StdRng {
+    let seed = match std::env::var("KVD_TEST_SEED") {
+        Ok(text) => text.parse().expect("KVD_TEST_SEED is a number"),
+        Err(_) => rand::random(),
+    };
+    println!("KVD_TEST_SEED={seed}");
+    StdRng::seed_from_u64(seed)
+}

@@ -12,7 +12,7 @@
 //! @@ -1,3 +1,3 @@
 //! ```
 //!
-//! The suites are arguments of `cargo`. The first one that fails kills the mutant. The example
+//! The suites are arguments of `cargo`. The first one that fails kills the mutant. The program
 //! `mutants` applies and runs them.
 //!
 //! A hunk is found by its text, not by its line numbers: the lines that it removes or keeps must

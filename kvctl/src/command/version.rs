@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::output::Sentence;
 
 pub(super) fn version() -> Sentence {
-    let version = env!("CARGO_PKG_VERSION");
+    let version = env!("KVD_VERSION");
     Sentence {
         text: format!("kvctl {version}, client protocol {CLIENT_VERSION}"),
         facts: json!({ "version": version, "client_protocol": CLIENT_VERSION }),

@@ -1,7 +1,7 @@
 //! The types that the nodes and clients of kvd exchange, and their encoding.
 //!
 //! - [`command`]: writes, reads and their results. [`transaction`], [`lease`] and [`history`] hold
-//!   those that 0.1.0 does not know.
+//!   those that release `ed58980` does not know.
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
 //!   [`control`]: what an administrator tells one node.

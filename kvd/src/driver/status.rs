@@ -77,7 +77,7 @@ impl Driver {
             },
             certificate_expires: self.facts.certificate_expires.clone(),
             uptime_s: self.replica.now * TICK_MS / 1000,
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: env!("KVD_VERSION").into(),
             repair: self.replica.repair_progress(),
             longest_turn_us: self.facts.longest_turn_us,
         }

@@ -88,7 +88,7 @@ impl BackupStreams {
             cluster_name,
             node,
             made_unix_ms: u64::try_from(made).unwrap_or(u64::MAX),
-            program: env!("CARGO_PKG_VERSION").to_owned(),
+            program: env!("KVD_VERSION").to_owned(),
             keys: store.key_count() as u64,
         };
         let inbox = self.inbox.clone();

@@ -81,7 +81,7 @@ impl Shell {
 
     pub(super) fn record_start(&mut self) {
         self.recorder.record(Event::Started {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: env!("KVD_VERSION").to_owned(),
             last: self.driver.last_index().0,
         });
     }

@@ -109,7 +109,7 @@ pub(super) async fn serve(
         .route("/status", get(status))
         .route(
             "/version",
-            get(|| async { Json(json!({ "version": env!("CARGO_PKG_VERSION") })) }),
+            get(|| async { Json(json!({ "version": env!("KVD_VERSION") })) }),
         )
         .route("/metrics", get(metrics_text))
         .route("/livez", get(alive))

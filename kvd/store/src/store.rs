@@ -188,7 +188,7 @@ pub struct Store {
     pub(super) sessions: SessionTable,
     pub(super) members: MemberTable,
     pub(super) leases: LeaseTable,
-    /// `None` in a cluster that has members of release 0.1.0.
+    /// `None` in a cluster that has members of release `ed58980`.
     pub(super) history: Option<History>,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,

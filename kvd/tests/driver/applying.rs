@@ -2,7 +2,7 @@
 
 use kvd::driver::TURN_APPLY_BYTES;
 
-use crate::world::{World, Write, put};
+use crate::driver::world::{World, Write, put};
 
 const VALUE_BYTES: u64 = 64 << 10;
 

@@ -12,7 +12,7 @@ use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
 use kvd::wire::peer::{ForwardedWrite, PeerMessage};
 use raft_core::NodeId;
 
-use crate::world::{World, Write, put};
+use crate::driver::world::{World, Write, put};
 
 fn small() -> World {
     World::led(World::with(3, |options| {

@@ -2,7 +2,7 @@
 
 use raft_core::{LogIndex, Message, Role};
 
-use crate::world::{ET, World, Write, is_accepted, is_append, is_heartbeat, put};
+use crate::driver::world::{ET, World, Write, is_accepted, is_append, is_heartbeat, put};
 
 #[test]
 fn write_is_answered_only_after_the_logs_of_a_quorum_reported_it() {

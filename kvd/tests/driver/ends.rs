@@ -8,7 +8,7 @@ use kvd::wire::client::{Consistency, Refusal};
 use kvd::wire::peer::PeerMessage;
 use raft_core::{Append, Entry, EntryId, EntryKind, LogIndex, Message, NodeId, Term};
 
-use crate::world::{CLUSTER, ET, World, Write, put};
+use crate::driver::world::{CLUSTER, ET, World, Write, put};
 
 #[test]
 fn leader_hands_over_and_then_says_once_that_it_stopped() {

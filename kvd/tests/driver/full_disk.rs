@@ -4,7 +4,7 @@ use kvd::driver::Event;
 use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
 use kvd::wire::status::StorageState;
 
-use crate::world::{ET, World, Write, is_append, put};
+use crate::driver::world::{ET, World, Write, is_append, put};
 
 /// Ticks within which a full node is known to its leader.
 const KNOWN: u64 = 50;

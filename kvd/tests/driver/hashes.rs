@@ -12,7 +12,7 @@ use raft_core::{
     EntryKind, InstallSnapshot, LogIndex, Message, NodeId, SnapshotOutcome, Storage as _,
 };
 
-use crate::world::{ET, Packet, World, Write, peer_up, put};
+use crate::driver::world::{ET, Packet, World, Write, peer_up, put};
 
 /// Entries between two positions in these tests.
 const EVERY: u64 = 8;

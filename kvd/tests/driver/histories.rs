@@ -9,7 +9,7 @@ use raft_core::{
     Term,
 };
 
-use crate::world::{ET, World, Write, put};
+use crate::driver::world::{ET, World, Write, put};
 
 /// An append from n3, which leads a later term, with another entry where n2 has committed one.
 fn contradiction(world: &World) -> Event {

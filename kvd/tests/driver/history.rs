@@ -12,10 +12,10 @@ use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use kvd::wire::status::NodeRole;
 use raft_core::Term;
 
-use crate::full_disk::health;
-use crate::make::present_peer_up;
-use crate::members::add;
-use crate::world::{ET, World, Write, put};
+use crate::driver::full_disk::health;
+use crate::driver::make::present_peer_up;
+use crate::driver::members::add;
+use crate::driver::world::{ET, World, Write, put};
 
 const TTL_MS: u64 = 2_000;
 

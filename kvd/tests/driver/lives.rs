@@ -2,7 +2,7 @@
 
 use raft_core::{LogIndex, NodeId};
 
-use crate::world::{World, peer_up};
+use crate::driver::world::{World, peer_up};
 
 /// How far the leader n1 knows the log of n2 to reach.
 fn matched_of_n2(world: &World) -> LogIndex {

@@ -7,7 +7,7 @@ use kvd::machine::{Machines, Never, State, StateMachine, View};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use raft_core::{LogIndex, Storage as _, Term};
 
-use crate::world::{ET, World, Write, is_reply, put};
+use crate::driver::world::{ET, World, Write, is_reply, put};
 
 /// Counts.
 struct Counter;

@@ -8,8 +8,8 @@ use kvd::wire::client::MemberAddress;
 use kvd::wire::peer::{LINEAGE_PROTOCOL, PEER_VERSION};
 use raft_core::{Configuration, EntryId, InitialState, Node, NodeId};
 
-use crate::disk::Disk;
-use crate::world::{CLUSTER, ET};
+use crate::driver::disk::Disk;
+use crate::driver::world::{CLUSTER, ET};
 
 /// A link to a peer stands that does not know past revisions. So the cluster proposes no entry to
 /// start them, and the tests can count log indexes.

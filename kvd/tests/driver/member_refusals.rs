@@ -6,8 +6,8 @@ use kvd::kv::members::MemberState;
 use kvd::wire::client::{MemberAddress, MemberRequest, Refusal, Request};
 use raft_core::NodeId;
 
-use crate::members::{add, address, ids, promote, remove, replace};
-use crate::world::{ET, World};
+use crate::driver::members::{add, address, ids, promote, remove, replace};
+use crate::driver::world::{ET, World};
 
 #[test]
 fn what_would_lose_the_quorum_is_refused() {

@@ -10,7 +10,7 @@ use kvd::wire::client::{
 use kvd::wire::status::NodeRole;
 use raft_core::{Message, NodeId};
 
-use crate::world::{ET, PATIENCE, World, Write, is_append, put};
+use crate::driver::world::{ET, PATIENCE, World, Write, is_append, put};
 
 pub fn address(id: u64) -> MemberAddress {
     MemberAddress {
@@ -441,7 +441,7 @@ fn messages_of_removed_nodes_are_dropped() {
     world.settle();
     world.changed(change);
     world.tick(3, 5 * ET);
-    let asks = |packet: &crate::world::Packet| {
+    let asks = |packet: &crate::driver::world::Packet| {
         packet.from == 3 && matches!(packet.raft(), Some(Message::PreVote(_) | Message::Vote(_)))
     };
     assert!(

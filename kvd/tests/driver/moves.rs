@@ -4,7 +4,7 @@ use kvd::kv::auth::{Principal, Role};
 use kvd::wire::client::{MemberPlace, Request, Response};
 use raft_core::NodeId;
 
-use crate::world::World;
+use crate::driver::world::World;
 
 fn listed(world: &World, at: u64, of: u64) -> String {
     let members = world.node(at).driver.members();

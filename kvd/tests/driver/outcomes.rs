@@ -7,8 +7,8 @@ use kvd::wire::client::{Refusal, Request, Response};
 use kvd::wire::peer::PeerMessage;
 use raft_core::{LogIndex, NodeId};
 
-use crate::full_disk::fill;
-use crate::world::{ET, Packet, World, Write, increment, is_forward, is_reply, put};
+use crate::driver::full_disk::fill;
+use crate::driver::world::{ET, Packet, World, Write, increment, is_forward, is_reply, put};
 
 const SESSION: u128 = 77;
 

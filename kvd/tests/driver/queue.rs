@@ -1,7 +1,7 @@
 //! More writes than the cluster can take.
 
-use crate::requests::{Write, put};
-use crate::world::World;
+use crate::driver::requests::{Write, put};
+use crate::driver::world::World;
 
 /// What the followers have not stored yet is bounded; the rest waits on the leader, and is written
 /// as soon as they catch up.

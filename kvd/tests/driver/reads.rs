@@ -5,7 +5,7 @@ use kvd::driver::Event;
 use kvd::wire::client::{Consistency, Refusal};
 use raft_core::{LogIndex, Message, NodeId};
 
-use crate::world::{CLIENT, ET, Packet, World, Write, is_heartbeat, put};
+use crate::driver::world::{CLIENT, ET, Packet, World, Write, is_heartbeat, put};
 
 use Consistency::{Linearizable, Local};
 

@@ -14,7 +14,7 @@ use raft_core::{
     SnapshotAsk, Storage as _, Term,
 };
 
-use crate::world::{ET, Packet, World, Write, is_accepted, options, peer_up, put};
+use crate::driver::world::{ET, Packet, World, Write, is_accepted, options, peer_up, put};
 
 fn at(index: u64) -> EntryId {
     EntryId {

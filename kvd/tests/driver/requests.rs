@@ -8,7 +8,7 @@ use kvd::wire::client::Request;
 use kvd::wire::peer::PeerMessage;
 use raft_core::Message;
 
-use crate::world::PATIENCE;
+use crate::driver::world::PATIENCE;
 
 /// A message on its way.
 #[derive(Debug, Clone)]

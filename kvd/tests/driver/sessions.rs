@@ -3,7 +3,7 @@
 use kvd::kv::command::OpResult;
 use kvd::wire::client::{Refusal, Request, Response};
 
-use crate::world::{ET, World, Write, increment, is_forward, put};
+use crate::driver::world::{ET, World, Write, increment, is_forward, put};
 
 const SESSION: u128 = 5;
 

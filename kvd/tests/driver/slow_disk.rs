@@ -1,7 +1,7 @@
 //! Disks that hang under a leader.
 
-use crate::requests::{Write, put};
-use crate::world::{ET, World};
+use crate::driver::requests::{Write, put};
+use crate::driver::world::{ET, World};
 
 /// Case 54: a leader whose disk hangs hands over to a node with a better one, without a break for
 /// clients: what was written before is written, and writing goes on at the new leader.

@@ -6,7 +6,7 @@ use kvd::kv::auth::{Principal, Role};
 use kvd::wire::client::Request;
 use raft_core::{EntryId, FetchPurpose, LogIndex, Message, NodeId, Storage as _, Term};
 
-use crate::world::{World, Write, increment, is_accepted, put};
+use crate::driver::world::{World, Write, increment, is_accepted, put};
 
 /// Orders a snapshot after each write; the no-op of a leader is smaller.
 fn eager(count: u64) -> World {
@@ -171,7 +171,7 @@ fn staged_snapshot_takes_the_place_of_the_store_when_the_core_takes_it() {
     let persist = &world.node(3).disk.queue[0];
     assert_eq!(persist.snapshot.as_ref().map(|meta| meta.id), Some(at(2)));
     let is_response =
-        |p: &crate::world::Packet| matches!(p.raft(), Some(Message::SnapshotResponse(_)));
+        |p: &crate::driver::world::Packet| matches!(p.raft(), Some(Message::SnapshotResponse(_)));
     assert!(!world.wire.iter().any(is_response));
     world.sync(3);
     assert!(world.wire.iter().any(is_response));

@@ -4,7 +4,7 @@ use kvd::wire::client::{Consistency, Outcome, Refusal};
 use kvd::wire::status::StorageState;
 use raft_core::Role;
 
-use crate::world::{World, Write, is_forward, put};
+use crate::driver::world::{World, Write, is_forward, put};
 
 /// A leader alone, whose disk does nothing by itself.
 fn held_leader(prepared_bytes: u64) -> World {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kvd::kv::command::{KeyRange, RangeQuery};
 use kvd::wire::client::{Consistency, Refusal, Request};
 
-use crate::world::{World, Write, put};
+use crate::driver::world::{World, Write, put};
 
 fn write(world: &mut World, key: &str, value: &str) {
     let write = world.write(1, Write::bare(put(key, value)));

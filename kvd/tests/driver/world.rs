@@ -18,12 +18,12 @@ use kvd::wire::client::{
 use kvd::wire::peer::PeerMessage;
 use raft_core::{EntryId, Envelope, LogIndex, Message, NodeId, SnapshotMeta, Term};
 
-use crate::disk::Disk;
-pub use crate::requests::{
+use crate::driver::disk::Disk;
+pub use crate::driver::requests::{
     Packet, Write, increment, is_accepted, is_append, is_forward, is_heartbeat, is_reply, put,
 };
 
-pub use crate::make::{driver, options, peer_up};
+pub use crate::driver::make::{driver, options, peer_up};
 
 pub const CLUSTER: u32 = 0xC0FF_EE00;
 /// Election timeout in ticks.

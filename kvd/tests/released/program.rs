@@ -1,4 +1,4 @@
-//! A program that was written for release 0.1.0, and compiles there too. It is not changed.
+//! A program that was written for release `ed58980`, and compiles there too. It is not changed.
 
 use std::time::Duration;
 

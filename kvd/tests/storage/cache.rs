@@ -4,7 +4,7 @@ use kvd::log_cache::LogCache;
 use proptest::prelude::*;
 use raft_core::{Entry, EntryId, InitialState, LogIndex, Storage, StorageError};
 
-use crate::support::{cached, entries, entry, id, meta, persist};
+use crate::storage::support::{cached, entries, entry, id, meta, persist};
 
 fn cache(floor: EntryId, limit_bytes: u64) -> LogCache {
     LogCache::new(InitialState::default(), floor, None, limit_bytes)

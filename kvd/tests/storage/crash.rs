@@ -11,7 +11,7 @@ use raft_log::fs::SimFs;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::support::{
+use crate::storage::support::{
     Stopped, apply, entries, files, fresh, hard_state, id, meta, open_snapshots, persist, receive,
     snapshot_bytes, start, store_at,
 };

@@ -9,7 +9,7 @@ use raft_core::{
 };
 use raft_log::fs::{OsFs, SimFs};
 
-use crate::support::{
+use crate::storage::support::{
     apply, cached, create, data, entries, entry, entry_of, founding, fresh, hard_state, id, meta,
     open_snapshots, options, persist, receive, snapshot_bytes, start, start_refused, store_at,
 };
@@ -364,7 +364,7 @@ fn directory_in_use_is_refused_before_anything_is_touched() {
     let incoming = running.snapshots.begin_receive(&meta(5, 1)).unwrap();
     let failure = Failure::from(start_refused(&fs, &options()));
     assert_eq!(failure.code, ExitCode::DirectoryInUse);
-    let left = crate::support::files(&fs);
+    let left = crate::storage::support::files(&fs);
     assert_eq!(left, ["1.tmp"], "the transfer under way is not disturbed");
     drop(incoming);
 }

@@ -10,8 +10,8 @@ use raft_core::{
 use raft_log::ReadError;
 use raft_log::fs::SimFs;
 
-use crate::recover::{receive_snapshot, run, write_snapshot};
-use crate::support::{
+use crate::storage::recover::{receive_snapshot, run, write_snapshot};
+use crate::storage::support::{
     Part, cached, damage, data, entries, entry, entry_of, fresh, hard_state, id, make_unreadable,
     meta, options, persist, start, start_refused,
 };
@@ -190,8 +190,8 @@ fn damage_at_or_below_the_newest_good_snapshot_is_purged() {
 }
 
 fn write_snapshot_of(fs: &SimFs, index: u64, term: u64) {
-    let view = crate::support::store_at(index, |at| log()[at as usize - 1].term.0);
-    let dir = crate::support::open_snapshots(fs);
+    let view = crate::storage::support::store_at(index, |at| log()[at as usize - 1].term.0);
+    let dir = crate::storage::support::open_snapshots(fs);
     dir.write(&view, &meta(index, term)).unwrap();
 }
 
@@ -304,7 +304,7 @@ fn crash_while_entries_are_repaired_loses_no_other_entry() {
         drop(worker);
         for seed in 0..4 {
             let fs = fs.fork();
-            fs.power_cut(&mut crate::crash::rng(call * 100 + seed));
+            fs.power_cut(&mut crate::storage::crash::rng(call * 100 + seed));
             let recovered = start(&fs).expect("a crash damages nothing more");
             assert!(recovered.wal.last_index() >= 30, "call {call}");
             let left: Vec<u64> = faulty(&recovered).iter().map(|it| it.index.0).collect();
@@ -349,7 +349,7 @@ fn snapshot_in_front_of_a_log_keeps_what_follows_it_through_any_crash() {
         let done = worker.work();
         drop(worker);
         let fs = fs.fork();
-        fs.power_cut(&mut crate::crash::rng(call));
+        fs.power_cut(&mut crate::storage::crash::rng(call));
         let recovered = start(&fs).expect("a crash damages nothing");
         assert!(recovered.wal.last_index() >= 30, "call {call}");
         assert_eq!(faulty(&recovered), [], "the snapshot covers them");

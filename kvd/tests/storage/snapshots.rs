@@ -7,8 +7,8 @@ use kvd::snapshots::{Damage, SnapshotDir, SnapshotDirError, SnapshotOptions};
 use raft_core::{Configuration, NodeId};
 use raft_log::fs::{Fs, OsFs, SimFs};
 
-use crate::crash::rng;
-use crate::support::{
+use crate::storage::crash::rng;
+use crate::storage::support::{
     at_each_call, data, done, files, founding, id, meta, open_snapshots, receive, snapshot_bytes,
     snapshot_options, store_at,
 };

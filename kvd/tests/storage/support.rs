@@ -22,7 +22,7 @@ use raft_log::fs::{Fs, SimFs, is_stopped};
 use raft_log::record::{HEADER_BYTES, decode, payload_checksum};
 use raft_log::{Binding, OpenError, Options, ReadError, Wal, WalError};
 
-use crate::crash::rng;
+use crate::storage::crash::rng;
 
 pub const CLUSTER: u32 = 0x00c0_ffee;
 pub const BINDING: Binding = Binding {

@@ -5,8 +5,8 @@ use kvd::kv::command::HashAt;
 use kvd::snapshots::{Divergence, SnapshotDir, SnapshotDirError};
 use raft_log::fs::SimFs;
 
-use crate::crash::rng;
-use crate::support::{
+use crate::storage::crash::rng;
+use crate::storage::support::{
     at_each_call, done, fresh, id, meta, open_snapshots, receive, snapshot_bytes, start, store_at,
 };
 
@@ -77,7 +77,7 @@ fn mark_that_cannot_be_read_is_a_mark() {
     let fs = wrong();
     let dir = open_snapshots(&fs);
     dir.quarantine(&SUSPECT).unwrap();
-    let file = kvd::identity::snapshot_dir(&crate::support::data()).join("suspect");
+    let file = kvd::identity::snapshot_dir(&crate::storage::support::data()).join("suspect");
     fs.flip_bit(&file, 9);
     assert_eq!(dir.divergence().unwrap(), Some(Divergence::default()));
 }

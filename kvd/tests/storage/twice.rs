@@ -4,8 +4,8 @@ use kvd::log_worker::{LogJob, LogWorker};
 use kvd::recover::Recovered;
 use raft_log::fs::SimFs;
 
-use crate::crash::{committed_term, replay, restart, staged};
-use crate::support::{
+use crate::storage::crash::{committed_term, replay, restart, staged};
+use crate::storage::support::{
     entries, hard_state, meta, open_snapshots, persist, receive, snapshot_bytes, start, store_at,
 };
 

@@ -5,7 +5,7 @@ use kvd::log_worker::{LogJob, LogReport, LogWorker};
 use raft_core::{LogIndex, PersistId};
 use raft_log::fs::SimFs;
 
-use crate::support::{entries, entry, fresh, hard_state, id, meta, persist, start};
+use crate::storage::support::{entries, entry, fresh, hard_state, id, meta, persist, start};
 
 fn worker(fs: &SimFs) -> LogWorker<SimFs> {
     LogWorker::new(start(fs).expect("a healthy disk").wal)
@@ -99,7 +99,7 @@ fn term_is_durable_before_anything_that_depends_on_it() {
             if seed == 0 {
                 fs.crash_process();
             } else {
-                fs.power_cut(&mut crate::crash::rng(call * 100 + seed));
+                fs.power_cut(&mut crate::storage::crash::rng(call * 100 + seed));
             }
             let wal = start(&fs).expect("a crash damages nothing").wal;
             let (last, term) = (wal.last_index(), wal.hard_state().0);
@@ -420,7 +420,7 @@ fn commit_hint_survives_a_power_cut_after_the_idle_sync() {
     work(&mut worker);
     worker.idle().expect("a healthy disk");
     drop(worker);
-    fs.power_cut(&mut crate::crash::rng(1));
+    fs.power_cut(&mut crate::storage::crash::rng(1));
     let commit = start(&fs).expect("a healthy log").opened.log.commit;
     assert_eq!(commit, 5, "never above what is synced");
 }

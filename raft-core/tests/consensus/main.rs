@@ -5,6 +5,7 @@
 mod churn;
 mod commit_news;
 mod election;
+mod examples;
 mod fuzz;
 mod harness;
 mod lease;
@@ -17,6 +18,7 @@ mod repair_safety;
 mod replication;
 mod requests;
 mod scripts;
+mod serialised;
 mod snapshots;
 mod storm;
 mod traits;

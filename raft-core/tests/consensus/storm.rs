@@ -499,7 +499,8 @@ const BAG_MAX: usize = 100;
 /// Ample time for an election after the storm, with an election timeout of five ticks.
 const CALM_TICKS: u32 = 100;
 const STEPS: u32 = 1_500;
-const DEFAULT_SEEDS: u64 = 2_000;
+/// `.ci/run` asks for more.
+const DEFAULT_SEEDS: u64 = 500;
 
 fn run(seed: u64) -> [u64; SIGNS.len()] {
     let voters = |count: u64| (1..=count).map(NodeId);

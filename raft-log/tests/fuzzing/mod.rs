@@ -1,4 +1,4 @@
-//! The code of the fuzz targets. `fuzz/` runs it under libFuzzer, `tests/fuzz.rs` on the committed
+//! The code of the fuzz targets. `fuzz/` runs it under libFuzzer, `tests/wal/fuzz.rs` on the committed
 //! inputs and for a few seconds on random ones.
 //!
 //! - [`open`]: a directory made of the input's bytes is refused, or opens and works from then on.

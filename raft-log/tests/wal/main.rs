@@ -8,8 +8,12 @@
 mod corruption;
 mod crash;
 mod disk;
+mod examples;
 mod faults;
 mod format;
+mod fuzz;
+#[path = "../fuzzing/mod.rs"]
+mod fuzzing;
 mod group;
 mod mirrored;
 mod nonce;

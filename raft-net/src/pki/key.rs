@@ -37,7 +37,7 @@ fn key_of(secret: &[u8]) -> Result<KeyPair, PkiError> {
 }
 
 /// Converts a private key to the PEM that all tools can read. `None` if it has that format already,
-/// or was not made by kvd. Version 0.1.0 wrote PKCS#8 version 2.
+/// or was not made by kvd. Release `ed58980` wrote PKCS#8 version 2.
 #[must_use]
 pub fn plain_key(pem: &str) -> Option<String> {
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;

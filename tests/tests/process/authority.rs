@@ -3,7 +3,7 @@
 use std::fs;
 
 use kvd::client::Client;
-use kvd_sim::process::{Cluster, PATIENCE, client_options, open_runtime};
+use kvd_tests::{Cluster, PATIENCE, client_options, open_runtime};
 use raft_net::pem_blocks;
 
 /// The exit codes of a request of a client to each node.

@@ -9,9 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvd::client::Client;
 use kvd::kv::command::{Op, Txn};
-use kvd_sim::process::{
-    Cluster, PATIENCE, client_options, eventually, open_runtime, released, run_command,
-    scratch_root,
+use kvd_tests::{
+    Cluster, PATIENCE, client_options, eventually, open_runtime, run_command, scratch_root,
 };
 use tempfile::TempDir;
 
@@ -144,21 +143,9 @@ fn three_nodes_go_on_from_a_backup() {
     restored.wait_converged();
 }
 
-#[test]
-fn node_of_the_released_program_is_named_as_too_old() {
-    let Some(old) = released("backup of an old node") else {
-        return;
-    };
-    let mut cluster = Cluster::builder().nodes(1).programs(old).build();
-    cluster.programs = kvd_sim::process::binaries().clone();
-    let ran = cluster.kvctl(&["snapshot", "save", "b"]).expect_code(7);
-    assert!(ran.stderr.contains("upgrade kvd"), "{}", ran.stderr);
-    assert!(!cluster.home().join("b").exists());
-}
-
 /// Runs a command that may write files of at most this number of 512-byte blocks, to get write
 /// errors as on a full disk.
-fn run_with_small_files(mut command: std::process::Command, blocks: u32) -> kvd_sim::process::Ran {
+fn run_with_small_files(mut command: std::process::Command, blocks: u32) -> kvd_tests::Ran {
     let mut limited = std::process::Command::new("sh");
     let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$0\" \"$@\"");
     limited.args(["-c", &script]).arg(command.get_program());

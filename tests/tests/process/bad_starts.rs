@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use kvd_sim::process::{Cluster, NodeProcess, Ran, eventually};
+use kvd_tests::{Cluster, NodeProcess, Ran, eventually};
 use raft_net::pki::{Authority, IssuedCertificate, Validity, read_certificate};
 use raft_net::{ClusterId, Identity};
 

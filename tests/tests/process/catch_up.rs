@@ -1,8 +1,8 @@
 //! Tests a node that was down until the others had discarded the log entries that it needs.
 
-use kvd_sim::process::{Cluster, PATIENCE, eventually, wait_for};
+use kvd_tests::{Cluster, PATIENCE, eventually, wait_for};
 
-use crate::small_log::{self, small_segments};
+use kvd_tests::small_log::{self, small_segments};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;

@@ -1,13 +1,8 @@
 //! Tests which certificates the nodes accept, and that other tools can read the keys.
 
-use std::io::Write as _;
-use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use kvd_sim::process::{
-    Cluster, Dialled, Dialler, NodeProcess, Presented, eventually, run_command,
-};
+use kvd_tests::{Cluster, Dialled, Dialler, NodeProcess, Presented, eventually};
 use raft_net::pki::{Authority, IssuedCertificate, Validity};
 use raft_net::{CLIENT_ALPN, ClusterId, Identity, PEER_ALPN};
 
@@ -161,49 +156,4 @@ fn kvctl_says_that_it_is_not_authorised() {
         assert!(code == 0 || ran.stderr.starts_with("error: "), "{ran:?}");
     }
     assert_eq!(cluster.kvctl(&["get", "app"]).ok().trim_end(), "v");
-}
-
-/// Whether a tool is installed; if not, prints what is skipped.
-fn has(tool: &str, what: &str) -> bool {
-    let found = Command::new(tool).arg("--help").output().is_ok();
-    if !found {
-        // Written directly, because the test harness captures `eprintln!`.
-        let _ = writeln!(std::io::stderr(), "{what}: skipped: there is no {tool}");
-    }
-    found
-}
-
-/// Other tools can read all private keys and match them with their certificates: those of the CA,
-/// the administrator, the first nodes and later ones.
-#[test]
-fn keys_are_read_by_openssl_and_python() {
-    let mut cluster = Cluster::builder().nodes(1).build();
-    cluster.add_node("n2", &["add"]);
-    let of_node = |node: &NodeProcess| {
-        let tls = node.dir.join("tls");
-        (tls.join("node.pem"), tls.join("node.key"))
-    };
-    let secrets = cluster.secrets();
-    let of = |name: &str| {
-        let file = |ending| secrets.join(format!("{name}.{ending}"));
-        (file("pem"), file("key"))
-    };
-    let mut pairs = vec![of("ca"), of("admin")];
-    pairs.extend(cluster.nodes.iter().map(of_node));
-    let read = |program: &str, words: &[&str], files: &[&Path]| {
-        let mut command = Command::new(program);
-        command.args(words).args(files);
-        run_command(command, b"").expect_code(0);
-    };
-    if has("openssl", "keys with openssl") {
-        for (_, key) in &pairs {
-            read("openssl", &["pkey", "-noout", "-in"], &[key]);
-        }
-    }
-    if has("python3", "keys with Python") {
-        let load = "import ssl, sys; ssl.create_default_context().load_cert_chain(*sys.argv[1:])";
-        for (certificate, key) in &pairs {
-            read("python3", &["-c", load], &[certificate, key]);
-        }
-    }
 }

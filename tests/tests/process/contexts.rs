@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kvd_sim::process::{Cluster, Ran, run_command};
+use kvd_tests::{Cluster, Ran, run_command};
 
 use super::rolling::replace_oldest;
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kvd_sim::process::{Cluster, PATIENCE, eventually};
+use kvd_tests::{Cluster, PATIENCE, eventually};
 use serde_json::json;
 
 #[test]

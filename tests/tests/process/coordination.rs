@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvd::client::Client;
 use kvd::kv::command::{Command, KeyRange, Op};
-use kvd_sim::process::{
+use kvd_tests::{
     Cluster, binaries, client_options, commands_of_page, eventually, long, open_runtime,
     run_command,
 };

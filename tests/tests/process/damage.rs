@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use kvd_sim::process::{
+use kvd_tests::{
     Acknowledged, Cluster, Load, RecordPlace, dump, eventually, find_records, long, seeded_rng,
 };
 use rand::RngExt as _;

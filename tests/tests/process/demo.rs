@@ -5,9 +5,7 @@ mod typed;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use kvd_sim::process::{
-    PATIENCE, Ran, binaries, http_request, run_command, scratch_root, wait_for,
-};
+use kvd_tests::{PATIENCE, Ran, binaries, http_request, run_command, scratch_root, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 

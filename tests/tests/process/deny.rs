@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use kvd::client::{Client, ClientOptions as KvdOptions};
 use kvd::durable_file;
 use kvd::kv::command::Op;
-use kvd_sim::process::{Cluster, Load, client_options, eventually, open_runtime};
+use kvd_tests::{Cluster, Load, client_options, eventually, open_runtime};
 use raft_net::{
     ClientConnection, ClientOptions, ConnectError, Credentials, Refusal, connect_client,
 };

@@ -4,10 +4,10 @@ use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use kvd_sim::process::{Cluster, NodeProcess};
+use kvd_tests::{Cluster, NodeProcess};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::small_log::{overwrite, small_segments};
+use kvd_tests::small_log::{overwrite, small_segments};
 
 const DESCRIPTORS: u64 = 1024;
 const IDLE_CONNECTIONS: usize = 1000;

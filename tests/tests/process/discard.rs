@@ -1,6 +1,6 @@
 //! Tests `kvctl log discard`, which replaces the log by a snapshot on request.
 
-use kvd_sim::process::Cluster;
+use kvd_tests::Cluster;
 use serde_json::Value;
 
 /// Size of the values. The same few keys are overwritten, so that the log grows but the snapshot
@@ -58,7 +58,7 @@ fn discarded_log_makes_the_directory_smaller_and_loses_nothing() {
         let before = sizes[place];
         let what = format!("n{} to take less than {before} bytes", place + 1);
         // The files are removed a little later.
-        kvd_sim::process::eventually(&what, || {
+        kvd_tests::eventually(&what, || {
             cluster.nodes[place].data_bytes() + (WRITES * VALUE_BYTES / 2) as u64 <= before
         });
     }

@@ -5,9 +5,9 @@ use kvd::data_dir::snapshot_dir;
 use kvd::driver::HASH_EVERY;
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::{SnapshotContext, SnapshotReader, SnapshotWriter};
-use kvd_sim::process::{Cluster, eventually};
+use kvd_tests::{Cluster, eventually};
 
-use crate::small_log::{overwrite, small_segments};
+use kvd_tests::small_log::{overwrite, small_segments};
 
 /// Number of keys that are overwritten; another key stays unchanged.
 const KEYS: u64 = 100;

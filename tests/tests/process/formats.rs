@@ -4,7 +4,7 @@ mod schema;
 
 use std::collections::BTreeSet;
 
-use kvd_sim::process::{Cluster, Ran, run_command};
+use kvd_tests::{Cluster, Ran, run_command};
 use serde_json::Value;
 
 /// Each command with arguments that it can be run with again and again. `-N` gets a new number each
@@ -192,6 +192,7 @@ fn every_command_has_every_format() {
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
     let formats = ["auto", "table", "plain", "json", "jsonl", "fields", "raw"];
     let mut number = 0;
+    let mut printed = schema::Printed::default();
     for line in LINES {
         if *line == "token list" {
             cluster.kvctl_line("token create n9=127.0.0.1:9").ok();
@@ -211,8 +212,9 @@ fn every_command_has_every_format() {
             {
                 ran.text()
                     .lines()
-                    .for_each(|object| schema::check(command, object));
+                    .for_each(|object| printed.add(command, object));
             }
         }
     }
+    printed.check();
 }

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpListener};
 
 use kvd::bundle::Bundle;
-use kvd_sim::process::{Cluster, free_port};
+use kvd_tests::{Cluster, free_port};
 
 /// Counting up from 7480, the fourth node would get 7483, which is in use here. This happens when
 /// n1 of n1 to n4 has been removed.

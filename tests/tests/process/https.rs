@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use kvd::durable_file;
-use kvd_sim::process::{Cluster, Https, Presented, eventually, free_port, http_request};
+use kvd_tests::{Cluster, Https, Presented, eventually, free_port, http_request};
 use raft_net::pki::{Authority, Validity, read_certificate};
 
 /// Connections that a node serves at once in these tests.

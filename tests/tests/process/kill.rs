@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use kvd::kv::command::KeyValue;
-use kvd_sim::process::{Cluster, Load, dump, eventually, long, run_command};
+use kvd_tests::{Cluster, Load, dump, eventually, long, run_command};
 
 /// A sorted list of different words, each with a value.
 fn word_list(count: usize) -> String {
@@ -96,7 +96,7 @@ fn an_import_and_a_counter_survive_the_death_of_the_leader() {
 fn nothing_acknowledged_is_missing_after_all_were_killed() {
     let rounds = if long() { 10 } else { 3 };
     let mut cluster = Cluster::start();
-    let mut outcomes = kvd_sim::process::Acknowledged::default();
+    let mut outcomes = kvd_tests::Acknowledged::default();
     for round in 0..rounds {
         let load = Load::writing(&cluster, 16, &format!("round{round}"));
         load.wait_for_more(300);

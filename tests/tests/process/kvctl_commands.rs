@@ -1,6 +1,6 @@
 //! Commands of `kvctl` for people: `edit`, `ls --tree`, `ping`, `latency` and `check`.
 
-use kvd_sim::process::{Cluster, Ran, Terminal, run_command};
+use kvd_tests::{Cluster, Ran, Terminal, run_command};
 
 /// Runs `kvctl edit` with a shell command as the editor, which gets the file as `$1`.
 fn edit(cluster: &Cluster, key: &str, editor: &str) -> Ran {

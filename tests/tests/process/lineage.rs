@@ -2,27 +2,13 @@
 //! every start, and no acknowledged write is lost.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use kvd::identity::NodeIdentity;
-use kvd_sim::process::{
-    Cluster, NodeProcess, PATIENCE, Ran, binaries, dump, eventually, released, run_command,
-    wait_for,
+use kvd_tests::older_disk::{
+    N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3, refused_write, set,
 };
-
+use kvd_tests::{Cluster, NodeProcess, PATIENCE, dump, eventually, wait_for};
 use raft_log::OsFs;
-
-use super::upgrade::upgrade;
-
-const N1: usize = 0;
-const N2: usize = 1;
-const N3: usize = 2;
-
-fn copy(from: &Path, to: &Path) {
-    let mut command = Command::new("cp");
-    command.arg("-a").args([from, to]);
-    run_command(command, b"").ok();
-}
 
 /// Copies the data directory of a stopped or paused node.
 fn copy_disk(node: &NodeProcess) -> PathBuf {
@@ -34,25 +20,6 @@ fn copy_disk(node: &NodeProcess) -> PathBuf {
 fn restore_disk(node: &NodeProcess, kept: &Path) {
     std::fs::remove_dir_all(node.data_dir()).expect("the node is stopped");
     copy(kept, &node.data_dir());
-}
-
-fn set(cluster: &Cluster, value: &str) {
-    cluster.kvctl(&["set", "k", value, "--timeout", "60s"]).ok();
-}
-
-/// Sets up the common situation: n1 and n2 acknowledge `k=new` and are killed. n3 was stopped
-/// before and has `k=old`. `copies` may copy the disk of n1 at a time before `k=old`.
-fn new_without_n3<T>(mut cluster: Cluster, copies: impl FnOnce(&mut Cluster) -> T) -> (Cluster, T) {
-    set(&cluster, "first");
-    cluster.wait_converged();
-    let kept = copies(&mut cluster);
-    set(&cluster, "old");
-    cluster.wait_converged();
-    cluster.nodes[N3].stop();
-    set(&cluster, "new");
-    cluster.nodes[N1].kill();
-    cluster.nodes[N2].kill();
-    (cluster, kept)
 }
 
 /// Copies the disk of n1 while it is stopped, and starts it again.
@@ -84,41 +51,6 @@ fn wait_noted(cluster: &mut Cluster, index: u64) {
         held >= Some(index)
     });
     cluster.wait_converged();
-}
-
-/// Tries to write until a write is definitely refused. On a busy machine, an attempt may time out;
-/// none may succeed.
-fn refused_write(cluster: &Cluster) -> Ran {
-    wait_for("a definite refusal", PATIENCE, || {
-        let ran = cluster.kvctl(&["set", "k", "lost"]);
-        assert!([4, 5].contains(&ran.code), "{ran:?}");
-        (ran.code == 4).then_some(ran)
-    })
-}
-
-/// Checks that n3, the only other running node, refuses n1 at each start, and that no write
-/// succeeds until n2 is back. Then no acknowledged write is missing. Returns the last log line of
-/// n1.
-fn assert_refused_and_nothing_lost(mut cluster: Cluster) -> String {
-    cluster.nodes[N3].start();
-    cluster.nodes[N3].wait_listening();
-    let (code, line) = cluster.nodes[N1].start_refused(&[]);
-    assert_eq!(code, 76, "{line}");
-    refused_write(&cluster);
-    cluster.nodes[N2].start();
-    cluster.leader();
-    assert_eq!(cluster.kvctl(&["get", "k"]).ok().trim_end(), "new");
-    let (code, line) = cluster.nodes[N1].start_refused(&[]);
-    assert_eq!(code, 76, "{line}");
-    let health = cluster.kvctl(&["health", "--require-all"]).expect_code(1);
-    assert!(health.text().contains("n1: "), "{}", health.text());
-
-    // The operator then replaces the refused node.
-    cluster.add_node("n4", &["replace", "n1"]);
-    cluster.nodes.remove(N1);
-    cluster.wait_converged();
-    assert_eq!(cluster.kvctl(&["get", "k"]).ok().trim_end(), "new");
-    line
 }
 
 #[test]
@@ -165,33 +97,6 @@ fn wiped_disk_that_joined_again_with_its_old_bundle_is_refused() {
     cluster.join_again(N1);
     let line = assert_refused_and_nothing_lost(cluster);
     assert!(line.contains("kvctl member replace"), "{line}");
-}
-
-/// An image of the whole machine from before an upgrade also restores the old program, which cannot
-/// prove its earlier starts.
-#[test]
-fn restored_image_with_the_released_program_is_refused() {
-    let Some(old) = released("restored image") else {
-        return;
-    };
-    let cluster = Cluster::builder().programs(old).build();
-    let (mut cluster, image) = new_without_n3(cluster, |cluster| {
-        cluster.nodes[N1].stop();
-        let image = cluster.nodes[N1].dir.with_extension("image");
-        copy(&cluster.nodes[N1].dir, &image);
-        cluster.nodes[N1].start();
-        cluster.wait_converged();
-        for node in [N1, N2, N3] {
-            upgrade(cluster, node);
-        }
-        cluster.programs = binaries().clone();
-        image
-    });
-    let n1 = &mut cluster.nodes[N1];
-    std::fs::remove_dir_all(&n1.dir).expect("the node is stopped");
-    copy(&image, &n1.dir);
-    n1.program = old.kvd.clone();
-    assert_refused_and_nothing_lost(cluster);
 }
 
 /// Two of three disks are lost. Their machines must not form a new, empty cluster under the old

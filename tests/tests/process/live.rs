@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
-use kvd_sim::process::{Cluster, Load, Terminal, dump};
+use kvd_tests::{Cluster, Load, Terminal, dump};
 
 /// A shell that runs `kvctl` and then prints the settings of the terminal.
 fn kvctl_in_shell(cluster: &Cluster, words: &str) -> Command {

@@ -15,8 +15,8 @@ use kvd::client::Client;
 use kvd::join::join;
 use kvd::kv::command::Op;
 use kvd::node::Node;
-use kvd_sim::process::{
-    Cluster, NodeProcess, PATIENCE, Ran, client_options, dump, eventually, open_runtime, released,
+use kvd_tests::{
+    Cluster, NodeProcess, PATIENCE, Ran, client_options, dump, eventually, open_runtime,
     scratch_root, wait_for,
 };
 use tokio::task::LocalSet;
@@ -215,34 +215,6 @@ fn cluster_comes_back_from_one_disk_and_lacks_at_most_what_the_plan_named() {
     cluster.kvctl_at(N1, &["set", "after", "yes"]).ok();
     cluster.wait_converged();
     assert_shut_out(&mut gone[0]);
-}
-
-/// The lost machines come back with an older release, which does not know `kvd recover`.
-#[test]
-fn older_release_is_shut_out_too() {
-    let Some(old) = released("shut out") else {
-        return;
-    };
-    let mut cluster = Cluster::builder().programs(old).build();
-    cluster.kvctl(&["set", "k", "v"]).ok();
-    cluster.wait_converged();
-    for node in &mut cluster.nodes {
-        node.kill();
-    }
-    cluster.programs = kvd_sim::process::binaries().clone();
-    let dir = cluster.nodes[N1].dir.clone();
-    let plan = recover(&cluster, "plan", &[&dir], &["-o", "json"]).json();
-    assert!(plan["loss"]["after"].is_null(), "nothing is known: {plan}");
-    recover(&cluster, "apply", &[&dir], &["--confirm", "test"]).ok();
-    let mut gone = cluster.nodes.split_off(1);
-    cluster.nodes[N1].program = cluster.programs.kvd.clone();
-    cluster.nodes[N1].start();
-    cluster.leader();
-    assert_eq!(cluster.kvctl_at(N1, &["get", "k"]).ok().trim_end(), "v");
-    for node in &mut gone {
-        let (code, line) = node.start_refused(&[]);
-        assert_eq!(code, 76, "{line}");
-    }
 }
 
 #[track_caller]

@@ -1,6 +1,6 @@
 //! Tests adding, replacing and removing members under load, with `kvctl member`.
 
-use kvd_sim::process::{Cluster, Load, NodeProcess, NodeView, eventually, wait_for};
+use kvd_tests::{Cluster, Load, NodeProcess, NodeView, eventually, wait_for};
 use serde_json::Value;
 
 fn members(cluster: &Cluster) -> Value {
@@ -25,7 +25,7 @@ fn wait_voter(cluster: &Cluster, name: &str) {
 /// output.
 fn wait_told(node: &NodeProcess) {
     let what = format!("{} to know that it was removed", node.name);
-    let view = wait_for(&what, kvd_sim::process::PATIENCE, || {
+    let view = wait_for(&what, kvd_tests::PATIENCE, || {
         let answer = node.get("/status")?;
         let view = NodeView::parse(&answer.json());
         (view.role == "removed").then_some(view)
@@ -61,7 +61,7 @@ fn a_fourth_node_joins_and_the_leader_leaves_under_load() {
     load.wait_for_more(100);
     wait_told(&former);
     former.assert_alive();
-    load.finish().check(&kvd_sim::process::dump(&cluster));
+    load.finish().check(&kvd_tests::dump(&cluster));
     cluster.wait_converged();
     assert_eq!(state_of(&cluster, &name), None);
 
@@ -109,7 +109,7 @@ fn a_dead_member_is_replaced_under_load() {
         "the old node disturbed the others"
     );
     corpse.assert_alive();
-    load.finish().check(&kvd_sim::process::dump(&cluster));
+    load.finish().check(&kvd_tests::dump(&cluster));
     cluster.wait_converged();
     let again = cluster.kvctl(&[
         "member",
@@ -251,6 +251,6 @@ fn two_nodes_join_five_at_once_and_two_leave_at_once_under_load() {
         node.assert_alive();
     }
     load.wait_for_more(50);
-    load.finish().check(&kvd_sim::process::dump(&cluster));
+    load.finish().check(&kvd_tests::dump(&cluster));
     cluster.wait_converged();
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvd_sim::process::{Cluster, eventually};
+use kvd_tests::{Cluster, eventually};
 use serde_json::Value;
 
 /// The value of a metric, by its name and labels.

@@ -3,11 +3,9 @@
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::net::UnixDatagram;
-use std::path::Path;
 use std::time::Duration;
 
-use kvd_sim::process::{Cluster, NodeProcess, PATIENCE};
-use rustix::fs::{CWD, FileType, Mode, mknodat};
+use kvd_tests::{Cluster, NodeProcess, PATIENCE, hold_up_start};
 
 /// Longer than the interval at which a recovering node asks for more time.
 const LONGER_THAN_A_REQUEST: Duration = Duration::from_secs(7);
@@ -48,29 +46,9 @@ impl Manager {
     }
 }
 
-/// Starts the node, which then waits until the returned file is dropped. The file is the deny list,
-/// here a named pipe, which a node reads before it serves. It reads the list twice: first to check
-/// that its certificate is valid yet, and then during the start.
+/// Starts the node, which then waits until the returned file is dropped.
 fn start_slowly(node: &mut NodeProcess) -> File {
     hold_up_start(&node.dir.join("tls/deny"), || node.start())
-}
-
-/// As [`start_slowly`], for a node with this deny list.
-pub(crate) fn hold_up_start(list: &Path, start: impl FnOnce()) -> File {
-    let make = || {
-        std::fs::remove_file(list).expect("join makes an empty one");
-        let mode = Mode::RUSR | Mode::WUSR | Mode::ROTH;
-        mknodat(CWD, list, FileType::Fifo, mode, 0).expect("the test owns the directory");
-    };
-    make();
-    start();
-    // This blocks until the node opens the pipe.
-    let first = File::create(list).expect("the test owns the file");
-    make();
-    drop(first);
-    let second = File::create(list).expect("the test owns the file");
-    std::fs::remove_file(list).expect("the test owns the file");
-    second
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvd::client::Client;
 use kvd::kv::command::{Op, Txn};
-use kvd_sim::process::{Cluster, PATIENCE, client_options, open_runtime};
+use kvd_tests::{Cluster, PATIENCE, client_options, open_runtime};
 
 /// Number of keys; more than three pages.
 const KEYS: usize = 4_000;

@@ -1,6 +1,6 @@
 //! Tests `kvctl shell`, and the completion of keys, members and contexts.
 
-use kvd_sim::process::{Cluster, Terminal, eventually, run_command};
+use kvd_tests::{Cluster, Terminal, eventually, run_command};
 
 #[test]
 fn completion_knows_keys_members_and_contexts() {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvd_sim::process::{Cluster, Load, PATIENCE, Ran, dump, eventually};
+use kvd_tests::{Cluster, Load, PATIENCE, Ran, dump, eventually};
 
 #[track_caller]
 fn assert_three_parts(ran: &Ran) {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kvd_sim::process::{Cluster, eventually};
+use kvd_tests::{Cluster, eventually};
 
 #[test]
 fn killed_import_continues_only_with_the_same_pairs() {

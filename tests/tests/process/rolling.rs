@@ -1,6 +1,6 @@
 //! Tests rolling restarts and the replacement of all nodes under load.
 
-use kvd_sim::process::{Cluster, Load, dump, eventually};
+use kvd_tests::{Cluster, Load, dump, eventually};
 
 /// Number of answers that each client gets between two steps.
 const SETTLED: u64 = 20;

@@ -1,9 +1,9 @@
 //! Tests some of the common scenarios for Raft implementations with real processes, which are lost
-//! by `kill -9` or SIGSTOP. `docs/testing.md` lists the scenarios with their tests.
+//! by `kill -9` or SIGSTOP. `docs/cases.md` lists the scenarios with their tests.
 
 use std::time::Duration;
 
-use kvd_sim::process::{
+use kvd_tests::{
     Cluster, HttpAnswer, Load, NodeView, PATIENCE, dump, eventually, http_request, wait_for,
 };
 

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, pipe};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use kvd_sim::process::{Cluster, PATIENCE, binaries, eventually};
+use kvd_tests::{Cluster, PATIENCE, binaries, eventually};
 use rustix::fs::{Mode, OFlags, open};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 

@@ -9,7 +9,7 @@ mod limits;
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use kvd_sim::process::Cluster;
+use kvd_tests::Cluster;
 
 /// The shared cluster. It is dropped with the last test that uses it, because Rust does not drop
 /// statics.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kvd::config::{Config, Sources};
 use kvd::node::Node;
-use kvd_sim::process::{Cluster, Load, PATIENCE, eventually, wait_for};
+use kvd_tests::{Cluster, Load, PATIENCE, eventually, wait_for};
 
 use crate::rolling::finish;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_sim::process::{Cluster, Flood, Load, dump, eventually};
+use kvd_tests::{Cluster, Flood, Load, dump, eventually};
 
 use crate::rolling::finish;
 use crate::slow_disk::{stop, three_nodes};

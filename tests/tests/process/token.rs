@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use kvd::bundle::Bundle;
-use kvd_sim::process::{Cluster, NodeProcess, PATIENCE, Ran, eventually, free_port, run_command};
+use kvd_tests::{Cluster, NodeProcess, PATIENCE, Ran, eventually, free_port, run_command};
 use raft_net::pki::{Validity, read_certificate};
 
 /// Adds n2, and returns it with its token.

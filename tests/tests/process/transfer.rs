@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_sim::process::Cluster;
+use kvd_tests::Cluster;
 
 /// Well below the timeout of `kvctl` in this test.
 const SOON: Duration = Duration::from_secs(20);

@@ -31,7 +31,7 @@ fn samples() -> Vec<CommandEnvelope<'static>> {
 #[test]
 fn golden_bytes() {
     let samples = samples().into_iter().map(|envelope| {
-        // The file labels each line with the name that the type had in release 0.1.0.
+        // The file labels each line with the name that the type had in release `ed58980`.
         let label = format!("{envelope:?}").replacen("CommandEnvelope", "Envelope", 1);
         (label, envelope.encode().to_vec())
     });

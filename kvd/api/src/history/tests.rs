@@ -1,4 +1,4 @@
-//! The encodings that release 0.1.0 does not know: leases, transactions, history and watches.
+//! The encodings that release `ed58980` does not know: leases, transactions, history and watches.
 
 use super::*;
 use crate::command::{

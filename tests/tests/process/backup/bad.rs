@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use kvd_sim::process::{Cluster, Ran, eventually};
+use kvd_tests::{Cluster, Ran, eventually};
 
 use super::{run_with_small_files, save, scratch};
 

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use kvd_sim::process::{Cluster, Typed, commands_of_chapter, run_command};
+use kvd_tests::{Cluster, Typed, commands_of_chapter, run_command};
 
 /// Name of the cluster on the page, and in the test.
 const NAMES: [&str; 2] = ["prod", "test"];

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use kvd_sim::process::{Cluster, eventually};
+use kvd_tests::{Cluster, eventually};
 
 use super::scratch;
 

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::process::Command;
 
-use kvd_sim::process::{PATIENCE, Terminal, binaries, run_command, wait_for};
+use kvd_tests::{PATIENCE, Terminal, binaries, run_command, wait_for};
 use tempfile::TempDir;
 
 use super::{Running, assert_nothing_left, command, home};

@@ -1,33 +1,94 @@
 //! Checks JSON against the schemas in `docs/schema`. With `UPDATE=1`, adds new fields to them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// Fields whose content depends on the names of nodes and contexts, or on what happened.
 const OPEN: [&str; 5] = ["next_index", "match_index", "events", "records", "contexts"];
 /// Fields with text of users, which need not be UTF-8.
 const TEXT: [&str; 2] = ["key", "value"];
 
-pub(super) fn check(command: &str, object: &str) {
-    let file = format!(
-        "{}/../docs/schema/{}.json",
-        env!("CARGO_MANIFEST_DIR"),
-        command.replace(' ', "-")
-    );
-    let mut schema = match fs::read(&file) {
-        Ok(text) => serde_json::from_slice(&text).expect("a schema is JSON"),
-        Err(_) => json!({ "$schema": "https://json-schema.org/draft/2020-12/schema" }),
-    };
-    let value: Value = serde_json::from_str(object).expect("checked before");
-    let known = schema["properties"].clone();
-    extend(&mut schema, &value, command);
-    if std::env::var_os("UPDATE").is_some_and(|value| value == "1") {
-        return fs::write(file, format!("{}\n", layout(&schema, "")))
-            .expect("the checkout can be written");
+/// The schemas of all that the commands have printed.
+#[derive(Default)]
+pub(super) struct Printed(BTreeMap<String, Value>);
+
+impl Printed {
+    /// Records one JSON object of a command.
+    pub(super) fn add(&mut self, command: &str, object: &str) {
+        let value: Value = serde_json::from_str(object).expect("checked before");
+        extend(
+            self.0.entry(command.to_owned()).or_default(),
+            &value,
+            command,
+        );
     }
-    for name in value.as_object().expect("checked before").keys() {
-        assert!(known.get(name).is_some(), "{file} lacks {name}");
+
+    /// Checks that each command has printed exactly the fields of its file, at every depth.
+    pub(super) fn check(&self) {
+        let mut found = Vec::new();
+        for (command, printed) in &self.0 {
+            let file = format!(
+                "{}/../docs/schema/{}.json",
+                env!("CARGO_MANIFEST_DIR"),
+                command.replace(' ', "-")
+            );
+            let mut schema = match fs::read(&file) {
+                Ok(text) => serde_json::from_slice(&text).expect("a schema is JSON"),
+                Err(_) => json!({ "$schema": "https://json-schema.org/draft/2020-12/schema" }),
+            };
+            if std::env::var_os("UPDATE").is_some_and(|value| value == "1") {
+                add_new(&mut schema, printed);
+                fs::write(file, format!("{}\n", layout(&schema, "")))
+                    .expect("the checkout can be written");
+            }
+            compare(&schema, printed, command, &mut found);
+        }
+        assert!(found.is_empty(), "docs/schema:\n{}", found.join("\n"));
+    }
+}
+
+/// Lists how the schema of what was printed differs from the documented one.
+fn compare(documented: &Value, printed: &Value, path: &str, found: &mut Vec<String>) {
+    // A value that was always null has no type.
+    if !printed["type"].is_null() && printed["type"] != documented["type"] {
+        let (printed, documented) = (&printed["type"], &documented["type"]);
+        return found.push(format!("{path} is {printed}, not {documented}"));
+    }
+    if !documented["type"].is_null() && printed["type"].is_null() {
+        return found.push(format!("{path} was never printed with a value"));
+    }
+    if !documented["items"].is_null() || !printed["items"].is_null() {
+        compare(
+            &documented["items"],
+            &printed["items"],
+            &format!("{path}[]"),
+            found,
+        );
+    }
+    let (old, new) = (&documented["properties"], &printed["properties"]);
+    let names = [old, new].into_iter().filter_map(Value::as_object);
+    for name in names.flat_map(Map::keys).collect::<BTreeSet<_>>() {
+        let path = format!("{path}.{name}");
+        match (old.get(name), new.get(name)) {
+            (Some(old), Some(new)) => compare(old, new, &path, found),
+            (Some(_), None) => found.push(format!("{path} is missing in the output")),
+            (None, _) => found.push(format!("{path} is missing in the schema")),
+        }
+    }
+}
+
+/// Adds to a schema what it lacks. Nothing is removed or changed, because programs rely on it.
+fn add_new(schema: &mut Value, printed: &Value) {
+    match printed.as_object() {
+        Some(fields) if schema.is_object() => {
+            for (name, field) in fields {
+                add_new(&mut schema[name], field);
+            }
+        }
+        _ if schema.is_null() => *schema = printed.clone(),
+        _ => {}
     }
 }
 
@@ -80,4 +141,33 @@ fn layout(value: &Value, indent: &str) -> String {
         .iter()
         .map(|(name, it)| format!("{inner}{name:?}: {}", layout(it, &inner)));
     format!("{{\n{}\n{indent}}}", lines.collect::<Vec<_>>().join(",\n"))
+}
+
+#[test]
+fn every_difference_is_found_at_every_depth() {
+    let schema_of = |value: Value| {
+        let mut schema = Value::Null;
+        extend(&mut schema, &value, "c");
+        schema
+    };
+    let documented = schema_of(json!({ "a": 1, "b": [{ "x": true }] }));
+    let differences = |value: Value| {
+        let mut found = Vec::new();
+        compare(&documented, &schema_of(value), "c", &mut found);
+        found.join("; ")
+    };
+    assert_eq!(differences(json!({ "a": 2, "b": [{ "x": false }] })), "");
+    assert_eq!(
+        differences(json!({ "b": [{ "x": true }] })),
+        "c.a is missing in the output"
+    );
+    assert_eq!(
+        differences(json!({ "a": 1, "b": [{ "y": true }] })),
+        "c.b[].x is missing in the output; c.b[].y is missing in the schema"
+    );
+    assert_eq!(
+        differences(json!({ "a": 1, "b": [] })),
+        "c.b[] was never printed with a value"
+    );
+    assert!(differences(json!({ "a": "1", "b": [{ "x": true }] })).starts_with("c.a is [\"string"));
 }

@@ -1,7 +1,7 @@
 //! Runs the commands in the chapter "A majority is lost" of `docs/recovery.md`. Directories stand
 //! for the servers, and the test does the work of systemd.
 
-use kvd_sim::process::{Cluster, Typed, commands_of_chapter, run_command};
+use kvd_tests::{Cluster, Typed, commands_of_chapter, run_command};
 
 /// The data directory on the page.
 const DATA: &str = "/var/lib/kvd";

@@ -1,6 +1,6 @@
 //! Tests the HTTP endpoint.
 
-use kvd_sim::process::{Cluster, HttpAnswer, http_events, http_request};
+use kvd_tests::{Cluster, HttpAnswer, http_events, http_request};
 use serde_json::Value;
 
 use super::cluster;

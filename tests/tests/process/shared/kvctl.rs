@@ -1,6 +1,6 @@
 //! Tests the basic `kvctl` commands with a cluster.
 
-use kvd_sim::process::{Cluster, free_port};
+use kvd_tests::{Cluster, free_port};
 
 use super::cluster;
 

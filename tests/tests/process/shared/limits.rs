@@ -2,7 +2,7 @@
 
 use std::net::UdpSocket;
 
-use kvd_sim::process::{Cluster, Dialler, Presented, seeded_rng};
+use kvd_tests::{Cluster, Dialler, Presented, seeded_rng};
 use rand::RngExt as _;
 
 use super::cluster;

@@ -1,0 +1,33 @@
+//! The driver as a pure state machine: one to three of them, with the network, the disks and the
+//! clock in the test's hand.
+#![allow(
+    unreachable_pub,
+    reason = "the modules of one test share their helpers"
+)]
+
+mod applying;
+mod disk;
+mod door;
+mod durability;
+mod ends;
+mod full_disk;
+mod hashes;
+mod histories;
+mod history;
+mod lives;
+mod machines;
+mod make;
+mod member_refusals;
+mod members;
+mod moves;
+mod outcomes;
+mod queue;
+mod reads;
+mod repair;
+mod requests;
+mod sessions;
+mod slow_disk;
+mod snapshots;
+mod space;
+mod views;
+mod world;

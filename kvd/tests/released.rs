@@ -1,0 +1,9 @@
+//! What the releases `ed58980` and `b645346` offered to programs still compiles and runs.
+#![allow(
+    deprecated,
+    reason = "programs of a release use what has a successor since"
+)]
+
+mod paths_b645346;
+mod paths_ed58980;
+mod program;

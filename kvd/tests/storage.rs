@@ -1,0 +1,15 @@
+//! The storage side of a node: what survives crashes, power cuts, rot and full disks.
+#![allow(
+    unreachable_pub,
+    reason = "the modules of one test share their helpers"
+)]
+
+mod cache;
+mod crash;
+mod recover;
+mod repair;
+mod snapshots;
+mod support;
+mod suspect;
+mod twice;
+mod worker;

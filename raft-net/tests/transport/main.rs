@@ -1,0 +1,20 @@
+//! Tests of the transport on loopback. `bad_input` is a program of its own, because it measures the
+//! memory of its process.
+
+#![allow(clippy::unwrap_used, reason = "a failed test may panic anywhere")]
+#![allow(
+    clippy::wildcard_enum_match_arm,
+    reason = "tests look for one event among all"
+)]
+
+mod addresses;
+mod admission;
+#[path = "../common/mod.rs"]
+mod common;
+mod credentials;
+mod links;
+mod reconnect;
+mod renewal;
+mod security;
+#[path = "../common/stranger.rs"]
+mod stranger;

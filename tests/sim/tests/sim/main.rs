@@ -1,0 +1,8 @@
+//! Tests of the checkers, and of kvd in simulated clusters. All seeds are fixed; the system tier
+//! draws new ones.
+
+#[path = "../campaigns/mod.rs"]
+mod campaigns;
+mod cases;
+mod check;
+mod seeds;

@@ -1,0 +1,40 @@
+//! Simulates the random scenarios of the first seeds.
+
+use std::time::Duration;
+
+use kvd_sim::sim::{Scenario, coordinated, operators, swarm};
+
+use crate::campaigns::{assert_repeatable, cut_power, play};
+
+/// Seeds of each kind of scenario.
+const SEEDS: u64 = 20;
+const POWER_CUTS: usize = 100;
+
+fn play_first_seeds(draw: fn(u64) -> Scenario) {
+    assert_eq!(play(draw, 0..SEEDS, Duration::MAX).runs, SEEDS);
+}
+
+#[test]
+fn swarms_keep_every_promise() {
+    play_first_seeds(swarm);
+}
+
+#[test]
+fn scenarios_with_operators_keep_every_promise() {
+    play_first_seeds(operators);
+}
+
+#[test]
+fn scenarios_with_watchers_and_locks_keep_every_promise() {
+    play_first_seeds(coordinated);
+}
+
+#[test]
+fn same_seed_gives_the_same_run() {
+    assert_repeatable(0);
+}
+
+#[test]
+fn power_cuts_at_storage_calls_lose_nothing_acknowledged() {
+    cut_power(0, POWER_CUTS, Duration::MAX);
+}

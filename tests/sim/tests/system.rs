@@ -1,0 +1,61 @@
+//! Simulates scenarios with new seeds in each run, for a limited time. `KVD_SIM_SECONDS=n` sets the
+//! duration of each test.
+
+mod campaigns;
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use kvd_sim::sim::{Scenario, coordinated, operators, swarm};
+
+use self::campaigns::{assert_repeatable, cut_power, play};
+
+const SEEDS_SECONDS: u64 = 60;
+const POWER_CUTS_SECONDS: u64 = 12;
+
+/// The first seed for scenarios with operators is drawn from the seeds below this one, see
+/// `docs/simulator.md`.
+const OPERATORS_PLAYED: u64 = 100_000;
+
+fn number(name: &str, default: u64) -> u64 {
+    let text = std::env::var(name).ok();
+    text.map_or(default, |text| text.parse().expect("a number"))
+}
+
+fn new_seed() -> u64 {
+    rand::random::<u32>().into()
+}
+
+/// Prints directly to standard error, so that the seeds of a successful test are shown too.
+fn show(text: &str) {
+    writeln!(std::io::stderr(), "{text}").expect("stderr can be written to");
+}
+
+fn play_from(draw: fn(u64) -> Scenario, first: u64, limit: Duration) {
+    let totals = play(draw, first..u64::MAX, limit);
+    show(&totals.to_string());
+    assert!(totals.runs > 10, "only {} runs", totals.runs);
+}
+
+/// Runs scenarios without operators first, then with operators, then with watchers and locks.
+/// `KVD_SIM_FIRST=n` sets the first seed.
+#[test]
+fn fresh_seeds_keep_every_promise() {
+    let first = number("KVD_SIM_FIRST", new_seed());
+    let third = Duration::from_secs(number("KVD_SIM_SECONDS", SEEDS_SECONDS)) / 3;
+    show(&format!("KVD_SIM_FIRST={first}"));
+    play_from(swarm, first, third);
+    play_from(operators, first % OPERATORS_PLAYED, third);
+    play_from(coordinated, first, third);
+}
+
+#[test]
+fn fresh_seed_gives_the_same_run_twice() {
+    assert_repeatable(number("KVD_SIM_SEED", new_seed()));
+}
+
+#[test]
+fn a_power_cut_at_any_storage_call_loses_nothing_acknowledged() {
+    let budget = Duration::from_secs(number("KVD_SIM_SECONDS", POWER_CUTS_SECONDS));
+    cut_power(number("KVD_SIM_SEED", new_seed()), usize::MAX, budget);
+}

@@ -1,0 +1,91 @@
+//! Extracts the commands of pages in `docs`, so that a test can run them.
+
+use std::path::Path;
+
+/// A command line such as `admin$ kvctl health`, with the machine that it runs on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Typed {
+    /// `admin`, or the name of a node.
+    pub at: String,
+    /// The command line.
+    pub line: String,
+}
+
+/// All commands in a chapter of a page in `docs`, in order.
+///
+/// # Panics
+/// There is no such chapter, or no command in it.
+#[must_use]
+pub fn commands_of_chapter(file: &str, title: &str) -> Vec<Typed> {
+    let typed = commands(&read(file), title);
+    assert!(!typed.is_empty(), "no commands in the chapter {title}");
+    typed
+}
+
+/// All commands of a page in `docs`, in order.
+///
+/// # Panics
+/// There is no such page, or no command on it.
+#[must_use]
+pub fn commands_of_page(file: &str) -> Vec<Typed> {
+    let typed = commands_in(read(file).lines());
+    assert!(!typed.is_empty(), "no commands on {file}");
+    typed
+}
+
+/// The commands of `testdata/examples.txt`, which runs the examples of the help texts.
+///
+/// # Panics
+/// The file cannot be read.
+#[must_use]
+pub fn commands_of_examples() -> Vec<Typed> {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/examples.txt");
+    let text = std::fs::read_to_string(file).expect("the checkout can be read");
+    let lines = text.lines().filter_map(|line| line.split_once("$ "));
+    lines
+        .map(|(at, line)| Typed {
+            at: at.to_owned(),
+            line: line.to_owned(),
+        })
+        .collect()
+}
+
+fn read(file: &str) -> String {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../docs")
+        .join(file);
+    std::fs::read_to_string(page).expect("the checkout can be read")
+}
+
+fn commands(text: &str, title: &str) -> Vec<Typed> {
+    let heading = format!("## {title}");
+    let chapter = text.lines().skip_while(|line| *line != heading).skip(1);
+    commands_in(chapter.take_while(|line| !line.starts_with("## ")))
+}
+
+fn commands_in<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Typed> {
+    let mut is_code = false;
+    let mut typed = Vec::new();
+    for line in lines.map(str::trim) {
+        if line.starts_with("```") {
+            is_code = line == "```text";
+        } else if let Some((at, line)) = line.split_once("$ ").filter(|_| is_code) {
+            let (at, line) = (at.to_owned(), line.to_owned());
+            typed.push(Typed { at, line });
+        }
+    }
+    typed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_commands_of_the_chapter_are_found() {
+        let text = "## A\n```text\nadmin$ one\n```\n## B\nn1$ no\n  ```text\n  n1$ two $ x\n  ```\n```toml\na$ b\n```\n## C\n```text\nn1$ three\n```\n";
+        let found = commands(text, "B");
+        let (at, line) = ("n1".to_owned(), "two $ x".to_owned());
+        assert_eq!(found, [Typed { at, line }]);
+    }
+}

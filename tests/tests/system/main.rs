@@ -1,0 +1,24 @@
+//! The system tier: namespaces, systemd, Chromium, packages, upgrades, outside programs and long
+//! loops.
+//!
+//! `cargo test --workspace --test system` runs it. `KVD_TEST_LONG=1` selects the long forms.
+
+mod addresses;
+mod browser;
+mod chromium;
+mod examples;
+mod expiry;
+mod full_disk;
+mod install;
+mod keys;
+mod machines;
+mod model;
+mod namespaces;
+mod packages;
+mod released;
+mod restart_loop;
+mod site;
+mod stress;
+mod unit;
+mod upgrade;
+mod year;

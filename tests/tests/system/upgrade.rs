@@ -1,0 +1,224 @@
+//! Tests the upgrade of clusters from the released programs.
+
+use kvd_tests::older_disk::{N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3};
+use kvd_tests::{Binaries, Cluster, Load, binaries, dump};
+
+use crate::released::with_each_release;
+
+/// Number of answers that each client gets between two steps.
+const SETTLED: u64 = 20;
+
+/// Upgrades a node, and waits until it has caught up.
+fn upgrade(cluster: &mut Cluster, node: usize) {
+    cluster.nodes[node].stop();
+    cluster.nodes[node].program = binaries().kvd.clone();
+    cluster.nodes[node].start();
+    cluster.nodes[node].wait_listening();
+    let newest = (0..cluster.nodes.len()).filter_map(|node| cluster.view(node));
+    let newest = newest.map(|view| view.commit_index).max();
+    cluster.wait_applied(node, newest.expect("a node answers"));
+}
+
+/// Checks that the old and the new `kvctl` can write and read through every node, old or new.
+fn assert_all_serve(cluster: &mut Cluster, old: &Binaries) {
+    for programs in [old, binaries()] {
+        cluster.programs = programs.clone();
+        for node in 0..cluster.nodes.len() {
+            let name = cluster.nodes[node].name.clone();
+            cluster.kvctl_at(node, &["set", "through", &name]).ok();
+            let read = cluster.kvctl_at(node, &["get", "through"]).ok();
+            assert_eq!(read.trim_end(), name);
+        }
+    }
+}
+
+/// Nodes are upgraded one after the other under load; old and new nodes work together.
+#[test]
+fn cluster_is_upgraded_node_by_node_under_load() {
+    with_each_release(|release| {
+        let old = &release.programs;
+        let mut cluster = Cluster::builder().programs(old).build();
+        let load = Load::writing(&cluster, 4, "upgrade");
+        load.wait_for_each(SETTLED);
+        for node in 0..cluster.nodes.len() {
+            upgrade(&mut cluster, node);
+            load.wait_for_each(SETTLED);
+            assert_all_serve(&mut cluster, old);
+        }
+        load.finish().check(&dump(&cluster));
+        cluster.wait_converged();
+    });
+}
+
+/// In a cluster of two nodes, one is upgraded: in one cluster the node with the lower id, which
+/// decides about connections, in another one the other node. A write needs both, so it shows that
+/// they are connected.
+#[test]
+fn old_and_new_nodes_link_whichever_has_the_lower_id() {
+    with_each_release(|release| {
+        let old = &release.programs;
+        for upgrades_lower in [true, false] {
+            let mut cluster = Cluster::builder().nodes(2).programs(old).build();
+            let id = |node: usize| {
+                let status = cluster.nodes[node].get("/status").expect("it runs");
+                status.json()["id"].as_str().expect("an id").to_owned()
+            };
+            let lower = usize::from(id(1) < id(0));
+            let upgraded = if upgrades_lower { lower } else { 1 - lower };
+            upgrade(&mut cluster, upgraded);
+            cluster.leader();
+            cluster.kvctl(&["set", "k", "both"]).ok();
+        }
+    });
+}
+
+/// An image of the whole machine from before an upgrade also restores the old program. That of the
+/// first release cannot prove its earlier starts.
+#[test]
+fn restored_image_with_the_released_program_is_refused() {
+    with_each_release(|release| {
+        let old = &release.programs;
+        let cluster = Cluster::builder().programs(old).build();
+        let (mut cluster, image) = new_without_n3(cluster, |cluster| {
+            cluster.nodes[N1].stop();
+            let image = cluster.nodes[N1].dir.with_extension("image");
+            copy(&cluster.nodes[N1].dir, &image);
+            cluster.nodes[N1].start();
+            cluster.wait_converged();
+            for node in [N1, N2, N3] {
+                upgrade(cluster, node);
+            }
+            cluster.programs = binaries().clone();
+            image
+        });
+        let n1 = &mut cluster.nodes[N1];
+        std::fs::remove_dir_all(&n1.dir).expect("the node is stopped");
+        copy(&image, &n1.dir);
+        n1.program = old.kvd.clone();
+        assert_refused_and_nothing_lost(cluster);
+    });
+}
+
+/// The lost machines come back with an older release, which may not know `kvd recover`.
+#[test]
+fn older_release_is_shut_out_too() {
+    with_each_release(|release| {
+        let old = &release.programs;
+        let mut cluster = Cluster::builder().programs(old).build();
+        cluster.kvctl(&["set", "k", "v"]).ok();
+        cluster.wait_converged();
+        for node in &mut cluster.nodes {
+            node.kill();
+        }
+        cluster.programs = binaries().clone();
+        let dir = cluster.nodes[N1].dir.display().to_string();
+        let plan = cluster.kvd(&["recover", "plan", &dir, "-o", "json"]).json();
+        if release.is_first() {
+            assert!(plan["loss"]["after"].is_null(), "nothing is known: {plan}");
+        }
+        cluster
+            .kvd(&["recover", "apply", &dir, "--confirm", "test"])
+            .ok();
+        let mut gone = cluster.nodes.split_off(1);
+        cluster.nodes[N1].program = cluster.programs.kvd.clone();
+        cluster.nodes[N1].start();
+        cluster.leader();
+        assert_eq!(cluster.kvctl_at(N1, &["get", "k"]).ok().trim_end(), "v");
+        for node in &mut gone {
+            let (code, line) = node.start_refused(&[]);
+            assert_eq!(code, 76, "{line}");
+        }
+    });
+}
+
+/// The first start converts the file `identity` of the first release. After that, its program
+/// refuses the data directory, and does not change it. The later release still opens it.
+#[test]
+fn way_back_after_an_upgrade_loses_nothing() {
+    with_each_release(|release| {
+        let mut cluster = Cluster::builder()
+            .nodes(1)
+            .programs(&release.programs)
+            .build();
+        cluster.kvctl(&["set", "k", "kept"]).ok();
+        upgrade(&mut cluster, 0);
+        cluster.leader();
+        cluster.nodes[0].stop();
+        cluster.nodes[0].program = release.programs.kvd.clone();
+        if release.is_first() {
+            let (code, line) = cluster.nodes[0].start_refused(&[]);
+            assert_eq!(code, 66, "{line}");
+            cluster.nodes[0].program = binaries().kvd.clone();
+        }
+        cluster.nodes[0].start();
+        cluster.leader();
+        assert_eq!(cluster.kvctl(&["get", "k"]).ok().trim_end(), "kept");
+    });
+}
+
+#[test]
+fn status_tells_old_and_new_nodes_apart() {
+    with_each_release(|release| {
+        let mut cluster = Cluster::builder()
+            .nodes(2)
+            .programs(&release.programs)
+            .build();
+        upgrade(&mut cluster, 0);
+        cluster.leader();
+        cluster.programs = binaries().clone();
+        let own = cluster.kvctl(&["version", "-o", "json"]).json()["version"].clone();
+        assert_ne!(own, "0.1.0");
+        let status = cluster.kvctl(&["status", "-o", "json"]).json();
+        assert_eq!(status["nodes"][0]["version"], own);
+        assert_eq!(status["nodes"][1]["version"], "0.1.0");
+    });
+}
+
+#[test]
+fn old_node_is_backed_up_or_named_as_too_old() {
+    with_each_release(|release| {
+        let mut cluster = Cluster::builder()
+            .nodes(1)
+            .programs(&release.programs)
+            .build();
+        cluster.programs = binaries().clone();
+        cluster.kvctl(&["set", "k", "saved"]).ok();
+        let ran = cluster.kvctl(&["snapshot", "save", "b"]);
+        let backup = cluster.home().join("b");
+        if release.is_first() {
+            let ran = ran.expect_code(7);
+            assert!(ran.stderr.contains("upgrade kvd"), "{}", ran.stderr);
+            assert!(!backup.exists());
+        } else {
+            ran.ok();
+            let restored = Cluster::builder().nodes(1).restored_from(&backup).build();
+            assert_eq!(restored.kvctl(&["get", "k"]).ok().trim_end(), "saved");
+        }
+    });
+}
+
+/// A node of the first release must be upgraded before its certificate can be renewed; its keys
+/// then stay in use.
+#[test]
+fn old_node_is_renewed_or_named_as_too_old() {
+    with_each_release(|release| {
+        let mut cluster = Cluster::builder()
+            .nodes(1)
+            .programs(&release.programs)
+            .build();
+        cluster.programs = binaries().clone();
+        let old_key = cluster.secret("admin.key");
+        let ran = cluster.kvctl(&["cert", "renew"]);
+        if release.is_first() {
+            let ran = ran.expect_code(1);
+            assert!(ran.text().contains("upgrade it first"), "{ran:?}");
+            let key = cluster.secret("admin.key");
+            assert!(key.len() < old_key.len(), "the key without the public one");
+        } else {
+            assert!(ran.ok().contains("n1\trenewed\t"));
+        }
+        upgrade(&mut cluster, 0);
+        cluster.leader();
+        cluster.kvctl(&["cert", "renew"]).ok();
+    });
+}

@@ -1,0 +1,220 @@
+//! An operator's year: runs every command of `docs/operating.md` on machines with systemd, while
+//! clients read and write.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kvd::client::ClientOptions;
+use kvd_tests::{
+    Load, Typed, binaries, build_tool, commands_of_chapter, commands_of_page, dump_with,
+    eventually, long, run_build, scratch_root,
+};
+use raft_net::Credentials;
+use test_tier::{need_programs, need_root, skip};
+
+use crate::namespaces::is_inside;
+use crate::released::{Release, releases};
+use crate::site::{Site, with_site};
+
+const PAGE: &str = "operating.md";
+/// Answers that each client gets after each command.
+const SETTLED: u64 = 10;
+
+/// Builds the Debian package, outside the test's network.
+fn package() -> PathBuf {
+    let file = scratch_root().join("kvd_test.deb");
+    if !is_inside() {
+        let mut build = build_tool("sh");
+        build.args([
+            "deploy/build-deb",
+            "--fast",
+            "--compress-type=gzip",
+            "--compress-system",
+        ]);
+        build.env("KVD_PROGRAMS", binaries().kvd.with_file_name(""));
+        run_build(build.env("KVD_PACKAGE", &file));
+    }
+    file
+}
+
+struct Operator<'a> {
+    site: &'a Site,
+    load: Option<Load>,
+    typed: Vec<Typed>,
+}
+
+impl Operator<'_> {
+    fn follow(&mut self, chapter: &str) {
+        for typed in commands_of_chapter(PAGE, chapter) {
+            self.site.type_in(&typed);
+            self.typed.push(typed);
+            if let Some(load) = &self.load {
+                load.use_credentials(&self.credentials());
+                load.wait_for_each(SETTLED);
+            }
+        }
+    }
+
+    fn credentials(&self) -> Credentials {
+        let dir = self.site.file("admin", "/root/prod");
+        let [ca, cert, key] = ["ca.pem", "admin.pem", "admin.key"].map(|name| dir.join(name));
+        Credentials::load_files(&ca, &cert, &key).expect("the administrator's files fit together")
+    }
+
+    fn options(&self) -> ClientOptions {
+        ClientOptions {
+            endpoints: (1..=3)
+                .map(|number| format!("10.0.0.{number}:7400"))
+                .collect(),
+            credentials: Some(self.credentials()),
+            timeout: Duration::from_secs(20),
+            ..ClientOptions::default()
+        }
+    }
+
+    /// The programs and the unit of a release replace those of the package.
+    fn install_released(&mut self, old: &Release) {
+        self.follow("Install");
+        let files = "man/man1/kvctl-node-reload.1.gz man/man8/kvd.8.gz bash-completion/completions/kvctl \
+                     zsh/vendor-completions/_kvd fish/vendor_completions.d/kvctl.fish ../lib/sysctl.d/50-kvd.conf";
+        self.site
+            .run("n1", &format!("id kvd; cd /usr/share; ls {files}"))
+            .ok();
+        assert_eq!(self.site.property("n1", "ActiveState"), "inactive");
+        self.site.provide(&old.programs, "released");
+        let unit = format!("{}:deploy/kvd.service", old.commit);
+        let unit = run_build(build_tool("git").args(["show", &unit]));
+        for name in ["admin", "n1", "n2", "n3"] {
+            std::fs::write(
+                self.site.file(name, "/usr/lib/systemd/system/kvd.service"),
+                &unit,
+            )
+            .expect("the test owns the machine");
+            self.site
+                .run(
+                    name,
+                    "cp /site/released/* /usr/bin; systemctl daemon-reload",
+                )
+                .ok();
+        }
+    }
+
+    fn routine(&mut self, month: u32) {
+        for chapter in ["Back up", "Renew certificates", "Work on a machine"] {
+            self.follow(chapter);
+        }
+        if month.is_multiple_of(3) {
+            self.follow("Replace the authority");
+        }
+        if month % 3 == 2 {
+            self.follow("Upgrade");
+        }
+        assert_eq!(self.read_as_app(1), 0);
+    }
+
+    /// The exit code of a read of the client `app` from one node.
+    fn read_as_app(&self, node: u8) -> i32 {
+        let line = format!(
+            "kvctl -e 10.0.0.{node}:7400 --cert app.pem --key app.key get color --consistency local"
+        );
+        self.site.run("admin", &line).code
+    }
+
+    /// Fills the disk of the leader with an old backup, and writes until its log needs more.
+    fn fill_disk(&self) {
+        let run = |name, line| self.site.run(name, line);
+        run("admin", "kvctl leader transfer n1 --timeout 60s").ok();
+        eventually("n1 to have no space", || {
+            run(
+                "n1",
+                "cd /var/lib/kvd-backups; cat /dev/zero >>old || touch -d 'last month' old",
+            )
+            .ok();
+            run(
+                "admin",
+                "head -c 1000000 /dev/zero | kvctl set large --timeout 60s",
+            )
+            .ok();
+            run("admin", "kvctl health")
+                .text()
+                .contains("n1: no space left")
+        });
+    }
+
+    /// Ends the load, and recovers from the loss of two of three machines.
+    fn lose_majority(&mut self) {
+        let load = self.load.take().expect("it has run all year");
+        let gap = load.longest_gap();
+        let outcomes = load.finish();
+        assert_eq!(outcomes.failures(), Vec::<String>::new());
+        println!(
+            "{} writes and reads, none failed; longest wait {gap:.1?}",
+            outcomes.written.len()
+        );
+        // After this read n1 has every write, so none may be missing after the recovery.
+        self.site.run("n1", "kvctl get color --timeout 60s").ok();
+        self.site.destroy("n2");
+        self.site.destroy("n4");
+        self.site.run("admin", "kvctl health").expect_code(1);
+        self.follow("The quorum is lost");
+        outcomes.check(&dump_with(self.options()));
+        self.site
+            .run("admin", "kvctl set color green --timeout 60s")
+            .ok();
+    }
+}
+
+/// The upgrade comes first, because the first release can neither back up nor renew.
+#[test]
+fn no_request_fails_until_the_majority_is_lost() {
+    if let Err(missing) = need_root().and_then(|()| need_programs(&["dpkg", "cargo-deb"])) {
+        return skip(&missing);
+    }
+    let old = match releases() {
+        Ok(releases) => releases.last().expect("there is a release"),
+        Err(missing) => return skip(missing),
+    };
+    let package = package();
+    with_site(|site| {
+        site.distribute(&package);
+        let mut operator = Operator {
+            site,
+            load: None,
+            typed: Vec::new(),
+        };
+        operator.install_released(old);
+        operator.follow("Build a cluster");
+        site.run("admin", "kvctl set color red").ok();
+        operator.load = Some(Load::with_options(operator.options(), 2, "year"));
+        for chapter in [
+            "Upgrade",
+            "Change the configuration",
+            "Give a client access",
+            "Addresses",
+        ] {
+            operator.follow(chapter);
+        }
+        for month in 0..if long() { 12 } else { 1 } {
+            operator.routine(month);
+        }
+        operator.follow("Shut out a client");
+        site.destroy("n3");
+        operator.follow("Replace a machine");
+        assert_eq!([1, 2, 4].map(|node| operator.read_as_app(node)), [6; 3]);
+        operator.fill_disk();
+        operator.follow("A disk is full");
+        operator.lose_majority();
+        operator.follow("Restore");
+        site.run("admin", "grep -x color.red restored.tsv").ok();
+        site.run(
+            "n1",
+            "dpkg --purge kvd; ls /var/lib/kvd/identity /etc/kvd/tls/node.key",
+        )
+        .ok();
+        assert_eq!(site.property("n1", "ActiveState"), "inactive");
+
+        let mut others = commands_of_page(PAGE);
+        others.retain(|typed| !operator.typed.contains(typed));
+        assert_eq!(others, [], "commands of the page that were not run");
+    });
+}

@@ -1,0 +1,26 @@
+//! What the tests of all packages share: skipping a test, the long forms, and running a test again
+//! in namespaces. `docs/testing.md` describes the tiers.
+
+#![forbid(unsafe_code)]
+
+mod again;
+mod skip;
+
+pub use again::{run_again, test_name};
+pub use skip::{Missing, need_programs, need_root, need_success, skip};
+
+/// Whether tests run in their long form, with `KVD_TEST_LONG=1`.
+#[must_use]
+pub fn long() -> bool {
+    is_set("KVD_TEST_LONG")
+}
+
+fn is_set(variable: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|value| value == "1")
+}
+
+/// `PATH` with the directories of system tools, which even root's may lack.
+fn search_path() -> String {
+    let path = std::env::var("PATH").unwrap_or_default();
+    format!("{path}:/usr/sbin:/usr/bin:/sbin:/bin")
+}
