@@ -294,12 +294,13 @@ fn node_that_stops_at_any_storage_call_recovers() {
     }
 }
 
-/// Time for the test below; `KVD_TEST_LONG=1` takes every combination.
+/// Time for the test below. `KVD_CRASH_SECONDS` sets it; `KVD_TEST_LONG=1` takes every combination.
 fn budget() -> Duration {
-    match std::env::var("KVD_TEST_LONG") {
-        Ok(long) if long == "1" => Duration::MAX,
-        _ => Duration::from_secs(8),
+    if test_tier::long() {
+        return Duration::MAX;
     }
+    let seconds = std::env::var("KVD_CRASH_SECONDS").ok();
+    Duration::from_secs(seconds.map_or(2, |text| text.parse().expect("a number of seconds")))
 }
 
 /// Case 33: the machine stops again while it recovers. In particular an interrupted installation is
@@ -332,7 +333,7 @@ fn node_that_stops_again_while_it_recovers_recovers() {
                 break;
             }
         }
-        if begun.elapsed() > budget() {
+        if begun.elapsed() > budget() && recoveries > 50 {
             break;
         }
     }

@@ -385,12 +385,12 @@ pub fn recovered(fs: &SimFs, options: &Options) -> Result<(Wal<SimFs>, Model), O
     Ok((wal, model))
 }
 
-/// Time that a test with a budget may take.
+/// Time that a test with a budget may take. `.ci/run` gives it more.
 pub fn budget() -> std::time::Duration {
     let seconds = std::env::var("RAFT_LOG_CRASH_SECONDS")
         .ok()
         .and_then(|text| text.parse().ok());
-    std::time::Duration::from_secs_f64(seconds.unwrap_or(4.0))
+    std::time::Duration::from_secs_f64(seconds.unwrap_or(1.0))
 }
 
 pub fn file_name(path: &Path) -> String {

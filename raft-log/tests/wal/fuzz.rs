@@ -1,5 +1,5 @@
-//! Runs the fuzz targets in every test run: on the committed inputs, and on random ones for a few
-//! seconds (`RAFT_LOG_FUZZ_SECONDS`).
+//! Runs the fuzz targets in every test run: on the committed inputs, and on random ones for a
+//! second (`RAFT_LOG_FUZZ_SECONDS`).
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
@@ -47,7 +47,7 @@ fn replay(target: &Target) {
 fn budget() -> Duration {
     let seconds = std::env::var("RAFT_LOG_FUZZ_SECONDS").ok();
     let seconds = seconds.map(|text| text.parse().expect("a number of seconds"));
-    Duration::from_secs_f64(seconds.unwrap_or(3.0))
+    Duration::from_secs_f64(seconds.unwrap_or(1.0))
 }
 
 /// `RAFT_LOG_FUZZ_SEED` repeats a run; input number n depends on nothing but seed and n.

@@ -175,8 +175,8 @@ fn check_output(line: &str, format: &str, text: &str) {
     }
 }
 
-#[test]
-fn every_command_has_every_format() {
+/// Runs every line in these formats. Returns what the commands printed as JSON.
+fn run_all(formats: &[&str]) -> schema::Printed {
     let cluster = Cluster::start();
     let known = |command: &String| LINES.iter().any(|line| begins_with(line, command));
     let commands = commands(&cluster);
@@ -190,14 +190,13 @@ fn every_command_has_every_format() {
     cluster.kvctl(&["set", "boss/1", "n7"]).ok();
     cluster.kvctl(&["snapshot", "save", "backup"]).ok();
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
-    let formats = ["auto", "table", "plain", "json", "jsonl", "fields", "raw"];
     let mut number = 0;
     let mut printed = schema::Printed::default();
     for line in LINES {
         if *line == "token list" {
             cluster.kvctl_line("token create n9=127.0.0.1:9").ok();
         }
-        for format in formats {
+        for &format in formats {
             number += 1;
             let ran = run(&cluster, line, format, number);
             // A busy machine can fail a check.
@@ -216,5 +215,15 @@ fn every_command_has_every_format() {
             }
         }
     }
-    printed.check();
+    printed
+}
+
+#[test]
+fn every_command_has_every_format_for_people() {
+    run_all(&["auto", "table", "plain", "raw"]);
+}
+
+#[test]
+fn every_command_has_every_format_for_programs() {
+    run_all(&["json", "jsonl", "fields"]).check();
 }

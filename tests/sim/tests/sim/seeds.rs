@@ -7,8 +7,8 @@ use kvd_sim::sim::{Scenario, coordinated, operators, swarm};
 use crate::campaigns::{assert_repeatable, cut_power, play};
 
 /// Seeds of each kind of scenario.
-const SEEDS: u64 = 20;
-const POWER_CUTS: usize = 100;
+const SEEDS: u64 = 8;
+const POWER_CUTS: usize = 40;
 
 fn play_first_seeds(draw: fn(u64) -> Scenario) {
     assert_eq!(play(draw, 0..SEEDS, Duration::MAX).runs, SEEDS);

@@ -27,6 +27,7 @@ impl Printed {
 
     /// Checks that each command has printed exactly the fields of its file, at every depth.
     pub(super) fn check(&self) {
+        assert!(self.0.len() > 60, "only {:?} were run", self.0.keys());
         let mut found = Vec::new();
         for (command, printed) in &self.0 {
             let file = format!(
