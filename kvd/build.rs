@@ -23,28 +23,25 @@ fn packaged_commit() -> Option<String> {
     after.split('"').nth(1).map(str::to_owned)
 }
 
-/// The commit of the checkout. Uncommitted changes do not show.
+/// The commit of the repository whose root is the workspace. Uncommitted changes do not show.
 fn checked_out_commit() -> Option<String> {
-    // Sources that were copied into another repository must not get the commit of that one.
-    let is_workspace =
-        git(&["rev-parse", "--show-cdup"])? == "../" && !Path::new("Cargo.toml.orig").exists();
-    if !is_workspace {
+    // A package that was unpacked or vendored in another repository must not get its commit.
+    if !Path::new("../.git").exists() || Path::new("Cargo.toml.orig").exists() {
         return None;
     }
-    // The log of HEAD grows with each commit and checkout. Without it, any branch may be the one.
-    let log = git(&["rev-parse", "--git-path", "logs/HEAD"])?;
-    let watched: &[&str] = if Path::new(&log).exists() {
-        &["HEAD", "logs/HEAD"]
-    } else {
-        &["HEAD", "refs/heads"]
+    let Some(commit) = git(&["rev-parse", "--verify", "HEAD"]) else {
+        // Git may be able to read it later.
+        println!("cargo::rerun-if-changed=../.git");
+        return None;
     };
-    for name in watched {
-        println!(
-            "cargo::rerun-if-changed={}",
-            git(&["rev-parse", "--git-path", name])?
-        );
+    // Cargo would run this script every time if it watched a path that does not exist.
+    for name in ["HEAD", "logs/HEAD", "refs/heads", "reftable"] {
+        let path = git(&["rev-parse", "--git-path", name])?;
+        if Path::new(&path).exists() {
+            println!("cargo::rerun-if-changed={path}");
+        }
     }
-    git(&["rev-parse", "HEAD"])
+    Some(commit)
 }
 
 /// The output of git; `None` without git, or outside of a repository.

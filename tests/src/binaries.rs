@@ -50,7 +50,7 @@ pub fn target_dir() -> PathBuf {
 }
 
 fn build() -> Binaries {
-    if let Some(dir) = std::env::var_os("KVD_TEST_PROGRAMS") {
+    if let Some(dir) = std::env::var_os("KVD_TEST_PROGRAMS").filter(|dir| !dir.is_empty()) {
         return Binaries::of_dir(dir.as_ref());
     }
     let messages = run_build(&mut build_command());

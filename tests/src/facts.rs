@@ -2,11 +2,17 @@
 
 use std::fs::read_to_string;
 
-/// The arguments of a benchmark, without the flag that `cargo bench` adds.
+/// The arguments of a benchmark, without the flag that `cargo bench` adds. Without that flag the
+/// process ends: `cargo test --all-targets` starts benchmarks too.
 #[must_use]
 pub fn bench_arguments() -> Vec<String> {
     let words = std::env::args().skip(1);
-    words.filter(|word| word != "--bench").collect()
+    let (flags, words): (Vec<_>, _) = words.partition(|word| word == "--bench");
+    if flags.is_empty() {
+        eprintln!("this is a benchmark: run it with cargo bench");
+        std::process::exit(0);
+    }
+    words
 }
 
 /// The command line and the machine, with one fact per line.

@@ -1,5 +1,6 @@
 //! Runs every command of `kvctl` in every format. The manual pages tell which commands exist.
 
+mod forms;
 mod schema;
 
 use std::collections::BTreeSet;
@@ -104,6 +105,11 @@ const LINES: &[&str] = &[
 /// Commands without JSON of their own.
 const NO_SCHEMA: [&str; 3] = ["completions", "lock", "shell"];
 
+/// Whether new fields are added to the files that list them.
+fn is_updating() -> bool {
+    std::env::var_os("UPDATE").is_some_and(|value| value == "1")
+}
+
 fn begins_with(line: &str, command: &str) -> bool {
     format!("{line} ")
         .replace('-', " ")
@@ -176,7 +182,7 @@ fn check_output(line: &str, format: &str, text: &str) {
 }
 
 /// Runs every line in these formats. Returns what the commands printed as JSON.
-fn run_all(formats: &[&str]) -> schema::Printed {
+fn run_all(formats: &[&str]) -> (schema::Printed, forms::Forms) {
     let cluster = Cluster::start();
     let known = |command: &String| LINES.iter().any(|line| begins_with(line, command));
     let commands = commands(&cluster);
@@ -192,6 +198,7 @@ fn run_all(formats: &[&str]) -> schema::Printed {
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
     let mut number = 0;
     let mut printed = schema::Printed::default();
+    let mut forms = forms::Forms::default();
     for line in LINES {
         if *line == "token list" {
             cluster.kvctl_line("token create n9=127.0.0.1:9").ok();
@@ -209,13 +216,17 @@ fn run_all(formats: &[&str]) -> schema::Printed {
             if let Some(command) =
                 command.filter(|it| format == "json" && !NO_SCHEMA.contains(&it.as_str()))
             {
-                ran.text()
-                    .lines()
-                    .for_each(|object| printed.add(command, object));
+                let has_forms = LINES.iter().filter(|it| begins_with(it, command)).count() > 1;
+                for object in ran.text().lines() {
+                    printed.add(command, object);
+                    if has_forms {
+                        forms.add(line, object);
+                    }
+                }
             }
         }
     }
-    printed
+    (printed, forms)
 }
 
 #[test]
@@ -225,5 +236,7 @@ fn every_command_has_every_format_for_people() {
 
 #[test]
 fn every_command_has_every_format_for_programs() {
-    run_all(&["json", "jsonl", "fields"]).check();
+    let (printed, forms) = run_all(&["json", "jsonl", "fields"]);
+    printed.check();
+    forms.check();
 }

@@ -187,6 +187,40 @@ fn every_crate_forbids_or_denies_unsafe_code() {
     assert_none("crates", &found);
 }
 
+/// An ignored test would be a second way to skip one, without a reason in the output.
+#[test]
+fn no_test_is_ignored() {
+    let attribute = ["#[", "ignore"].concat();
+    let mut found = sources(&["rs"]);
+    found.retain(|(_, text)| text.contains(&attribute));
+    let found: Vec<String> = found.into_iter().map(|(file, _)| file).collect();
+    assert_none("use test_tier::skip, or the system tier", &found);
+}
+
+/// Cargo does not look for further test programs of `kvd`, nor for modules anywhere.
+#[test]
+fn every_file_beside_the_main_of_a_test_program_is_compiled() {
+    let sources = sources(&["rs"]);
+    let mut found = Vec::new();
+    for (main, text) in sources.iter().filter(|(file, _)| file.contains("tests/")) {
+        let Some(dir) = main
+            .strip_suffix("main.rs")
+            .filter(|_| !main.contains("src/"))
+        else {
+            continue;
+        };
+        let names = sources
+            .iter()
+            .filter_map(|(file, _)| file.strip_prefix(dir)?.strip_suffix(".rs"));
+        for name in names.filter(|name| *name != "main" && !name.contains('/')) {
+            if !text.contains(&format!("mod {name};")) {
+                found.push(format!("{main} lacks mod {name}"));
+            }
+        }
+    }
+    assert_none("tests that never run", &found);
+}
+
 /// Names and versions in `Cargo.lock`.
 fn locked() -> Vec<(String, String)> {
     let text =

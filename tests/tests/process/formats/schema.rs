@@ -5,8 +5,15 @@ use std::fs;
 
 use serde_json::{Map, Value, json};
 
-/// Fields whose content depends on the names of nodes and contexts, or on what happened.
-const OPEN: [&str; 5] = ["next_index", "match_index", "events", "records", "contexts"];
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/schema");
+
+/// Fields whose content depends on the names of nodes, or on what happened.
+pub(super) const OPEN: [&str; 4] = ["next_index", "match_index", "events", "records"];
+/// Lists of events that are never empty. Only the fields that every event has are described.
+const EVENT_LISTS: [&str; 2] = ["events.events", "timeline.events"];
+const EVENT_FIELDS: [&str; 6] = ["at", "boot", "event", "n", "node", "t"];
+/// An object whose fields have names of the user, and all the same form.
+const MAP: &str = "context list.contexts";
 /// Fields with text of users, which need not be UTF-8.
 const TEXT: [&str; 2] = ["key", "value"];
 
@@ -27,27 +34,33 @@ impl Printed {
 
     /// Checks that each command has printed exactly the fields of its file, at every depth.
     pub(super) fn check(&self) {
-        assert!(self.0.len() > 60, "only {:?} were run", self.0.keys());
         let mut found = Vec::new();
         for (command, printed) in &self.0 {
-            let file = format!(
-                "{}/../docs/schema/{}.json",
-                env!("CARGO_MANIFEST_DIR"),
-                command.replace(' ', "-")
-            );
+            let file = format!("{DIR}/{}", file_name(command));
             let mut schema = match fs::read(&file) {
                 Ok(text) => serde_json::from_slice(&text).expect("a schema is JSON"),
                 Err(_) => json!({ "$schema": "https://json-schema.org/draft/2020-12/schema" }),
             };
-            if std::env::var_os("UPDATE").is_some_and(|value| value == "1") {
+            if super::is_updating() {
                 add_new(&mut schema, printed);
                 fs::write(file, format!("{}\n", layout(&schema, "")))
                     .expect("the checkout can be written");
             }
             compare(&schema, printed, command, &mut found);
         }
+        for file in fs::read_dir(DIR).expect("the checkout can be read") {
+            let file = file.expect("the checkout can be read").file_name();
+            let is_its = |command: &String| file == *file_name(command);
+            if file != "README.md" && !self.0.keys().any(is_its) {
+                found.push(format!("no command was run for {}", file.display()));
+            }
+        }
         assert!(found.is_empty(), "docs/schema:\n{}", found.join("\n"));
     }
+}
+
+fn file_name(command: &str) -> String {
+    format!("{}.json", command.replace(' ', "-"))
 }
 
 /// Lists how the schema of what was printed differs from the documented one.
@@ -60,13 +73,15 @@ fn compare(documented: &Value, printed: &Value, path: &str, found: &mut Vec<Stri
     if !documented["type"].is_null() && printed["type"].is_null() {
         return found.push(format!("{path} was never printed with a value"));
     }
-    if !documented["items"].is_null() || !printed["items"].is_null() {
-        compare(
-            &documented["items"],
-            &printed["items"],
-            &format!("{path}[]"),
-            found,
-        );
+    for each in ["items", "additionalProperties"] {
+        if !documented[each].is_null() || !printed[each].is_null() {
+            compare(
+                &documented[each],
+                &printed[each],
+                &format!("{path}[]"),
+                found,
+            );
+        }
     }
     let (old, new) = (&documented["properties"], &printed["properties"]);
     let names = [old, new].into_iter().filter_map(Value::as_object);
@@ -114,6 +129,24 @@ fn extend(schema: &mut Value, value: &Value, path: &str) {
         "the type of {path}"
     );
     schema["type"] = types;
+    if EVENT_LISTS.contains(&path) {
+        for event in value.as_array().into_iter().flatten() {
+            let mut common = event.as_object().expect("an event").clone();
+            common.retain(|name, _| EVENT_FIELDS.contains(&name.as_str()));
+            extend(&mut schema["items"], &common.into(), &format!("{path}[]"));
+        }
+        return;
+    }
+    if path == MAP {
+        for field in value.as_object().into_iter().flat_map(Map::values) {
+            extend(
+                &mut schema["additionalProperties"],
+                field,
+                &format!("{path}[]"),
+            );
+        }
+        return;
+    }
     if OPEN.contains(&name) && name != path {
         return;
     }
