@@ -13,6 +13,7 @@
 
 use std::collections::VecDeque;
 
+use kvd_api::protocol::Refusal;
 use raft_core::{Persist, PersistId};
 
 use super::replica::Replica;
@@ -163,6 +164,16 @@ impl LogSpace {
 }
 
 impl Replica {
+    /// The refusal of a write whose time ended while it waited for room. *No space* is final for a
+    /// client, so it is not said while a snapshot may still make room.
+    pub(super) fn no_room(&self) -> Refusal {
+        if self.space.lacks_room(0) {
+            return Refusal::NoSpace;
+        }
+        let detail = "the leader is making room in its log".into();
+        Refusal::NoLeader { detail }
+    }
+
     /// Tells the core whether the log has room: at each tick, and when the log has reported.
     ///
     /// A leader gives up later than its followers, by more than a heartbeat; an election timeout

@@ -537,10 +537,12 @@ impl Writes {
             let Some(ticket) = self.tickets.get(&id) else {
                 continue;
             };
-            let lacks_space = replica.space.is_short() || replica.space.has_starved(replica.now);
+            let waits_for_room = replica.space.is_short() || replica.space.has_starved(replica.now);
             let response = match ticket.may_have_effect() {
                 true => unknown("no quorum has confirmed it in time; it may still take effect"),
-                false if replica.is_leader() && lacks_space => Response::Refused(Refusal::NoSpace),
+                false if replica.is_leader() && waits_for_room => {
+                    Response::Refused(replica.no_room())
+                }
                 false => Response::Refused(replica.no_leader()),
             };
             self.finish(id, response, replica);

@@ -158,14 +158,31 @@ fn write_waits_for_a_slow_snapshot_that_makes_room() {
     }
 }
 
+/// Clients give their first attempt only a second, and take *no space* as final.
+#[test]
+fn attempt_that_ends_during_such_a_snapshot_may_be_repeated() {
+    for is_full in [true, false] {
+        let mut world = held_leader(0);
+        world.node_mut(1).disk.full = is_full;
+        world.look(1);
+        let write = world.write(1, Write::bare(put("k", "v")).within(200));
+        world.turn(1);
+        world.tick(1, 200);
+        let detail = "the leader is making room in its log".into();
+        assert_eq!(world.refusal(write), &Refusal::NoLeader { detail });
+    }
+}
+
 #[test]
 fn write_that_waited_for_space_in_vain_fails_definitely() {
     let mut world = held_leader(0);
-    let write = world.write(1, Write::bare(put("k", "v")).within(5));
+    let write = world.write(1, Write::bare(put("k", "v")).within(50));
     world.turn(1);
     world.node_mut(1).disk.full = true;
     world.look(1);
-    world.tick(1, 5);
+    world.turn(1);
+    world.snapshot_written(1, None);
+    world.tick(1, 50);
     assert_eq!(world.refusal(write), &Refusal::NoSpace);
     assert_eq!(world.refusal(write).outcome(), Outcome::Definite);
 }

@@ -18,8 +18,7 @@ fn small_log() -> Cluster {
         .set("log", "max_bytes", "1MiB")
         .set("snapshot", "every_bytes", "256KiB")
         .build();
-    // A full log refuses writes that wait for a snapshot for more than a second. With all past
-    // revisions, a snapshot takes that long on a busy machine.
+    // With all past revisions, each snapshot would be slow on a busy machine.
     cluster
         .kvctl_line("compact --max-bytes 256KiB --timeout 60s")
         .ok();
