@@ -544,6 +544,11 @@ impl Driver {
         self.replica.leases_max = leases;
     }
 
+    /// Sets the longest command that this node takes. It must fit into a segment of the log.
+    pub(crate) fn limit_requests(&mut self, bytes: u64) {
+        self.replica.request_bytes_max = bytes;
+    }
+
     /// Changes the options that a running node can change. The limits apply only to new requests,
     /// never to entries of the log, so the nodes of a cluster may differ in them.
     pub(crate) fn reconfigure(&mut self, limits: CommandLimits, snapshot_every_bytes: u64) {
@@ -607,6 +612,7 @@ impl Driver {
     fn handle_tick(&mut self) {
         let replica = &mut self.replica;
         replica.now += 1;
+        replica.advance_clock();
         let age = replica.syncs.age_ticks(replica.now);
         replica.node.report_sync_age(age);
         replica.space.tick(replica.now, self.snapshots.is_writing());
@@ -797,7 +803,7 @@ impl Driver {
         let before = std::mem::replace(&mut replica.leader, leader);
         (replica.role, replica.term) = (role, term);
         if replica.is_leader() {
-            replica.elected = (replica.store.log_time_ms(), replica.now);
+            replica.clock_ms = replica.store.log_time_ms();
         }
         self.writes.leadership_changed(before, replica);
         self.reads.ask_again();

@@ -94,6 +94,23 @@ impl Https {
         Ok(text.lines().next().unwrap_or_default().to_owned())
     }
 
+    /// Reads until the answers contain this text, and returns what was read.
+    ///
+    /// # Errors
+    /// The connection ends before, or is silent.
+    pub fn read_until(&mut self, text: &str) -> io::Result<String> {
+        use std::io::Read as _;
+        let mut read = String::new();
+        while !read.contains(text) {
+            let mut bytes = [0; 4096];
+            match self.0.read(&mut bytes)? {
+                0 => return Err(io::Error::other(read)),
+                length => read += &String::from_utf8_lossy(&bytes[..length]),
+            }
+        }
+        Ok(read)
+    }
+
     /// The certificate of the node, after an answer.
     ///
     /// # Panics

@@ -156,6 +156,7 @@ one does not. All changes are made together, or none.
   put KEY VALUE [LEASE]       incr KEY [BY]
   del KEY                     del KEY*           all keys with this prefix
   get KEY                     get KEY*
+  del-all                     deletes all keys; del * is refused
   else
 
 A word with spaces or # stands in quotes: "two words". In double quotes \n \t \" \\ \xNN are escapes, in single

@@ -3,8 +3,10 @@
 use std::io::{IsTerminal as _, Read as _};
 use std::path::Path;
 
-use kvd_api::command::CommandResult;
+use kvd_api::command::{CommandResult, OpResult};
+use kvd_api::limits::StoreLimits;
 use kvd_api::transaction::Transaction;
+use kvd_client::text::size::format_bytes;
 use kvd_client::text::transaction;
 use serde_json::{Value, json};
 
@@ -32,6 +34,11 @@ pub(super) async fn run(args: TxnArgs, session: &Session) -> Result<Answer, Faul
     let result = client.run_transaction(parsed).await;
     client.close().await;
     let result = result?;
+    let is_cut = |step: &OpResult| matches!(step, OpResult::Range(read) if read.more);
+    if let Some(step) = result.results.iter().position(is_cut) {
+        session.printer.print(&Ran(result))?;
+        return Err(cut(step + 1));
+    }
     let code = match result.succeeded {
         true => ExitCode::Done,
         false => ExitCode::No,
@@ -40,6 +47,25 @@ pub(super) async fn run(args: TxnArgs, session: &Session) -> Result<Answer, Faul
         view: Some(Box::new(Ran(result))),
         code,
     })
+}
+
+/// The error of a transaction whose reads did not fit into its answer.
+fn cut(step: usize) -> Fault {
+    let StoreLimits {
+        answer_items,
+        answer_bytes,
+        ..
+    } = StoreLimits::default();
+    let size = format_bytes(answer_bytes as u64);
+    Fault::new(
+        ExitCode::Refused,
+        format!("the keys that step {step} has read are incomplete"),
+    )
+    .with_known(format!(
+        "all reads of a transaction return at most {answer_items} keys or {size}"
+    ))
+    .with_known("the transaction has run, and its writes took effect")
+    .with_help("kvctl get --prefix --rev REV reads keys as they were at an earlier revision")
 }
 
 fn read(file: Option<&Path>) -> Result<Transaction, Fault> {

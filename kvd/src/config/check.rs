@@ -78,7 +78,7 @@ pub(crate) fn understand(
     let http = reader.http();
     let backup = reader.backup();
     let recorder_bytes = reader.bytes("recorder.max_bytes");
-    let config = Config {
+    let mut config = Config {
         cluster: cluster?,
         node: node?,
         tls: tls?,
@@ -93,6 +93,7 @@ pub(crate) fn understand(
         backup: backup?,
         recorder_bytes: recorder_bytes?,
     };
+    reader.fit_default_request(&mut config);
     reader.check(&config);
     Some(config)
 }
@@ -331,6 +332,25 @@ impl Reader<'_> {
             keep,
             hook,
         }))
+    }
+
+    /// Lowers the default of `limits.request_bytes` to what the other settings allow, but not below
+    /// the longest key and value: then the checks name the setting that is too small.
+    fn fit_default_request(&self, config: &mut Config) {
+        let setting = self.settings.get("limits.request_bytes");
+        if !setting.is_some_and(|it| matches!(it.origin, Origin::Default)) {
+            return;
+        }
+        let limits = &mut config.limits;
+        let in_segment = config
+            .log
+            .options()
+            .payload_bytes_max()
+            .saturating_sub(RECORD_OVERHEAD_BYTES);
+        let pair = limits.key_bytes.saturating_add(limits.value_bytes);
+        let least = pair.saturating_add(RECORD_OVERHEAD_BYTES);
+        let allowed = in_segment.min(limits.uncommitted_bytes).max(least);
+        limits.request_bytes = limits.request_bytes.min(allowed);
     }
 
     fn check(&mut self, config: &Config) {

@@ -227,8 +227,8 @@ pub static KEYS: [Key; 31] = [
         "limits",
         "request_bytes",
         Kind::Bytes,
-        "1536KiB",
-        "longest request; checked before memory is taken",
+        "4MiB",
+        "longest write; the default is lowered to fit log.segment_bytes and uncommitted_bytes",
     ),
     key(
         "limits",

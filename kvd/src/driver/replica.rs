@@ -27,6 +27,10 @@ use crate::wire::peer::{PeerMessage, command_version};
 /// Requests that may wait for changes unless the node is told another number.
 const WATCHERS_MAX: usize = 100_000;
 
+/// The longest command unless the node is told another size. An entry with it fits into a frame
+/// between nodes.
+const REQUEST_BYTES_MAX: u64 = 4 << 20;
+
 /// Room in the log that an entry needs which the leader proposes by itself, except for a change of
 /// the members.
 const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
@@ -39,6 +43,8 @@ pub(super) struct Replica {
     pub(super) watchers_max: usize,
     /// The most leases of the cluster beyond which this node takes no new one.
     pub(super) leases_max: usize,
+    /// The longest command that this node takes.
+    pub(super) request_bytes_max: u64,
     /// The consensus core.
     pub(super) node: Node<LogCache>,
     pub(super) store: Store,
@@ -54,8 +60,8 @@ pub(super) struct Replica {
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
     pub(super) term: Term,
-    /// Log time at the election of this leader, and the tick of it.
-    pub(super) elected: (u64, u64),
+    /// The time of the log as this node has counted it since its election, in milliseconds.
+    pub(super) clock_ms: u64,
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
     /// The newest protocol that each peer speaks, as of its last link.
@@ -94,7 +100,7 @@ impl Replica {
             leader: None,
             role: node.role(),
             term: node.term(),
-            elected: (0, 0),
+            clock_ms: 0,
             links: BTreeSet::new(),
             protocols: BTreeMap::new(),
             outsiders: Outsiders::default(),
@@ -108,6 +114,7 @@ impl Replica {
             effects: Vec::new(),
             watchers_max: WATCHERS_MAX,
             leases_max: LEASES_MAX,
+            request_bytes_max: REQUEST_BYTES_MAX,
             options,
             node,
             store,
@@ -129,11 +136,20 @@ impl Replica {
         self.now + u64::from(timeout_ms).div_ceil(TICK_MS).max(1)
     }
 
-    /// The present time of the log: what it had reached when this leader was elected, plus the time
-    /// that has passed here since. Never a wall clock.
+    /// The present time of the log: that of the applied entries, plus the time that has passed on
+    /// this leader since. Never a wall clock.
     pub(super) fn log_time_ms(&self) -> u64 {
-        let (at_election, tick) = self.elected;
-        (at_election + (self.now - tick) * TICK_MS).max(self.store.log_time_ms())
+        self.clock_ms.max(self.store.log_time_ms())
+    }
+
+    /// Lets a tick of log time pass, if this node could accept the renewal of a lease.
+    ///
+    /// An entry of the previous leader may be applied after the election, with a time far ahead of
+    /// the entries before it. The clock goes on from there.
+    pub(super) fn advance_clock(&mut self) {
+        if self.is_leader() && self.has_room_for_internal() && self.node.quorum_has_room() {
+            self.clock_ms = self.log_time_ms() + TICK_MS;
+        }
     }
 
     /// Whether a peer understands commands of this version.

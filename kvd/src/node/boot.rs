@@ -99,6 +99,7 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
         recovered.suspect,
     );
     driver.limit_coordination(config.watchers, config.leases);
+    driver.limit_requests(config.limits.request_bytes);
     Ok(Booted {
         cluster,
         hello: Hello {

@@ -24,7 +24,7 @@ fn begin_to_fill(world: &mut World, id: u64) {
     world.handle(id, Event::SnapshotWritten(None));
 }
 
-fn free(world: &mut World, id: u64) {
+pub fn free(world: &mut World, id: u64) {
     world.node_mut(id).disk.full = false;
     world.look(id);
 }

@@ -12,7 +12,7 @@ use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use kvd::wire::status::NodeRole;
 use raft_core::Term;
 
-use crate::driver::full_disk::health;
+use crate::driver::full_disk::{fill, free, health};
 use crate::driver::make::present_peer_up;
 use crate::driver::members::add;
 use crate::driver::world::{ET, World, Write, put};
@@ -291,6 +291,42 @@ fn outage_and_new_leader_never_end_a_lease_early() {
     // The new leader counts on from the last entry that it has, so the lease may last longer.
     world.run(ticks);
     assert_eq!(world.value(2, &key), None);
+}
+
+/// The new leader applies an entry of the old one only after its election.
+#[test]
+fn lease_ends_in_time_after_a_long_idle_time_and_a_new_leader() {
+    let mut world = cluster();
+    world.run(10 * TTL_MS / TICK_MS);
+    world.write(1, Write::bare(put("k", "inherited")));
+    world.turn(1);
+    world.deliver(|packet| packet.from == 1);
+    world.isolate(1);
+    world.elect(2);
+    assert!(world.value(2, "k").is_some());
+    let grant = LeaseChange::Grant {
+        id: 7,
+        ttl_ms: TTL_MS,
+    };
+    world.write(2, Write::bare(Command::Lease(grant)));
+    let lives = |world: &World| world.node(2).driver.store().leases().contains(7);
+    world.run(TTL_MS / TICK_MS - 1);
+    assert!(lives(&world), "it ended early");
+    world.run(1_000 / TICK_MS);
+    assert!(!lives(&world), "it is late");
+}
+
+#[test]
+fn time_with_full_disks_does_not_count_against_a_lease() {
+    let mut world = cluster();
+    let key = format!("of/{}", lease(&mut world));
+    fill(&mut world, &[1, 2, 3]);
+    world.run(2 * TTL_MS / TICK_MS);
+    (1..=3).for_each(|id| free(&mut world, id));
+    world.run(TTL_MS / TICK_MS / 4);
+    assert!(world.value(1, &key).is_some(), "it ended early");
+    world.run(TTL_MS / TICK_MS);
+    assert_eq!(world.value(1, &key), None);
 }
 
 /// A follower forwards the renewal, and the leader puts it into the same entry as the others.

@@ -221,7 +221,9 @@ fn commands_on_the_pages_succeed() {
         let programs = binaries().kvctl.parent().expect("a directory");
         let path = std::env::var("PATH").expect("a path");
         let path = format!("{}:{path}", programs.display());
-        for typed in commands_of_page(page) {
+        // A second run of `watches.md` would ask for revisions that its last command has dropped.
+        let runs = if page == "watches.md" { 1 } else { 2 };
+        for typed in (0..runs).flat_map(|_| commands_of_page(page)) {
             let mut shell = std::process::Command::new("sh");
             let environment = cluster.kvctl_command(&[]);
             let variables = environment.get_envs();

@@ -136,6 +136,24 @@ fn denied_clients_are_refused_and_renewed_certificates_are_used() {
 }
 
 #[test]
+fn open_watch_ends_when_its_certificate_is_revoked() {
+    let (cluster, to) = node();
+    let client = Client::new(&cluster, to, &cluster.authority(), "mallory");
+    let code = || client.ask("GET", "/get/secret", &[]).map(|it| it.0);
+    eventually("the node to serve", || code() == Some(404));
+    let mut watch = client.connect().expect("a connection");
+    let first = watch.status_line("/watch/secret").expect("an answer");
+    assert!(first.contains("200"), "{first}");
+    cluster.kvctl_line("cert revoke mallory --yes").ok();
+    cluster.kvctl_line("set secret hunter2").ok();
+    let read = watch.read_until("\n\n").expect("an event");
+    assert!(
+        read.contains("event: end") && !read.contains("hunter2"),
+        "{read}"
+    );
+}
+
+#[test]
 fn silent_connections_do_not_keep_others_out() {
     let (cluster, to) = node();
     let client = Client::new(&cluster, to, &cluster.authority(), "client");

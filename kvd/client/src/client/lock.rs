@@ -1,41 +1,52 @@
 //! Locks that end with their holder, and numbers that keep a late holder from doing harm.
 //!
-//! Each participant creates a key below the name of the lock, with a lease of its own. The key that
-//! was created first holds the lock; the others wait until the one before them is deleted. The
-//! revision at which the holder's key was created is the fencing number: it is higher for each
-//! holder, and a write can require that its lock is still held
+//! Each participant creates the key `NAME/HEX` with a lease of its own, whose id is HEX. Other keys
+//! below the name are data. The participant that was created first holds the lock; the others wait
+//! until the one before them is gone. The revision at which the holder's key was created is the
+//! fencing number: it is higher for each holder, and a write can require that its lock is still held
 //! ([`if_held`](super::TransactionBuilder::if_held)).
+
+mod keeper;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
-use kvd_api::protocol::Consistency;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use kvd_api::command::{CmpOp, Compare, KeyRange, KeyValue, RangeQuery, Test};
+use kvd_api::lease::LEASE_TTL_MS_MIN;
+use kvd_api::protocol::{Consistency, Refusal};
+use kvd_api::transaction::Condition;
+use tokio::time::{Instant, sleep};
 
+use self::keeper::Keeper;
 use super::{Client, ClientError};
 
-/// A lock is renewed this often during its time to live.
-const RENEWALS_PER_TTL: u32 = 3;
+/// Pause before a request is repeated that has failed.
+const PAUSE: Duration = Duration::from_millis(200);
 
 /// A lock that is held. It is released by [`Lock::release`], or some time after it was dropped.
 #[derive(Debug)]
 pub struct Lock {
-    fence: u64,
-    key: Bytes,
-    lease: u64,
+    own: Participant,
     client: Client,
     keeper: Keeper,
 }
 
-/// Renews a lease until it is dropped.
-#[derive(Debug)]
-struct Keeper {
-    /// When the lease ends at the latest, by the clock of this client. `None`: it has ended.
-    held_until: watch::Receiver<Option<Instant>>,
-    /// Dropped with the keeper, which ends the task.
-    _owner: watch::Sender<()>,
+/// A key that holds a lock or waits for it, as long as it belongs to this lease.
+#[derive(Clone, Debug)]
+struct Participant {
+    key: Bytes,
+    lease: u64,
+    /// The revision at which the key was created.
+    fence: u64,
+}
+
+/// What a participant finds when it looks at the others.
+enum Place {
+    First,
+    /// This key was the last participant before it at this revision.
+    Behind(Bytes, u64),
+    /// Its own key is gone.
+    Gone,
 }
 
 impl Client {
@@ -44,6 +55,9 @@ impl Client {
     /// If this process ends or loses the cluster, the lock is free again after `ttl`. `value` is for
     /// others to read, for example who holds the lock. To give up after some time, use
     /// `tokio::time::timeout`.
+    ///
+    /// A client that waits keeps its place through outages. If its key or its lease is taken away,
+    /// it queues again.
     ///
     /// ```no_run
     /// # async fn example(client: kvd_client::Client) -> Result<(), kvd_client::ClientError> {
@@ -63,28 +77,15 @@ impl Client {
         value: impl Into<Bytes>,
         ttl: Duration,
     ) -> Result<Lock, ClientError> {
-        let began = Instant::now();
-        let lease = self.grant_lease(ttl).await?;
-        let keeper = Keeper::start(self.clone(), lease, ttl, began + ttl);
-        let prefix = format!("{name}/");
-        let key = Bytes::from(format!("{prefix}{lease:x}"));
-        let created = self
-            .txn()
-            .if_absent(key.clone())
-            .put_leased(key.clone(), value, lease)
-            .run()
-            .await?;
-        let lock = Lock {
-            fence: created.revision,
-            key,
-            lease,
-            client: self.clone(),
-            keeper,
-        };
-        while let Some(earlier) = lock.holder_before(&prefix).await? {
-            lock.wait_for_delete(earlier).await?;
+        let (prefix, value) = (format!("{name}/"), value.into());
+        let ttl = ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN));
+        loop {
+            if let Some(lock) = self.queue(&prefix, value.clone(), ttl).await?
+                && lock.wait_for_turn(&prefix, ttl).await?
+            {
+                return Ok(lock);
+            }
         }
-        Ok(lock)
     }
 
     /// The key that holds a lock, if anybody does. Its value is the one given to [`Client::lock`].
@@ -92,52 +93,132 @@ impl Client {
     /// # Errors
     /// As for [`Client::read`].
     pub async fn lock_holder(&self, name: &str) -> Result<Option<KeyValue>, ClientError> {
-        let participants = self.participants(&format!("{name}/")).await?;
-        Ok(participants.into_iter().min_by_key(|it| it.create_revision))
+        let (candidates, _) = self.candidates(&format!("{name}/")).await?;
+        for (candidate, item) in candidates {
+            if self.takes_part(&candidate).await? {
+                return Ok(Some(item));
+            }
+        }
+        Ok(None)
     }
 
-    async fn participants(&self, prefix: &str) -> Result<Vec<KeyValue>, ClientError> {
-        let range = KeyRange::Prefix(Bytes::copy_from_slice(prefix.as_bytes()));
-        let query = RangeQuery::new(range);
-        let mut pages = self.pages(query, Consistency::Linearizable, None);
-        let mut all = Vec::new();
-        while let Some(page) = pages.next().await? {
-            all.extend(page.result.items);
-        }
-        Ok(all)
+    /// Creates a participant. `None`: its key is taken by data, or its lease has ended already.
+    async fn queue(
+        &self,
+        prefix: &str,
+        value: Bytes,
+        ttl: Duration,
+    ) -> Result<Option<Lock>, ClientError> {
+        let asked = Instant::now();
+        let lease = self.grant_lease(ttl).await?;
+        let key = Bytes::from(format!("{prefix}{lease:x}"));
+        let create = self
+            .txn()
+            .if_absent(key.clone())
+            .put_leased(key.clone(), value, lease);
+        let fence = match create.run().await {
+            Ok(created) if created.succeeded => created.revision,
+            // The lease has no key, and ends by itself.
+            Ok(_) | Err(ClientError::Refused(Refusal::NoSuchLease { .. })) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let own = Participant { key, lease, fence };
+        Ok(Some(Lock {
+            keeper: Keeper::start(self.clone(), own.clone(), ttl, asked),
+            client: self.clone(),
+            own,
+        }))
     }
+
+    /// The keys that are named like participants, the oldest first, and the revision of the read.
+    async fn candidates(
+        &self,
+        prefix: &str,
+    ) -> Result<(Vec<(Participant, KeyValue)>, u64), ClientError> {
+        let range = KeyRange::Prefix(Bytes::copy_from_slice(prefix.as_bytes()));
+        let mut pages = self.pages(RangeQuery::new(range), Consistency::Linearizable, None);
+        let (mut all, mut revision) = (Vec::new(), 0);
+        while let Some(page) = pages.next().await? {
+            revision = page.result.revision;
+            for item in page.result.items {
+                if let Some(lease) = lease_named(&item.key[prefix.len()..]) {
+                    let (key, fence) = (item.key.clone(), item.create_revision);
+                    all.push((Participant { key, lease, fence }, item));
+                }
+            }
+        }
+        all.sort_by_key(|(candidate, _)| candidate.fence);
+        Ok((all, revision))
+    }
+
+    /// Whether a key belongs to the lease that it is named after.
+    async fn takes_part(&self, candidate: &Participant) -> Result<bool, ClientError> {
+        // This read spares most data keys the entry in the log.
+        let (leases, _) = self.leases(candidate.lease - 1, 1).await?;
+        let has_keys = leases
+            .iter()
+            .any(|it| it.id == candidate.lease && it.keys > 0);
+        match has_keys {
+            true => self.confirm(candidate).await.map(|it| it.is_some()),
+            false => Ok(false),
+        }
+    }
+
+    /// The newest revision, if the participant still exists. Reads do not tell the lease of a key,
+    /// so this is a transaction without steps.
+    async fn confirm(&self, participant: &Participant) -> Result<Option<u64>, ClientError> {
+        let Participant { key, lease, fence } = participant.clone();
+        let test = Test::CreateRevision(CmpOp::Equal, fence);
+        let op = CmpOp::Equal;
+        let check = self.txn().when(Compare {
+            key: key.clone(),
+            test,
+        });
+        let result = check
+            .when(Condition::Lease { key, op, lease })
+            .run()
+            .await?;
+        Ok(result.succeeded.then_some(result.revision))
+    }
+}
+
+/// The lease that the end of a key names, in the one way in which participants write it.
+fn lease_named(hex: &[u8]) -> Option<u64> {
+    let hex = std::str::from_utf8(hex).ok()?;
+    let lease = u64::from_str_radix(hex, 16).ok()?;
+    (lease != 0 && format!("{lease:x}") == hex).then_some(lease)
+}
+
+/// Whether repeating a request cannot help.
+fn is_final(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::NotAuthorised { .. } | ClientError::Closed
+    )
 }
 
 impl Lock {
     /// The fencing number. Each later holder has a higher one.
     #[must_use]
     pub fn fence(&self) -> u64 {
-        self.fence
+        self.own.fence
     }
 
     /// The key that holds the lock.
     #[must_use]
     pub fn key(&self) -> &Bytes {
-        &self.key
+        &self.own.key
     }
 
     /// The lease of the lock. Other keys may use it too: they disappear with the lock.
     #[must_use]
     pub fn lease(&self) -> u64 {
-        self.lease
+        self.own.lease
     }
 
     /// Waits until the lock may be lost: it was not renewed in time, or somebody has deleted it.
     pub async fn lost(&self) {
-        let mut held_until = self.keeper.held_until.clone();
-        loop {
-            let Some(until) = *held_until.borrow_and_update() else {
-                return;
-            };
-            if timeout_at(until, held_until.changed()).await.is_err() {
-                return;
-            }
-        }
+        self.keeper.lost().await;
     }
 
     /// Releases the lock.
@@ -145,76 +226,53 @@ impl Lock {
     /// # Errors
     /// As for [`Client::write`]. The lock is free after its time to live in any case.
     pub async fn release(self) -> Result<(), ClientError> {
-        self.client.revoke_lease(self.lease).await.map(|_| ())
+        self.client.revoke_lease(self.own.lease).await.map(|_| ())
     }
 
-    /// The participant that must leave before this one holds the lock: the last one before it.
-    async fn holder_before(&self, prefix: &str) -> Result<Option<KeyValue>, ClientError> {
-        let participants = self.client.participants(prefix).await?.into_iter();
-        let before = participants.filter(|it| it.create_revision < self.fence);
-        Ok(before.max_by_key(|it| it.create_revision))
-    }
-
-    async fn wait_for_delete(&self, earlier: KeyValue) -> Result<(), ClientError> {
-        let range = KeyRange::Key(earlier.key);
-        let mut watch = self
-            .client
-            .watch(range)
-            .from_revision(earlier.mod_revision + 1);
+    /// Waits until this participant holds the lock. Returns false if it has lost its place.
+    async fn wait_for_turn(&self, prefix: &str, ttl: Duration) -> Result<bool, ClientError> {
         loop {
-            let revision = tokio::select! {
-                revision = watch.next() => revision,
-                () = self.lost() => return Err(ClientError::Refused(
-                    kvd_api::protocol::Refusal::NoSuchLease { id: self.lease },
-                )),
-            };
-            match revision {
-                Ok(revision) if revision.changes.iter().any(|it| it.now.is_none()) => return Ok(()),
-                // Somebody has changed the value.
-                Ok(_) => {}
-                // Another look at the participants says whether it is gone.
-                Err(ClientError::Refused(_)) => return Ok(()),
-                Err(error @ (ClientError::NotAuthorised { .. } | ClientError::Closed)) => {
-                    return Err(error);
+            let waited = match self.look(prefix).await {
+                Ok(Place::Gone) => return Ok(false),
+                // After an outage, the lease is not certain before the next renewal.
+                Ok(Place::First) => return Ok(self.keeper.lasts_for(ttl / 2).await),
+                Ok(Place::Behind(key, revision)) => {
+                    let mut watch = self
+                        .client
+                        .watch(KeyRange::Key(key))
+                        .from_revision(revision + 1);
+                    tokio::select! {
+                        change = watch.next() => change.map(drop),
+                        () = self.keeper.gone() => return Ok(false),
+                    }
                 }
-                // The place in the queue is kept as long as the lease is.
-                Err(_) => {}
+                Err(error) => Err(error),
+            };
+            match waited {
+                Ok(()) => {}
+                Err(error) if is_final(&error) => return Err(error),
+                Err(_) => sleep(PAUSE).await,
             }
         }
     }
-}
 
-impl Keeper {
-    fn start(client: Client, lease: u64, ttl: Duration, until: Instant) -> Keeper {
-        let (report, held_until) = watch::channel(Some(until));
-        let (owner, mut owned) = watch::channel(());
-        tokio::spawn(async move {
-            let every = ttl / RENEWALS_PER_TTL;
-            loop {
-                tokio::select! {
-                    () = sleep(every) => {}
-                    // It was dropped. If this fails, the lease ends by itself.
-                    _ = owned.changed() => {
-                        let _ = client.revoke_lease(lease).await;
-                        return;
-                    }
-                }
-                // The cluster counts from a later moment, so it never frees the lock earlier.
-                let asked = Instant::now();
-                match client.keep_lease(lease).await {
-                    Ok(ttl) => drop(report.send(Some(asked + ttl))),
-                    Err(ClientError::Refused(_) | ClientError::Closed) => {
-                        let _ = report.send(None);
-                        return;
-                    }
-                    // Until the lease is over, the next attempt may succeed.
-                    Err(_) => {}
-                }
+    async fn look(&self, prefix: &str) -> Result<Place, ClientError> {
+        let (candidates, revision) = self.client.candidates(prefix).await?;
+        let is_own =
+            |(it, _): &(Participant, _)| it.key == self.own.key && it.fence == self.own.fence;
+        let Some(at) = candidates.iter().position(is_own) else {
+            return Ok(Place::Gone);
+        };
+        for (earlier, _) in candidates[..at].iter().rev() {
+            if self.client.takes_part(earlier).await? {
+                return Ok(Place::Behind(earlier.key.clone(), revision));
             }
-        });
-        Keeper {
-            held_until,
-            _owner: owner,
         }
+        // Otherwise the one read has shown that the own key is unchanged and the first.
+        let is_in_doubt = at > 0 || candidates[at].1.mod_revision != self.own.fence;
+        if is_in_doubt && self.client.confirm(&self.own).await?.is_none() {
+            return Ok(Place::Gone);
+        }
+        Ok(Place::First)
     }
 }

@@ -136,6 +136,14 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
                 want_previous: false,
             });
         }
+        // An unset variable in `del $PREFIX*` must not empty the store.
+        [key] if verb.is("del") && key.is("*") => {
+            return Err("the prefix is empty; del-all deletes all keys".to_owned());
+        }
+        [] if verb.is("del-all") => Op::Delete {
+            range: KeyRange::Prefix(Bytes::new()),
+            want_previous: false,
+        },
         [key] if verb.is("del") => Op::Delete {
             range: range(key),
             want_previous: false,
@@ -218,6 +226,7 @@ fn condition_text(condition: &Condition) -> String {
 
 fn step_line(step: &Step) -> String {
     let ranged = |range: &KeyRange| match range {
+        KeyRange::Prefix(prefix) if prefix.is_empty() => "*".to_owned(),
         KeyRange::Prefix(prefix) => format!("{}*", words::join(prefix)),
         KeyRange::Key(key) => words::join(key),
         KeyRange::Between { .. } | KeyRange::All => format!("{range:?}"),
@@ -227,6 +236,7 @@ fn step_line(step: &Step) -> String {
             Op::Put { key, value, .. } => {
                 format!("put {} {}", words::join(key), words::join(value))
             }
+            Op::Delete { range, .. } if ranged(range) == "*" => "del-all".to_owned(),
             Op::Delete { range, .. } => format!("del {}", ranged(range)),
             Op::Range(query) => format!("get {}", ranged(&query.range)),
             Op::Increment { key, by } => format!("incr {} {by}", words::join(key)),

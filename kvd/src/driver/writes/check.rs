@@ -1,4 +1,4 @@
-//! What is refused before it is a ticket: definitely, because nothing of it was sent.
+//! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
 use kvd_api::command::{Command, command_crc};
 use kvd_api::lease::LeaseChange;
@@ -49,6 +49,11 @@ impl Writes {
             });
         }
         limits::check(&replica.options.limits, &command)?;
+        let (bytes, limit) = (write.command.len() as u64, replica.request_bytes_max);
+        if bytes > limit {
+            let what = "request".into();
+            return Err(Refusal::TooLarge { what, bytes, limit });
+        }
         if let Command::Custom(custom) = &command {
             replica.store.check_machine_command(custom)?;
         }

@@ -42,7 +42,7 @@ impl Connected<IncomingStream<'_, Secured>> for Caller {
 impl Caller {
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
-    fn principal(&self, site: &Site) -> Result<Principal, String> {
+    pub(super) fn principal(&self, site: &Site) -> Result<Principal, String> {
         let Caller::Certificate(chain) = self else {
             return Ok(Principal::new(Role::Http, "http"));
         };

@@ -5,7 +5,7 @@
 
 use std::convert::Infallible;
 
-use axum::extract::{Path, RawQuery};
+use axum::extract::{ConnectInfo, Path, RawQuery};
 use axum::http::{HeaderMap, HeaderName};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
@@ -16,11 +16,13 @@ use kvd_api::protocol::{Consistency, Request, Response};
 use kvd_client::text::json;
 use serde_json::Value;
 
+use super::caller::Caller;
 use super::conditions::{Parsed, flag, number, parameters, unknown};
 use super::{Endpoint, TIMEOUT_MS, bad_request, refused};
 
-/// How long the node waits for changes until it answers without any.
-const WAIT_MS: u32 = 30_000;
+/// How long the node waits for changes until it answers without any. The certificate of a quiet
+/// watcher is checked this often.
+const WAIT_MS: u32 = 4_000;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -56,6 +58,7 @@ impl Options {
 
 pub(super) async fn watch(
     endpoint: Endpoint,
+    ConnectInfo(caller): ConnectInfo<Caller>,
     key: Option<Path<String>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -82,7 +85,7 @@ pub(super) async fn watch(
         Ok(changes) => changes,
         Err(response) => return refused(response),
     };
-    let watcher = Watcher::new(endpoint, query, changes);
+    let watcher = Watcher::new(endpoint, caller, query, changes);
     let events = stream::unfold(Some(watcher), next_event);
     Sse::new(events)
         .keep_alive(KeepAlive::default())
@@ -134,15 +137,17 @@ impl Endpoint {
 /// A client that receives changes.
 struct Watcher {
     endpoint: Endpoint,
+    caller: Caller,
     query: WatchQuery,
     /// Changes that were received and not sent yet.
     received: std::vec::IntoIter<KeyChange>,
 }
 
 impl Watcher {
-    fn new(endpoint: Endpoint, query: WatchQuery, changes: Changes) -> Watcher {
+    fn new(endpoint: Endpoint, caller: Caller, query: WatchQuery, changes: Changes) -> Watcher {
         let mut watcher = Watcher {
             endpoint,
+            caller,
             query,
             received: Vec::new().into_iter(),
         };
@@ -179,6 +184,11 @@ async fn next_event(
 ) -> Option<(Result<Event, Infallible>, Option<Watcher>)> {
     let mut watcher = watcher?;
     loop {
+        // The stream is one request, so its certificate is not checked anywhere else again.
+        if let Err(why) = watcher.caller.principal(&watcher.endpoint.site) {
+            let event = Event::default().event("end").data(why.trim_end());
+            return Some((Ok(event), None));
+        }
         if let Some(event) = watcher.event() {
             return Some((Ok(event), Some(watcher)));
         }

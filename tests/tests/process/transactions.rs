@@ -1,0 +1,83 @@
+//! Tests transactions that are too large, read too much, or would delete everything.
+
+use kvd_tests::{Cluster, http_request};
+
+fn puts(count: usize, bytes: usize) -> Vec<u8> {
+    let value = "x".repeat(bytes);
+    (0..count)
+        .flat_map(|key| format!("put k{key} {value}\n").into_bytes())
+        .collect()
+}
+
+#[test]
+fn transaction_that_no_segment_holds_is_refused() {
+    let mut cluster = Cluster::builder()
+        .set("log", "segment_bytes", "2MiB")
+        .build();
+    let run = |count| cluster.kvctl_with(&["txn", "--timeout", "30s"], &puts(count, 800_000));
+    run(2).ok();
+    let refused = run(3).expect_code(7);
+    assert!(refused.stderr.contains("request of 24"), "{refused:?}");
+    cluster.wait_converged();
+    cluster
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.assert_alive());
+}
+
+#[test]
+fn written_limit_of_requests_holds_over_http_too() {
+    let builder = Cluster::builder()
+        .nodes(1)
+        .set("limits", "value_bytes", "16KiB");
+    let cluster = builder.set("limits", "request_bytes", "32KiB").build();
+    let post = |count: usize| {
+        let value = "x".repeat(16_000);
+        let put = |key| serde_json::json!({ "put": { "key": format!("k{key}"), "value": value } });
+        let body =
+            serde_json::json!({ "then": (0..count).map(put).collect::<Vec<_>>() }).to_string();
+        http_request(cluster.nodes[0].http, "POST", "/txn", &[], body.as_bytes()).expect("it runs")
+    };
+    assert_eq!(post(2).code, 200);
+    let refused = post(3);
+    assert_eq!(refused.code, 413);
+    assert!(refused.text().contains("limit of 32768"), "{refused:?}");
+}
+
+#[test]
+fn read_that_is_cut_is_reported() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let pairs: String = (0..1024).map(|key| format!("q/{key}\tx\n")).collect();
+    cluster.kvctl_with(&["import", "-"], pairs.as_bytes()).ok();
+    assert_eq!(
+        cluster
+            .kvctl_with(&["txn"], b"get q/*")
+            .ok()
+            .lines()
+            .count(),
+        1024
+    );
+    let cut = cluster
+        .kvctl_with(&["txn"], b"get q/*\nget q/1")
+        .expect_code(7);
+    assert!(cut.stderr.contains("step 2"), "{}", cut.stderr);
+}
+
+#[test]
+fn empty_prefix_deletes_nothing_and_all_keys_must_be_named() {
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set k v").ok();
+    let refused = cluster.kvctl_with(&["txn"], b"del *").expect_code(2);
+    assert!(refused.stderr.contains("del-all"), "{}", refused.stderr);
+    let both = "get *\ndel-all\n";
+    assert_eq!(
+        cluster
+            .kvctl_with(&["txn", "--explain"], both.as_bytes())
+            .ok(),
+        both
+    );
+    assert_eq!(
+        cluster.kvctl_with(&["txn"], both.as_bytes()).ok(),
+        "get\tk\tv\ndel\t1\n"
+    );
+}
