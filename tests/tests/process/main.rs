@@ -17,6 +17,7 @@ mod deny;
 mod descriptors;
 mod discard;
 mod diverge;
+mod event_source;
 mod examples;
 mod formats;
 mod http_ports;

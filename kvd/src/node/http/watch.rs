@@ -3,22 +3,25 @@
 //! Each event has all changes of one revision, with the revision as its id. A client that connects
 //! again sends the last id, and continues behind it.
 
+mod events;
+
 use std::convert::Infallible;
 
+use axum::body::Body;
 use axum::extract::{ConnectInfo, Path, RawQuery};
-use axum::http::{HeaderMap, HeaderName};
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use futures_util::stream;
 use kvd_api::command::{KeyRange, RangeQuery};
-use kvd_api::history::{Changes, KeyChange, Position, WatchQuery};
-use kvd_api::protocol::{Consistency, Request, Response};
-use kvd_client::text::json;
-use serde_json::Value;
+use kvd_api::history::{Changes, Position, WatchQuery};
+use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 
+use self::events::Events;
 use super::caller::Caller;
 use super::conditions::{Parsed, flag, number, parameters, unknown};
-use super::{Endpoint, TIMEOUT_MS, bad_request, refused};
+use super::{Endpoint, TIMEOUT_MS, bad_request, refused, status_code};
+
+const EVENT_STREAM: &str = "text/event-stream";
 
 /// How long the node waits for changes until it answers without any. The certificate of a quiet
 /// watcher is checked this often.
@@ -74,29 +77,32 @@ pub(super) async fn watch(
         (false, true) => return bad_request("the path lacks a key; ?prefix watches all keys"),
         (false, false) => KeyRange::Key(key.into()),
     };
+    let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
+    let is_event_source = accepted.is_some_and(|it| it.contains(EVENT_STREAM));
+    let events = Events::new(options.shows_previous, is_event_source);
     let from = match first_revision(&endpoint, &options).await {
         Ok(from) => from,
-        Err(response) => return response,
+        Err(response) => return not_begun(response, &events),
     };
     let mut query = WatchQuery::new(range, Position::at(from));
     query.want_previous = options.shows_previous;
     // The first answer comes at once, because a refusal needs the status code.
-    let changes = match endpoint.changes(&query, 1).await {
-        Ok(changes) => changes,
-        Err(response) => return refused(response),
+    let first = match endpoint.changes(&query, 1).await {
+        Ok(changes) => Some(changes),
+        Err(response) => return not_begun(response, &events),
     };
-    let watcher = Watcher::new(endpoint, caller, query, changes);
-    let events = stream::unfold(Some(watcher), next_event);
-    Sse::new(events)
-        .keep_alive(KeepAlive::default())
-        .into_response()
+    let watcher = Watcher {
+        endpoint,
+        caller,
+        query,
+        events,
+        first,
+    };
+    event_stream(Body::from_stream(stream::unfold(Some(watcher), next_part)))
 }
 
 /// Where a watch begins.
-async fn first_revision(endpoint: &Endpoint, options: &Options) -> Result<u64, HttpResponse> {
-    if let Some(last) = options.last {
-        return Ok(last.saturating_add(1));
-    }
+async fn first_revision(endpoint: &Endpoint, options: &Options) -> Result<u64, Response> {
     let mut query = RangeQuery::new(KeyRange::All);
     query.count_only = true;
     let request = Request::Read {
@@ -106,18 +112,18 @@ async fn first_revision(endpoint: &Endpoint, options: &Options) -> Result<u64, H
     };
     let response = endpoint.ask(request).await;
     let Response::Range { result, .. } = response else {
-        return Err(refused(response));
+        return Err(response);
     };
     let next = result.revision + 1;
-    match options.from {
+    let after_last = options.last.map(|last| last.saturating_add(1));
+    let from = after_last.or(options.from).unwrap_or(next);
+    if from > next {
         // The node would wait for it without a word.
-        Some(from) if from > next => Err(bad_request(&format!(
-            "revision {from} does not exist yet; the newest one is {}",
-            result.revision
-        ))),
-        Some(from) => Ok(from),
-        None => Ok(next),
+        let (asked, newest) = (options.last.unwrap_or(from), result.revision);
+        let why = format!("revision {asked} does not exist yet; the newest one is {newest}");
+        return Err(Response::Refused(Refusal::BadRequest { why }));
     }
+    Ok(from)
 }
 
 impl Endpoint {
@@ -139,68 +145,58 @@ struct Watcher {
     endpoint: Endpoint,
     caller: Caller,
     query: WatchQuery,
-    /// Changes that were received and not sent yet.
-    received: std::vec::IntoIter<KeyChange>,
+    events: Events,
+    /// The answer that showed that the watch can begin.
+    first: Option<Changes>,
 }
 
-impl Watcher {
-    fn new(endpoint: Endpoint, caller: Caller, query: WatchQuery, changes: Changes) -> Watcher {
-        let mut watcher = Watcher {
-            endpoint,
-            caller,
-            query,
-            received: Vec::new().into_iter(),
-        };
-        watcher.take(changes);
-        watcher
-    }
-
-    fn take(&mut self, changes: Changes) {
-        self.query.from = changes.next;
-        self.received = changes.changes.into_iter();
-    }
-
-    /// The next event. Only one that completes its revision has an id: after a loss of the
-    /// connection, the client gets an incomplete revision again as a whole.
-    fn event(&mut self) -> Option<Event> {
-        let revision = self.received.as_slice().first()?.revision;
-        let changes = self.received.as_slice();
-        let count = changes.partition_point(|it| it.revision == revision);
-        let changes = self.received.by_ref().take(count);
-        let changes: Vec<Value> = changes
-            .map(|it| json::change_json(&it, self.query.want_previous))
-            .collect();
-        let event = Event::default().data(json::text(&Value::from(changes)));
-        Some(match revision < self.query.from.revision {
-            true => event.id(revision.to_string()),
-            false => event,
-        })
-    }
-}
-
-/// Waits for the next event. After a refusal there is one more, which says why there are no others.
-async fn next_event(
+/// Waits for the next part of the stream. After a refusal there is one more, which says why there
+/// are no others.
+async fn next_part(
     watcher: Option<Watcher>,
-) -> Option<(Result<Event, Infallible>, Option<Watcher>)> {
+) -> Option<(Result<String, Infallible>, Option<Watcher>)> {
     let mut watcher = watcher?;
-    loop {
-        // The stream is one request, so its certificate is not checked anywhere else again.
-        if let Err(why) = watcher.caller.principal(&watcher.endpoint.site) {
-            let event = Event::default().event("end").data(why.trim_end());
-            return Some((Ok(event), None));
-        }
-        if let Some(event) = watcher.event() {
-            return Some((Ok(event), Some(watcher)));
-        }
-        match watcher.endpoint.changes(&watcher.query, WAIT_MS).await {
-            Ok(changes) => watcher.take(changes),
-            Err(Response::Refused(refusal)) => {
-                let event = Event::default().event("end").data(refusal.to_string());
-                return Some((Ok(event), None));
-            }
-            Err(_) => return None,
-        }
+    let answer = match watcher.first.take() {
+        Some(changes) => Ok(changes),
+        None => watcher.endpoint.changes(&watcher.query, WAIT_MS).await,
+    };
+    // The stream is one request, so its certificate is not checked anywhere else again.
+    if let Err(why) = watcher.caller.principal(&watcher.endpoint.site) {
+        return Some((Ok(watcher.events.end(&why)), None));
     }
+    match answer {
+        Ok(changes) => {
+            watcher.query.from = changes.next;
+            Some((Ok(watcher.events.take(&changes)), Some(watcher)))
+        }
+        Err(Response::Refused(refusal)) => Some((Ok(watcher.events.refuse(&refusal)), None)),
+        Err(_) => None,
+    }
+}
+
+fn event_stream(body: impl Into<Body>) -> HttpResponse {
+    let headers = [
+        (header::CONTENT_TYPE, EVENT_STREAM),
+        (header::CACHE_CONTROL, "no-cache"),
+        // Without it, nginx holds the events back.
+        (HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
+    (headers, body.into()).into_response()
+}
+
+/// The answer to a watch that cannot begin. An `EventSource` never connects again after another
+/// status than 200, and does not show why. So it gets passing trouble and lost history as events.
+fn not_begun(response: Response, events: &Events) -> HttpResponse {
+    if let Response::Refused(refusal) = &response
+        && events.is_event_source
+        && matches!(
+            status_code(refusal),
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::GONE
+        )
+    {
+        return event_stream(events.refuse(refusal));
+    }
+    refused(response)
 }
 
 #[cfg(test)]

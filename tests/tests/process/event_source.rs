@@ -1,0 +1,67 @@
+//! Tests HTTP watches as an `EventSource` reads them: it continues after the last id that it got.
+
+use kvd_tests::{Cluster, HttpEvent, eventually, http_events};
+
+fn connect(
+    cluster: &Cluster,
+    path: &str,
+    last: Option<&str>,
+) -> impl Iterator<Item = HttpEvent> + use<> {
+    let mut headers = vec![("Accept", "text/event-stream")];
+    headers.extend(last.map(|id| ("Last-Event-ID", id)));
+    http_events(cluster.nodes[0].http, path, &headers).expect("status 200")
+}
+
+fn named(event: Option<HttpEvent>, name: &str) -> HttpEvent {
+    let event = event.expect("an event");
+    assert_eq!(event.name.as_deref(), Some(name), "{event:?}");
+    event
+}
+
+#[test]
+fn position_is_sent_at_the_start_and_while_the_key_is_quiet() {
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set other 1").ok();
+    let mut events = connect(&cluster, "/watch/config", None);
+    assert_eq!(named(events.next(), "position").id.as_deref(), Some("1"));
+    for line in ["set other 2", "set other 3", "compact"] {
+        cluster.kvctl_line(line).ok();
+    }
+    assert!(events.any(|event| event.id.as_deref() == Some("3")));
+    cluster.kvctl_line("set config new").ok();
+    let missed = connect(&cluster, "/watch/config", Some("3"))
+        .next()
+        .expect("an event");
+    assert_eq!((missed.name, missed.id.as_deref()), (None, Some("4")));
+
+    named(connect(&cluster, "/watch/config", Some("1")).next(), "gone");
+    let future = http_events(
+        cluster.nodes[0].http,
+        "/watch/config",
+        &[("Last-Event-ID", "99")],
+    );
+    assert!(future.is_err_and(|error| error.to_string().contains(" 400 ")));
+}
+
+#[test]
+fn lost_quorum_does_not_end_it_for_good() {
+    let mut cluster = Cluster::builder().nodes(2).build();
+    cluster.nodes[1].kill();
+    eventually("the loss of the leader", || {
+        cluster.view(0).is_some_and(|it| it.leader.is_none())
+    });
+    named(connect(&cluster, "/watch/config", None).next(), "end");
+}
+
+#[test]
+fn large_revision_is_one_event() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let pairs: String = (0..2_500).map(|key| format!("q/{key}\tx\n")).collect();
+    cluster.kvctl_with(&["import", "-"], pairs.as_bytes()).ok();
+    let mut events = http_events(cluster.nodes[0].http, "/watch/q/?prefix", &[]).expect("a stream");
+    let deleted = cluster.kvctl_line("del q/ --prefix --yes -o json").json();
+    let event = events.next().expect("an event");
+    assert_eq!(event.id, Some(deleted["revision"].to_string()));
+    let changes: Vec<serde_json::Value> = serde_json::from_str(&event.data).expect("a list");
+    assert_eq!(changes.len(), 2_500);
+}
