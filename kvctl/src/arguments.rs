@@ -9,7 +9,8 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Arg, Command, CommandFactory as _, Parser as _};
+use clap::parser::ValueSource;
+use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 
 use crate::cli::Cli;
 
@@ -38,16 +39,21 @@ pub(crate) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, cl
     let mut root = Cli::command();
     root.build();
     let sorted = sort(&root, words);
-    Cli::try_parse_from(sorted.words).map_err(|mut error| {
-        if error.kind() == ErrorKind::InvalidSubcommand && !sorted.suggestions.is_empty() {
-            let names = sorted.suggestions.into_iter().map(str::to_owned).collect();
-            error.insert(
-                ContextKind::SuggestedSubcommand,
-                ContextValue::Strings(names),
-            );
-        }
-        error
-    })
+    let matches = Cli::command()
+        .try_get_matches_from(sorted.words)
+        .map_err(|mut error| {
+            if error.kind() == ErrorKind::InvalidSubcommand && !sorted.suggestions.is_empty() {
+                let names = sorted.suggestions.into_iter().map(str::to_owned).collect();
+                error.insert(
+                    ContextKind::SuggestedSubcommand,
+                    ContextValue::Strings(names),
+                );
+            }
+            error
+        })?;
+    let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?;
+    cli.global.has_timeout = matches.value_source("timeout") != Some(ValueSource::DefaultValue);
+    Ok(cli)
 }
 
 /// A command line with its values behind a `--`.

@@ -77,6 +77,9 @@ pub(crate) struct Global {
     /// Time limit of a command: 500ms, 5s; a number without a unit is seconds.
     #[arg(long, global = true, env = "KVCTL_TIMEOUT", default_value = "5s", value_parser = parse_duration, value_name = "DURATION")]
     pub(crate) timeout: Duration,
+    /// The timeout is not the default, but was given as a flag or a variable.
+    #[arg(skip)]
+    pub(crate) has_timeout: bool,
     /// Consistency of reads; local reads the state of one node, which may be stale.
     #[arg(long, global = true, env = "KVCTL_CONSISTENCY", value_enum, default_value_t = Consistency::Linearizable)]
     pub(crate) consistency: Consistency,

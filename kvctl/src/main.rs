@@ -9,8 +9,10 @@ mod complete;
 mod connect;
 mod exit;
 mod fault;
+mod job;
 mod memory;
 mod output;
+mod signals;
 mod subprocess;
 
 use kvd_client::text::{escape, json};
@@ -22,6 +24,7 @@ use crate::memory::Memory;
 use crate::output::Printer;
 
 fn main() -> std::process::ExitCode {
+    job::become_command_if_asked();
     complete::answer_shell();
     let cli = match arguments::parse(std::env::args_os()) {
         Ok(cli) => cli,

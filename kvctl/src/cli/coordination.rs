@@ -103,7 +103,7 @@ pub(crate) enum LeaseVerb {
 /// `lock`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The command gets the fencing number of the lock in KVD_LOCK_FENCE. A write with --fence $KVD_LOCK_FENCE has no\neffect once the lock is lost.\n\nExit code: that of COMMAND; 4 if the lock was not free within --timeout; 5 if it was lost while COMMAND ran."
+    after_help = "The command gets the fencing number of the lock in KVD_LOCK_FENCE. A write with --fence $KVD_LOCK_FENCE has no\neffect once the lock is lost.\n\nExit code: that of COMMAND; 4 if the lock was not free within --timeout, or with --no-wait; 5 if it was lost while COMMAND ran."
 )]
 pub(crate) struct LockArgs {
     /// The name of the lock.
@@ -115,6 +115,12 @@ pub(crate) struct LockArgs {
     /// If this machine disappears, the lock is free again after this time.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
     pub(crate) ttl: Duration,
+    /// Time between TERM and KILL when the command is stopped; by default a third of --ttl.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub(crate) grace: Option<Duration>,
+    /// Do not wait if the lock is held. Otherwise only --timeout limits the waiting.
+    #[arg(long)]
+    pub(crate) no_wait: bool,
 }
 
 /// `elect`

@@ -1,105 +1,192 @@
 //! `kvctl lock` and `kvctl elect`: one client at a time.
 
-use std::ffi::OsString;
-use std::process::ExitStatus;
 use std::time::Duration;
 
+use bytes::Bytes;
+use kvd_api::lease::LEASE_TTL_MS_MIN;
 use kvd_client::client::{Client, ClientError, Lock};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::json;
-use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{sleep, timeout};
 
 use super::{Answer, argument, shown};
 use crate::cli::{ElectArgs, LockArgs};
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+use crate::job::{Job, is_in_foreground};
 use crate::output::Sentence;
+use crate::signals::Signals;
 
-/// How long a command may take to end after its lock is lost, before it is killed.
-const GRACE: Duration = Duration::from_secs(5);
+/// Time for killed processes to end before the lease can.
+const KILL_TIME: Duration = Duration::from_millis(100);
+/// How long a release may take. After that the lock is free after its time to live.
+const RELEASE_MAX: Duration = Duration::from_secs(2);
+/// Pause before the cluster is asked again after an outage.
+const PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) async fn lock(args: LockArgs, session: &Session) -> Result<Answer, Fault> {
+pub(super) async fn lock(
+    args: LockArgs,
+    has_timeout: bool,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let grace = grace(&args)?;
     let client = session.client();
-    let holder = this_process();
-    let waiting = client.lock(&args.name, holder, args.ttl);
-    let lock = match tokio::time::timeout(session.options.timeout, waiting).await {
-        Ok(lock) => lock?,
-        Err(_) => return Err(not_free(&client, &args.name, session).await),
-    };
-    let ran = run_locked(&lock, &args.command, session).await;
-    // Others can go on at once. If this fails, the lock is free after its time to live.
-    let released = lock.release().await;
+    let ran = lock_and_run(&args, has_timeout, grace, &client, session).await;
     client.close().await;
-    if let Err(error) = released {
-        session.printer.trace(format_args!("not released: {error}"));
-    }
     ran
 }
 
-async fn not_free(client: &Client, name: &str, session: &Session) -> Fault {
-    let waited = humantime::format_duration(session.options.timeout);
-    let fault = Fault::new(
-        ExitCode::NoQuorum,
-        format!("the lock {name} was not free within {waited}"),
-    );
-    let fault = match client.lock_holder(name).await {
-        Ok(Some(holder)) => fault.with_known(format!("held by {}", shown(&holder.value))),
-        Ok(None) | Err(_) => fault,
-    };
-    client.close().await;
-    fault.with_help("wait longer with --timeout")
+/// Renewals come after a third of the time to live, and need time themselves.
+fn grace(args: &LockArgs) -> Result<Duration, Fault> {
+    let ttl = args.ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN));
+    let most = ttl * 2 / 5;
+    match args.grace {
+        Some(grace) if grace > most => {
+            let most = humantime::format_duration(most);
+            Err(
+                Fault::usage(format!("--grace is more than {most}, two fifths of --ttl"))
+                    .with_help("raise --ttl: the command must have ended before the lock does"),
+            )
+        }
+        grace => Ok(grace.unwrap_or(ttl / 3)),
+    }
 }
 
-/// Runs the command until it ends or the lock is lost.
-async fn run_locked(lock: &Lock, command: &[OsString], session: &Session) -> Result<Answer, Fault> {
-    let (program, arguments) = command.split_first().expect("clap requires a command");
-    let fault = |error: std::io::Error| {
-        let program = program.to_string_lossy();
-        Fault::usage(format!("{program}: {error}"))
-    };
-    let mut child = Command::new(program)
-        .args(arguments)
-        .env("KVD_LOCK_FENCE", lock.fence().to_string())
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(fault)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(fault)?;
-    loop {
-        tokio::select! {
-            status = child.wait() => return Ok(ended(status.map_err(fault)?)),
-            () = lock.lost() => {
-                stop(&mut child).await;
-                return Err(Fault::new(ExitCode::Unknown, "the lock was lost, and the command was stopped")
-                    .with_known("the cluster did not confirm the lock in time, or somebody deleted it"));
+async fn lock_and_run(
+    args: &LockArgs,
+    has_timeout: bool,
+    grace: Duration,
+    client: &Client,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let mut signals = Signals::listen()?;
+    let mut signal = None;
+    let (name, holder) = (&args.name, Bytes::from(this_process()));
+    let lock = if args.no_wait {
+        client.try_lock(name, holder, args.ttl).await?
+    } else {
+        let give_up = async {
+            tokio::select! {
+                next = signals.next() => signal = Some(next),
+                () = sleep(session.options.timeout), if has_timeout => {}
             }
-            // A terminal sends it to the command too, which decides when to end.
-            _ = tokio::signal::ctrl_c() => session.printer.trace("waiting for the command to end"),
-            _ = terminate.recv() => stop(&mut child).await,
+        };
+        wait(client, name, holder, args.ttl, give_up, session).await?
+    };
+    let Some(lock) = lock else {
+        return match signal {
+            Some(signal) => Ok(ended(u8::try_from(128 + signal.as_raw()).unwrap_or(1))),
+            None => Err(not_free(client, args, session).await),
+        };
+    };
+    let ran = run_locked(&lock, args, grace, &mut signals).await;
+    release(lock, session).await;
+    ran
+}
+
+/// Waits for a lock, also through outages, until `give_up` completes.
+async fn wait(
+    client: &Client,
+    name: &str,
+    value: Bytes,
+    ttl: Duration,
+    give_up: impl Future<Output = ()>,
+    session: &Session,
+) -> Result<Option<Lock>, ClientError> {
+    let mut give_up = std::pin::pin!(give_up);
+    let mut is_told = false;
+    loop {
+        match client
+            .lock_unless(name, value.clone(), ttl, &mut give_up)
+            .await
+        {
+            Err(
+                error @ (ClientError::NoQuorum { .. }
+                | ClientError::Unreachable(_)
+                | ClientError::Unknown { .. }),
+            ) => {
+                if !std::mem::replace(&mut is_told, true) {
+                    session
+                        .printer
+                        .note(format_args!("note: {error}; trying again"));
+                }
+            }
+            ended => return ended,
+        }
+        if timeout(PAUSE, &mut give_up).await.is_ok() {
+            return Ok(None);
         }
     }
 }
 
-/// Asks the command to end, and kills it if it does not.
-async fn stop(child: &mut Child) {
-    let id = child.id().and_then(|id| i32::try_from(id).ok());
-    if let Some(id) = id.and_then(Pid::from_raw) {
-        // It may have ended by itself.
-        let _ = kill_process(id, Signal::TERM);
-    }
-    if tokio::time::timeout(GRACE, child.wait()).await.is_err() {
-        let _ = child.kill().await;
+/// Lets others go on at once.
+async fn release(lock: Lock, session: &Session) {
+    match timeout(RELEASE_MAX, lock.release()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => session.printer.trace(format_args!("not released: {error}")),
+        Err(_) => session.printer.trace("not released: no answer in time"),
     }
 }
 
-fn ended(status: ExitStatus) -> Answer {
-    use std::os::unix::process::ExitStatusExt as _;
-    // As shells show a program that was ended by a signal.
-    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+/// Says who holds the lock, or why the cluster cannot tell.
+async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault {
+    let holder = match client.lock_holder(&args.name).await {
+        Ok(holder) => holder,
+        Err(error) => return error.into(),
+    };
+    let waited = humantime::format_duration(session.options.timeout);
+    let (when, help) = match args.no_wait {
+        true => (String::new(), "without --no-wait, kvctl waits for it"),
+        false => (format!(" within {waited}"), "wait longer with --timeout"),
+    };
+    let fault = Fault::new(
+        ExitCode::NoQuorum,
+        format!("the lock {} was not free{when}", args.name),
+    );
+    match holder {
+        Some(holder) => fault.with_known(format!("held by {}", shown(&holder.value))),
+        None => fault,
+    }
+    .with_help(help)
+}
+
+/// Runs the command until it ends or must stop. All its processes have ended when this returns.
+async fn run_locked(
+    lock: &Lock,
+    args: &LockArgs,
+    grace: Duration,
+    signals: &mut Signals,
+) -> Result<Answer, Fault> {
+    let mut job = Job::start(&args.command, ("KVD_LOCK_FENCE", lock.fence().to_string()))?;
+    let is_lost = loop {
+        tokio::select! {
+            biased;
+            _ = job.wait() => break false,
+            () = lock.lost_within(grace + KILL_TIME) => break true,
+            signal = signals.next() => {
+                // A terminal sends Ctrl-C to the command too, which decides when to end.
+                if signal != Signal::INT || !is_in_foreground() {
+                    break false;
+                }
+            }
+        }
+    };
+    job.stop(grace).await;
+    if is_lost {
+        return Err(Fault::new(
+            ExitCode::Unknown,
+            "the lock was lost, and the command was stopped",
+        )
+        .with_known("the cluster did not confirm the lock in time, or somebody deleted it"));
+    }
+    Ok(ended(job.wait().await))
+}
+
+fn ended(code: u8) -> Answer {
     Answer {
         view: None,
-        code: ExitCode::Command(u8::try_from(code.unwrap_or(1)).unwrap_or(1)),
+        code: ExitCode::Command(code),
     }
 }
 
@@ -136,25 +223,14 @@ pub(super) async fn elect(args: ElectArgs, session: &Session) -> Result<Answer, 
 async fn lead(
     client: &Client,
     name: &str,
-    value: bytes::Bytes,
+    value: Bytes,
     ttl: Duration,
     session: &Session,
 ) -> Result<(), Fault> {
-    let lock = loop {
-        let lock = tokio::select! {
-            lock = client.lock(name, value.clone(), ttl) => lock,
-            // Its place in the queue ends with its lease.
-            _ = tokio::signal::ctrl_c() => return Ok(()),
-        };
-        match lock {
-            Ok(lock) => break lock,
-            Err(error @ (ClientError::NoQuorum { .. } | ClientError::Unreachable(_))) => {
-                session
-                    .printer
-                    .note(format_args!("note: {error}; trying again"));
-            }
-            Err(error) => return Err(error.into()),
-        }
+    let mut signals = Signals::listen()?;
+    let give_up = async { _ = signals.next().await };
+    let Some(lock) = wait(client, name, value, ttl, give_up, session).await? else {
+        return Ok(());
     };
     session.printer.print(&Sentence {
         text: format!("leads {name}, fencing number {}", lock.fence()),
@@ -162,7 +238,7 @@ async fn lead(
     })?;
     tokio::select! {
         () = lock.lost() => {}
-        _ = tokio::signal::ctrl_c() => return Ok(lock.release().await?),
+        _ = signals.next() => return Ok(lock.release().await?),
     }
     Err(Fault::new(
         ExitCode::Unknown,

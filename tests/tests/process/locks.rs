@@ -5,6 +5,7 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use kvd_tests::{Cluster, PATIENCE, eventually, wait_for};
+use rustix::process::{Pid, Signal, kill_process};
 
 /// A running `kvctl elect e VALUE`. Dropping it kills the process.
 struct Candidate {
@@ -151,4 +152,93 @@ fn waiting_for_a_lock_that_is_older_than_the_history_costs_few_requests() {
         .expect_code(4);
     let made = reads() - before;
     assert!((1..50).contains(&made), "{made} requests");
+}
+
+fn send(child: &Child, signal: Signal) {
+    kill_process(Pid::from_child(child), signal).expect("it runs");
+}
+
+#[test]
+fn participants_leave_at_once_when_they_are_told_to() {
+    let cluster = Cluster::builder().nodes(1).build();
+    for signal in [Signal::TERM, Signal::INT] {
+        let mut leader = Candidate::start(&cluster, "leader", "1h");
+        leader.wait_leading();
+        let mut waiter = Candidate::start(&cluster, "waiter", "1h");
+        cluster
+            .kvctl_line("lock e --no-wait -- true")
+            .expect_code(4);
+        for candidate in [&mut waiter, &mut leader] {
+            send(&candidate.child, signal);
+            assert_eq!(candidate.wait_exit(), Some(0));
+        }
+        assert_eq!(
+            cluster.kvctl_line("get e/ --prefix --count").ok().trim(),
+            "0"
+        );
+    }
+    cluster
+        .kvctl_line("lock e --no-wait -- no-such-program")
+        .expect_code(127);
+}
+
+/// Runs a script under a lock. Returns `kvctl`, and a check whether the process still runs whose id
+/// the script prints.
+fn hold(cluster: &Cluster, script: &str) -> (Child, impl Fn() -> bool + use<>) {
+    let mut command =
+        cluster.kvctl_command(&["lock", "job", "--ttl", "6s", "--", "sh", "-c", script]);
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = command.spawn().expect("kvctl starts");
+    let mut line = String::new();
+    BufReader::new(child.stdout.take().expect("piped"))
+        .read_line(&mut line)
+        .expect("text");
+    let stat = format!("/proc/{}/stat", line.trim().parse::<u32>().expect("an id"));
+    (child, move || {
+        std::fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "))
+    })
+}
+
+#[test]
+fn children_of_the_command_end_before_the_lock_does() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let orphan = "trap '' TERM; (sleep 90 & echo $!)";
+    let (mut kvctl, runs) = hold(&cluster, orphan);
+    assert_eq!(kvctl.wait().expect("it ends").code(), Some(0));
+    assert!(!runs(), "after the end of the command");
+
+    let script = format!("{orphan}; sleep 90");
+    let (mut kvctl, runs) = hold(&cluster, &script);
+    send(&kvctl, Signal::TERM);
+    assert_eq!(kvctl.wait().expect("it ends").code(), Some(137));
+    assert!(!runs(), "after TERM");
+
+    let (mut kvctl, runs) = hold(&cluster, &script);
+    cluster.nodes[0].pause();
+    assert_eq!(kvctl.wait().expect("it ends").code(), Some(5));
+    assert!(!runs(), "after the loss of the cluster");
+}
+
+#[test]
+fn command_dies_with_kvctl() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let (mut kvctl, runs) = hold(&cluster, "echo $$; exec sleep 90");
+    assert!(runs());
+    kvctl.kill().expect("it runs");
+    kvctl.wait().expect("it ends");
+    eventually("the end of the command", || !runs());
+}
+
+#[test]
+fn children_that_kvctl_has_inherited_are_left_alone() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let mut shell = std::process::Command::new("sh");
+    let script = r#"(while [ ! -e done ]; do sleep 0.05; done; sleep 1; echo alive) & exec "$@" lock job -- touch done"#;
+    shell
+        .args(["-c", script, "sh"])
+        .arg(&cluster.programs.kvctl);
+    shell
+        .args(cluster.endpoint_flags(0))
+        .current_dir(cluster.home());
+    assert_eq!(kvd_tests::run_command(shell, b"").ok(), "alive\n");
 }

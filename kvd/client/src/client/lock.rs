@@ -8,6 +8,7 @@
 
 mod keeper;
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +23,9 @@ use super::{Client, ClientError};
 
 /// Pause before a request is repeated that has failed.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// How long a participant that gives up waits for the cluster to remove it.
+const LEAVE_MAX: Duration = Duration::from_secs(2);
 
 /// A lock that is held. It is released by [`Lock::release`], or some time after it was dropped.
 #[derive(Debug)]
@@ -77,13 +81,76 @@ impl Client {
         value: impl Into<Bytes>,
         ttl: Duration,
     ) -> Result<Lock, ClientError> {
-        let (prefix, value) = (format!("{name}/"), value.into());
+        let lock = self
+            .lock_unless(name, value, ttl, std::future::pending())
+            .await?;
+        lock.ok_or(ClientError::Closed)
+    }
+
+    /// Like [`lock`](Client::lock), but returns `None` when `give_up` completes first. The client
+    /// has left the queue then, so those behind it need not wait for its lease to end.
+    ///
+    /// # Errors
+    /// As for [`Client::lock`].
+    pub async fn lock_unless(
+        &self,
+        name: &str,
+        value: impl Into<Bytes>,
+        ttl: Duration,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<Option<Lock>, ClientError> {
+        self.acquire(name, value.into(), ttl, true, give_up).await
+    }
+
+    /// Like [`lock`](Client::lock), but returns `None` if another client holds the lock.
+    ///
+    /// # Errors
+    /// As for [`Client::lock`].
+    pub async fn try_lock(
+        &self,
+        name: &str,
+        value: impl Into<Bytes>,
+        ttl: Duration,
+    ) -> Result<Option<Lock>, ClientError> {
+        self.acquire(name, value.into(), ttl, false, std::future::pending())
+            .await
+    }
+
+    async fn acquire(
+        &self,
+        name: &str,
+        value: Bytes,
+        ttl: Duration,
+        waits: bool,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<Option<Lock>, ClientError> {
+        let prefix = format!("{name}/");
         let ttl = ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN));
+        let mut give_up = pin!(give_up);
         loop {
-            if let Some(lock) = self.queue(&prefix, value.clone(), ttl).await?
-                && lock.wait_for_turn(&prefix, ttl).await?
-            {
-                return Ok(lock);
+            let mut queuing = pin!(self.queue(&prefix, value.clone(), ttl));
+            let queued = tokio::select! {
+                queued = &mut queuing => queued?,
+                () = &mut give_up => {
+                    // The key may be on its way.
+                    if let Ok(Ok(Some(lock))) = tokio::time::timeout(LEAVE_MAX, queuing).await {
+                        lock.leave().await;
+                    }
+                    return Ok(None);
+                }
+            };
+            let Some(lock) = queued else { continue };
+            let place = tokio::select! {
+                place = lock.wait_for_turn(&prefix, ttl, waits) => Some(place?),
+                () = &mut give_up => None,
+            };
+            match place {
+                Some(Place::First) => return Ok(Some(lock)),
+                Some(Place::Gone) => {}
+                Some(Place::Behind(..)) | None => {
+                    lock.leave().await;
+                    return Ok(None);
+                }
             }
         }
     }
@@ -218,7 +285,19 @@ impl Lock {
 
     /// Waits until the lock may be lost: it was not renewed in time, or somebody has deleted it.
     pub async fn lost(&self) {
-        self.keeper.lost().await;
+        self.lost_within(Duration::ZERO).await;
+    }
+
+    /// Like [`lost`](Lock::lost), but returns this much earlier if renewals fail, so that work can
+    /// stop before the next holder begins. `time` should be at most half of the time to live. A
+    /// deletion gives no such notice.
+    pub async fn lost_within(&self, time: Duration) {
+        self.keeper.ends_within(time).await;
+    }
+
+    /// Gives up the place. If the cluster does not answer soon, the lease ends by itself.
+    async fn leave(self) {
+        let _ = tokio::time::timeout(LEAVE_MAX, self.release()).await;
     }
 
     /// Releases the lock.
@@ -229,13 +308,22 @@ impl Lock {
         self.client.revoke_lease(self.own.lease).await.map(|_| ())
     }
 
-    /// Waits until this participant holds the lock. Returns false if it has lost its place.
-    async fn wait_for_turn(&self, prefix: &str, ttl: Duration) -> Result<bool, ClientError> {
+    /// Waits until this participant holds the lock or has lost its place. Without `waits`, it looks
+    /// only once.
+    async fn wait_for_turn(
+        &self,
+        prefix: &str,
+        ttl: Duration,
+        waits: bool,
+    ) -> Result<Place, ClientError> {
         loop {
             let waited = match self.look(prefix).await {
-                Ok(Place::Gone) => return Ok(false),
                 // After an outage, the lease is not certain before the next renewal.
-                Ok(Place::First) => return Ok(self.keeper.lasts_for(ttl / 2).await),
+                Ok(Place::First) if self.keeper.lasts_for(ttl / 2).await => {
+                    return Ok(Place::First);
+                }
+                Ok(Place::First | Place::Gone) => return Ok(Place::Gone),
+                looked if !waits => return looked,
                 Ok(Place::Behind(key, revision)) => {
                     let mut watch = self
                         .client
@@ -243,7 +331,7 @@ impl Lock {
                         .from_revision(revision + 1);
                     tokio::select! {
                         change = watch.next() => change.map(drop),
-                        () = self.keeper.gone() => return Ok(false),
+                        () = self.keeper.gone() => return Ok(Place::Gone),
                     }
                 }
                 Err(error) => Err(error),

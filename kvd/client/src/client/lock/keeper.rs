@@ -46,13 +46,14 @@ impl Keeper {
         }
     }
 
-    /// Waits until the lease may have ended, or the key is gone.
-    pub(super) async fn lost(&self) {
+    /// Waits until the lease may end within this time, or the key is gone.
+    pub(super) async fn ends_within(&self, time: Duration) {
         let mut held_until = self.held_until.clone();
         loop {
             let Some(until) = *held_until.borrow_and_update() else {
                 return;
             };
+            let until = until.checked_sub(time).unwrap_or_else(Instant::now);
             if !matches!(timeout_at(until, held_until.changed()).await, Ok(Ok(()))) {
                 return;
             }
