@@ -2,7 +2,7 @@
 //!
 //! The command stays in the process group of `kvctl`, so the terminal treats both as one job. That
 //! group may also hold the caller of `kvctl`, so it is never signalled as a whole. Instead `kvctl`
-//! adopts the orphans of the command, and signals its own descendants in the group.
+//! adopts the orphans of the command, and signals its own descendants in the session.
 
 use std::ffi::OsString;
 use std::io;
@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpgrp, getpid, getppid, kill_process, set_child_subreaper,
+    Pid, Signal, WaitOptions, getpid, getppid, kill_process, set_child_subreaper,
     set_parent_process_death_signal, wait,
 };
 use tokio::signal::unix::{self, SignalKind};
@@ -46,7 +46,7 @@ impl Job {
         };
         let child_ended = listen_for(SignalKind::child())?;
         set_child_subreaper(Some(getpid())).map_err(|error| fault(error.into()))?;
-        let inherited = descendants_in_group(&[]);
+        let inherited = descendants(&[]);
         // This path also works after an upgrade has replaced the program.
         let mut own = Command::new("/proc/self/exe");
         own.args([BECOME, &std::process::id().to_string()])
@@ -71,6 +71,15 @@ impl Job {
         }
     }
 
+    /// Waits until the processes that the command has left behind have ended too.
+    pub(crate) async fn wait_for_all(&mut self) {
+        self.wait().await;
+        while !descendants(&self.inherited).is_empty() {
+            sleep(LOOK_EVERY).await;
+            self.reap();
+        }
+    }
+
     /// Sends TERM to all processes of the job, and KILL to those that are left after `grace`.
     /// Returns when none is left.
     pub(crate) async fn stop(&mut self, grace: Duration) {
@@ -78,7 +87,7 @@ impl Job {
         let mut signal = Some(Signal::TERM);
         loop {
             self.reap();
-            let mut left = descendants_in_group(&self.inherited);
+            let mut left = descendants(&self.inherited);
             if self.code.is_none() && !left.contains(&self.command) {
                 left.push(self.command);
             }
@@ -140,8 +149,8 @@ pub(crate) fn is_in_foreground() -> bool {
     Stat::read("self").is_some_and(|own| own.foreground == own.group)
 }
 
-/// The descendants of this process in its group, without these and their descendants.
-fn descendants_in_group(except: &[Pid]) -> Vec<Pid> {
+/// The descendants of this process in its session, without these and their descendants.
+fn descendants(except: &[Pid]) -> Vec<Pid> {
     let names = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let all: Vec<(i32, Stat)> = names
         .filter_map(|entry| {
@@ -149,14 +158,15 @@ fn descendants_in_group(except: &[Pid]) -> Vec<Pid> {
             Some((name.parse().ok()?, Stat::read(&name)?))
         })
         .collect();
-    let group = getpgrp().as_raw_pid();
+    // This is 0 in a container whose session began outside.
+    let session = Stat::read("self").map(|own| own.session);
     let mut parents = vec![getpid().as_raw_pid()];
     let mut found = Vec::new();
     while let Some(parent) = parents.pop() {
-        // A process that has left the group takes its children along.
+        // A process that has left the session, as a daemon does, takes its children along.
         for (id, _) in all
             .iter()
-            .filter(|(_, it)| it.parent == parent && it.group == group)
+            .filter(|(_, it)| it.parent == parent && Some(it.session) == session)
         {
             if let Some(process) = Pid::from_raw(*id).filter(|it| !except.contains(it)) {
                 parents.push(*id);
@@ -171,6 +181,7 @@ fn descendants_in_group(except: &[Pid]) -> Vec<Pid> {
 struct Stat {
     parent: i32,
     group: i32,
+    session: i32,
     /// The process group in the foreground of its terminal.
     foreground: i32,
 }
@@ -185,6 +196,7 @@ impl Stat {
         Some(Stat {
             parent: number(1)?,
             group: number(2)?,
+            session: number(3)?,
             foreground: number(5)?,
         })
     }

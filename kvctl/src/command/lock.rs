@@ -64,7 +64,14 @@ async fn lock_and_run(
     let mut signal = None;
     let (name, holder) = (&args.name, Bytes::from(this_process()));
     let lock = if args.no_wait {
-        client.try_lock(name, holder, args.ttl).await?
+        tokio::select! {
+            biased;
+            next = signals.next() => {
+                signal = Some(next);
+                None
+            }
+            lock = client.try_lock(name, holder, args.ttl) => lock?,
+        }
     } else {
         let give_up = async {
             tokio::select! {
@@ -162,7 +169,14 @@ async fn run_locked(
     let is_lost = loop {
         tokio::select! {
             biased;
-            _ = job.wait() => break false,
+            _ = job.wait() => {
+                // Output may still be on its way, as in `pg_dump > >(gzip >file)`.
+                tokio::select! {
+                    _ = timeout(grace, job.wait_for_all()) => {}
+                    () = lock.lost_within(grace + KILL_TIME) => {}
+                }
+                break false;
+            }
             () = lock.lost_within(grace + KILL_TIME) => break true,
             signal = signals.next() => {
                 // A terminal sends Ctrl-C to the command too, which decides when to end.

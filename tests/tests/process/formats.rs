@@ -193,7 +193,11 @@ fn run_all(formats: &[&str]) -> (schema::Printed, forms::Forms) {
     std::fs::write(cluster.home().join("pairs.tsv"), "a\t1\nb/c\t2\n").expect("a file");
     std::fs::write(cluster.home().join("steps"), "put a 1\nget a\n").expect("a file");
     cluster.kvctl(&["set", "fixed", "1"]).ok();
-    cluster.kvctl(&["set", "boss/1", "n7"]).ok();
+    let lease = cluster.kvctl_line("lease grant --ttl 1h").ok();
+    let lease: u64 = lease.trim().parse().expect("an id");
+    cluster
+        .kvctl_line(&format!("set boss/{lease:x} n7 --lease {lease}"))
+        .ok();
     cluster.kvctl(&["snapshot", "save", "backup"]).ok();
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
     let mut number = 0;

@@ -242,3 +242,24 @@ fn children_that_kvctl_has_inherited_are_left_alone() {
         .current_dir(cluster.home());
     assert_eq!(kvd_tests::run_command(shell, b"").ok(), "alive\n");
 }
+
+/// `timeout` makes a process group of its own.
+#[test]
+fn last_work_of_a_command_may_finish_and_other_groups_are_stopped() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let late = [
+        "lock",
+        "job",
+        "--ttl",
+        "1h",
+        "--",
+        "sh",
+        "-c",
+        "(sleep 1; echo late) &",
+    ];
+    assert_eq!(cluster.kvctl(&late).ok(), "late\n");
+    let (mut kvctl, runs) = hold(&cluster, "timeout 90 sh -c 'echo $$; exec sleep 90'; true");
+    send(&kvctl, Signal::TERM);
+    kvctl.wait().expect("it ends");
+    assert!(!runs());
+}
