@@ -29,7 +29,7 @@ const WATCHERS_MAX: usize = 100_000;
 
 /// The longest command unless the node is told another size. An entry with it fits into a frame
 /// between nodes.
-const REQUEST_BYTES_MAX: u64 = 4 << 20;
+const REQUEST_BYTES_MAX: u64 = raft_net::limits::CLIENT_FRAME_BYTES_MAX as u64;
 
 /// Room in the log that an entry needs which the leader proposes by itself, except for a change of
 /// the members.

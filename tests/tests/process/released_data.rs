@@ -31,8 +31,7 @@ fn read_bundle(dir: &Path, node: &str) -> Bundle {
     bundle
 }
 
-/// Starts the node n1 on the unpacked data. It gets new certificates, because those of the release
-/// expire.
+/// Starts n1 on the unpacked data, with new certificates: the archived certificates expire.
 fn start(dir: &Path) -> Cluster {
     let bundle = read_bundle(dir, "n1");
     let authority = Authority::create(bundle.cluster, "released", 1).expect("a valid name");

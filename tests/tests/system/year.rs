@@ -72,7 +72,7 @@ impl Operator<'_> {
         }
     }
 
-    /// The programs and the unit of a release replace those of the package.
+    /// Installs the package, then overwrites its programs and unit file with an older release.
     fn install_released(&mut self, old: &Release) {
         self.follow("Install");
         let files = "man/man1/kvctl-node-reload.1.gz man/man8/kvd.8.gz bash-completion/completions/kvctl \

@@ -75,8 +75,8 @@ impl Events {
         self.end(&why)
     }
 
-    /// The last text of a stream. Inside an event there is none: an empty line would make the
-    /// client take half a revision for a whole one.
+    /// Returns the `end` event, or nothing while a revision is half sent: the empty line of `end`
+    /// would make the client accept that half as a whole event.
     pub(super) fn end(&self, why: &str) -> String {
         if self.open.is_some() {
             return String::new();
