@@ -802,9 +802,7 @@ impl Driver {
         }
         let before = std::mem::replace(&mut replica.leader, leader);
         (replica.role, replica.term) = (role, term);
-        if replica.is_leader() {
-            replica.clock_ms = replica.store.log_time_ms();
-        }
+        replica.restart_clock();
         self.writes.leadership_changed(before, replica);
         self.reads.ask_again();
         self.members.leadership_changed(replica);

@@ -14,6 +14,7 @@ mod full_disk;
 mod hashes;
 mod histories;
 mod history;
+mod leases;
 mod lives;
 mod machines;
 mod make;

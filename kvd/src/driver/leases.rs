@@ -3,6 +3,9 @@
 //!
 //! Time is that of the log. The end of a lease is an entry like any other, and each replica checks
 //! it again when it applies the entry, so a renewal that was committed before wins.
+//!
+//! A new leader counts on from the time of the last entry. While there are leases, an idle leader
+//! therefore writes the time into the log, as an entry that ends no lease.
 
 use kvd_api::command::{ANSWER_ITEMS_CEILING, Command, HISTORY_VERSION};
 use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
@@ -16,6 +19,13 @@ use crate::wire::peer::ForwardedWrite;
 
 /// Ticks between two entries with renewals.
 const RENEW_TICKS: u64 = 100 / TICK_MS;
+
+/// The longest log time without an entry while there are leases. A change of the leader loses at
+/// most this much.
+pub(super) const STAMP_MS: u64 = 1_000;
+
+/// Ticks between two refusals of all renewals while the disks are full.
+const NO_ROOM_TICKS: u64 = 500 / TICK_MS;
 
 /// The most renewals that may wait for an answer.
 const RENEWALS_MAX: usize = 1 << 20;
@@ -34,7 +44,7 @@ pub(super) struct Leases {
     waiting: Vec<Renewal>,
     /// The entry with the last renewals, and who waits for it.
     proposed: Option<(EntryId, Vec<Renewal>)>,
-    /// The entry that ends leases.
+    /// The entry that ends leases, or only tells the time.
     ending: Option<EntryId>,
     /// No renewal is proposed before this tick.
     not_before: u64,
@@ -122,9 +132,11 @@ impl Leases {
         if self.ending.is_some() || replica.store.leases().is_empty() {
             return false;
         }
-        let due = replica.store.leases().due(replica.log_time_ms());
+        let now_ms = replica.log_time_ms();
+        // A grant or renewal has the time of the tick before it, so its lease needs one tick more.
+        let due = replica.store.leases().due(now_ms.saturating_sub(TICK_MS));
         let ids: Vec<u64> = due.take(LEASES_PER_COMMAND).collect();
-        if ids.is_empty() {
+        if ids.is_empty() && now_ms < replica.store.log_time_ms() + STAMP_MS {
             return false;
         }
         let command = Command::Lease(LeaseChange::Expire { ids });
@@ -174,14 +186,29 @@ impl Leases {
         self.waiting.retain(|renewal| !is_of(renewal.origin));
     }
 
-    /// Refuses the renewals whose time is over.
+    /// Refuses the renewals whose time is over. If no quorum has room, it refuses all of them from
+    /// time to time, before the nodes that forwarded them give up.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
         let now = replica.now;
-        let late = self.waiting.extract_if(.., |it| it.deadline <= now);
-        for renewal in late {
-            let refusal = replica.no_leader();
+        let is_hopeless = !replica.node.quorum_has_room() && now.is_multiple_of(NO_ROOM_TICKS);
+        let is_late = |it: &mut Renewal| is_hopeless || it.deadline <= now;
+        for renewal in self.waiting.extract_if(.., is_late) {
+            let refusal = match replica.can_renew() {
+                true => replica.no_leader(),
+                false => no_room(replica),
+            };
             renewal.origin.answer(Response::Refused(refusal), replica);
         }
+    }
+}
+
+/// The refusal of a renewal that no quorum could store. The owner of a lease must go on trying, and
+/// [`Refusal::NoSpace`] would be final for it.
+fn no_room(replica: &Replica) -> Refusal {
+    Refusal::NoQuorum {
+        reachable: 0,
+        quorum: replica.quorum_of(replica.node.configuration()).quorum,
+        detail: "no space left for the log; leases do not end until there is room".into(),
     }
 }
 
@@ -191,7 +218,7 @@ pub(super) fn list(after: u64, limit: u32, replica: &Replica) -> Response {
         0 => ANSWER_ITEMS_CEILING,
         limit => limit.min(ANSWER_ITEMS_CEILING),
     };
-    let now = replica.store.log_time_ms();
+    let now = replica.estimated_time_ms();
     let table = replica.store.leases();
     let mut infos = table.ids_after(after).filter_map(|id| table.info(id, now));
     let leases: Vec<LeaseInfo> = infos.by_ref().take(limit).collect();

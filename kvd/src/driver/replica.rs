@@ -15,6 +15,7 @@ use raft_core::{
     Term, quorum_size,
 };
 
+use super::leases::STAMP_MS;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
@@ -62,6 +63,8 @@ pub(super) struct Replica {
     pub(super) term: Term,
     /// The time of the log as this node has counted it since its election, in milliseconds.
     pub(super) clock_ms: u64,
+    /// The time of the applied entries, and the tick since which it has stood under this leader.
+    stamp: (u64, u64),
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
     /// The newest protocol that each peer speaks, as of its last link.
@@ -101,6 +104,7 @@ impl Replica {
             role: node.role(),
             term: node.term(),
             clock_ms: 0,
+            stamp: (0, 0),
             links: BTreeSet::new(),
             protocols: BTreeMap::new(),
             outsiders: Outsiders::default(),
@@ -147,9 +151,33 @@ impl Replica {
     /// An entry of the previous leader may be applied after the election, with a time far ahead of
     /// the entries before it. The clock goes on from there.
     pub(super) fn advance_clock(&mut self) {
-        if self.is_leader() && self.has_room_for_internal() && self.node.quorum_has_room() {
+        if self.can_renew() {
             self.clock_ms = self.log_time_ms() + TICK_MS;
         }
+        if self.stamp.0 != self.store.log_time_ms() {
+            self.stamp = (self.store.log_time_ms(), self.now - 1);
+        }
+    }
+
+    /// The leader has changed. The new one counts on from the applied entries.
+    pub(super) fn restart_clock(&mut self) {
+        self.clock_ms = self.store.log_time_ms();
+        self.stamp = (self.clock_ms, self.now);
+    }
+
+    /// Whether this node leads, and the renewal of a lease could be stored.
+    pub(super) fn can_renew(&self) -> bool {
+        self.is_leader() && self.has_room_for_internal() && self.node.quorum_has_room()
+    }
+
+    /// The present time of the log, for display. A follower knows it only while there are leases:
+    /// if no entry has come after [`STAMP_MS`], the clock of the leader stands still.
+    pub(super) fn estimated_time_ms(&self) -> u64 {
+        let (stamp_ms, since) = self.stamp;
+        if self.is_leader() || stamp_ms != self.store.log_time_ms() {
+            return self.log_time_ms();
+        }
+        stamp_ms + ((self.now - since) * TICK_MS).min(STAMP_MS)
     }
 
     /// Whether a peer understands commands of this version.

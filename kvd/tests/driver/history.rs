@@ -1,26 +1,21 @@
-//! Watches, leases and past revisions, which a cluster has once all its members know them.
+//! Watches and past revisions, which a cluster has once all its members know them.
 
 use bytes::Bytes;
 use kvd::driver::TICK_MS;
 use kvd::kv::auth::{Principal, Role};
-use kvd::kv::command::{Command, KeyRange, OpResult, RangeQuery, command_crc};
-use kvd::kv::envelope::SessionRef;
+use kvd::kv::command::{Command, KeyRange, RangeQuery};
 use kvd::kv::history::{Changes, HistoryChange, Position, WatchQuery};
-use kvd::kv::lease::LeaseChange;
-use kvd::kv::transaction::{Step, Transaction};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use kvd::wire::status::NodeRole;
 use raft_core::Term;
 
-use crate::driver::full_disk::{fill, free, health};
+use crate::driver::full_disk::health;
 use crate::driver::make::present_peer_up;
 use crate::driver::members::add;
 use crate::driver::world::{ET, World, Write, put};
 
-const TTL_MS: u64 = 2_000;
-
 /// A cluster of three nodes of this program.
-fn cluster() -> World {
+pub fn cluster() -> World {
     let mut world = World::new(3);
     for id in world.ids() {
         for other in world.ids().into_iter().filter(|other| *other != id) {
@@ -31,27 +26,10 @@ fn cluster() -> World {
     world
 }
 
-fn set(world: &mut World, key: &str, value: &str) {
+pub fn set(world: &mut World, key: &str, value: &str) {
     let write = world.write(1, Write::bare(put(key, value)));
     world.settle();
     world.written(write);
-}
-
-fn run(world: &mut World, command: Command) -> OpResult {
-    let command = command.encode();
-    let request = world.ask(
-        1,
-        Request::Write {
-            session: SessionRef::None,
-            sequence: 0,
-            done_below: 0,
-            crc: command_crc(&command),
-            command,
-            timeout_ms: 10_000,
-        },
-    );
-    world.settle();
-    world.written(request).results[0].clone()
 }
 
 fn watch(world: &mut World, id: u64, range: KeyRange, from: u64) -> u64 {
@@ -222,133 +200,6 @@ fn past_revisions_are_read_and_unknown_ones_are_refused_by_number() {
         newest: 2,
     };
     assert_eq!(read(3), Response::Refused(refused));
-}
-
-fn lease(world: &mut World) -> u64 {
-    let grant = LeaseChange::Grant {
-        id: 0,
-        ttl_ms: TTL_MS,
-    };
-    let OpResult::LeaseGranted { id, .. } = run(world, Command::Lease(grant)) else {
-        panic!("no lease");
-    };
-    let step = Step::PutLeased {
-        key: format!("of/{id}").into(),
-        value: "v".into(),
-        lease: id,
-        want_previous: false,
-    };
-    run(world, Transaction::step(step).into());
-    id
-}
-
-#[test]
-fn renewals_of_many_clients_share_an_entry_and_other_leases_end() {
-    let mut world = cluster();
-    let leases: Vec<u64> = (0..3).map(|_| lease(&mut world)).collect();
-    world.run(TTL_MS / TICK_MS / 2);
-    let before = world.node(1).driver.last_index();
-    let keep = |id| Request::KeepLease {
-        id,
-        timeout_ms: 1_000,
-    };
-    let renewals = [0, 1].map(|at| world.ask(1, keep(leases[at])));
-    world.run(1);
-    for renewal in renewals {
-        let kept = Response::LeaseKept { ttl_ms: TTL_MS };
-        assert_eq!(world.answer(renewal), Some(&kept));
-    }
-    assert_eq!(world.node(1).driver.last_index(), before.next());
-    world.run(TTL_MS / TICK_MS * 3 / 4);
-    let value = |world: &World, at: usize| world.value(2, &format!("of/{}", leases[at]));
-    assert!(value(&world, 0).is_some() && value(&world, 1).is_some());
-    assert_eq!(value(&world, 2), None);
-    let late = world.ask(1, keep(leases[2]));
-    world.run(100 / TICK_MS);
-    assert_eq!(world.refusal(late), &Refusal::NoSuchLease { id: leases[2] });
-}
-
-/// The time of the log stands still while there is no leader.
-#[test]
-fn outage_and_new_leader_never_end_a_lease_early() {
-    let mut world = cluster();
-    let id = lease(&mut world);
-    let key = format!("of/{id}");
-    let ticks = TTL_MS / TICK_MS;
-    world.run(ticks / 2);
-    world.isolate(1);
-    // Neither side has a quorum for far longer than the lease lasts.
-    world.link_down(2, 3);
-    world.run(2 * ticks);
-    world.link_up(2, 3);
-    for id in [2, 3] {
-        let other = 5 - id;
-        world.handle(id, present_peer_up(other));
-    }
-    world.elect(2);
-    world.run(ticks / 4);
-    assert!(world.value(2, &key).is_some(), "it ended early");
-    // The new leader counts on from the last entry that it has, so the lease may last longer.
-    world.run(ticks);
-    assert_eq!(world.value(2, &key), None);
-}
-
-/// The new leader applies an entry of the old one only after its election.
-#[test]
-fn lease_ends_in_time_after_a_long_idle_time_and_a_new_leader() {
-    let mut world = cluster();
-    world.run(10 * TTL_MS / TICK_MS);
-    world.write(1, Write::bare(put("k", "inherited")));
-    world.turn(1);
-    world.deliver(|packet| packet.from == 1);
-    world.isolate(1);
-    world.elect(2);
-    assert!(world.value(2, "k").is_some());
-    let grant = LeaseChange::Grant {
-        id: 7,
-        ttl_ms: TTL_MS,
-    };
-    world.write(2, Write::bare(Command::Lease(grant)));
-    let lives = |world: &World| world.node(2).driver.store().leases().contains(7);
-    world.run(TTL_MS / TICK_MS - 1);
-    assert!(lives(&world), "it ended early");
-    world.run(1_000 / TICK_MS);
-    assert!(!lives(&world), "it is late");
-}
-
-#[test]
-fn time_with_full_disks_does_not_count_against_a_lease() {
-    let mut world = cluster();
-    let key = format!("of/{}", lease(&mut world));
-    fill(&mut world, &[1, 2, 3]);
-    world.run(2 * TTL_MS / TICK_MS);
-    (1..=3).for_each(|id| free(&mut world, id));
-    world.run(TTL_MS / TICK_MS / 4);
-    assert!(world.value(1, &key).is_some(), "it ended early");
-    world.run(TTL_MS / TICK_MS);
-    assert_eq!(world.value(1, &key), None);
-}
-
-/// A follower forwards the renewal, and the leader puts it into the same entry as the others.
-#[test]
-fn followers_forward_renewals() {
-    let mut world = cluster();
-    let id = lease(&mut world);
-    world.run(TTL_MS / TICK_MS * 3 / 4);
-    let before = world.node(1).driver.last_index();
-    let timeout_ms = 1_000;
-    let renewals = [1, 2, 3].map(|node| world.ask(node, Request::KeepLease { id, timeout_ms }));
-    world.turn(2);
-    world.turn(3);
-    world.deliver(|_| true);
-    world.run(1);
-    for renewal in renewals {
-        let kept = Response::LeaseKept { ttl_ms: TTL_MS };
-        assert_eq!(world.answer(renewal), Some(&kept));
-    }
-    assert_eq!(world.node(1).driver.last_index(), before.next());
-    world.run(TTL_MS / TICK_MS * 3 / 4);
-    assert!(world.value(2, &format!("of/{id}")).is_some());
 }
 
 /// A watcher of a node that is cut off would hear nothing, though the cluster goes on.
