@@ -46,6 +46,8 @@ pub struct Config {
     pub limits: LimitsConfig,
     /// `limits.http_clients`: connections to the HTTP endpoint.
     pub http_clients: usize,
+    /// `limits.http_watchers`: connections to the HTTP endpoint that stream changes.
+    pub http_watchers: usize,
     /// `limits.watchers`: requests that wait for changes on this node.
     pub watchers: usize,
     /// `limits.leases`: leases of the cluster beyond which this node takes no new one.

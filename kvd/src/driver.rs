@@ -28,15 +28,18 @@ mod history;
 mod leases;
 mod members;
 mod outbox;
+mod paced;
 mod peers;
 mod quarantine;
 mod reads;
 mod repair;
 mod replica;
 mod requests;
+mod results;
 mod shutdown;
 mod snapshots;
 mod space;
+mod standstill;
 mod status;
 mod syncs;
 mod views;
@@ -62,6 +65,7 @@ use crate::wire::peer::PeerMessage;
 pub use self::applying::TURN_APPLY_BYTES;
 pub use self::backups::BackupOrder;
 pub(crate) use self::durations::Durations;
+pub(crate) use self::paced::answer_bytes;
 pub(crate) use self::requests::refuse_rights;
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
@@ -274,6 +278,8 @@ pub struct Driver {
     checkpoints: checkpoints::Checkpoints,
     history: history::History,
     leases: leases::Leases,
+    results: results::Results,
+    standstill: standstill::Standstill,
     watches: watches::Watches,
     quarantine: quarantine::Quarantine,
     peers: peers::Peers,
@@ -309,6 +315,8 @@ impl Driver {
             checkpoints: checkpoints::Checkpoints::new(options.hash_every),
             history: history::History::default(),
             leases: leases::Leases::default(),
+            results: results::Results::default(),
+            standstill: standstill::Standstill::default(),
             watches: watches::Watches::default(),
             quarantine: quarantine::Quarantine::default(),
             peers: peers::Peers::default(),
@@ -383,6 +391,7 @@ impl Driver {
                 frame,
             } => self.handle_request(client, principal, frame),
             Event::ClientGone(client) => {
+                replica.slow_clients.remove(&client);
                 self.reads.forget_client(client);
                 self.watches.forget_client(client);
                 self.leases.forget_client(client);
@@ -429,7 +438,7 @@ impl Driver {
         if !self.halted {
             let replica = &mut self.replica;
             self.reads.answer_confirmed(replica);
-            self.watches.wake(replica);
+            self.watches.answer_changed(replica);
             history::History::free(replica);
             self.snapshots.maybe_write(replica);
             self.checkpoints.report(replica);
@@ -460,6 +469,7 @@ impl Driver {
         self.members.advance(replica)
             || self.history.advance(replica)
             || self.leases.advance(replica)
+            || self.results.advance(replica)
             || self.propose_checkpoint()
     }
 
@@ -549,6 +559,15 @@ impl Driver {
         self.replica.request_bytes_max = bytes;
     }
 
+    /// Tells whether a client has many answers that it has not read. Its reads and watches wait
+    /// meanwhile.
+    pub(crate) fn note_slow(&mut self, client: ClientId, is_slow: bool) {
+        match is_slow {
+            true => self.replica.slow_clients.insert(client),
+            false => self.replica.slow_clients.remove(&client),
+        };
+    }
+
     /// Changes the options that a running node can change. The limits apply only to new requests,
     /// never to entries of the log, so the nodes of a cluster may differ in them.
     pub(crate) fn reconfigure(&mut self, limits: CommandLimits, snapshot_every_bytes: u64) {
@@ -622,6 +641,7 @@ impl Driver {
             replica.node.tick();
         }
         self.peers.watch_progress(replica);
+        self.standstill.tick(!self.writes.is_idle(), replica);
         self.writes.expire(replica);
         self.reads.expire(replica);
         self.watches.expire(replica);
@@ -808,6 +828,7 @@ impl Driver {
         self.members.leadership_changed(replica);
         self.checkpoints.leadership_changed(replica);
         self.history.leadership_changed();
+        self.results.leadership_changed();
         self.leases.leadership_changed(replica);
     }
 

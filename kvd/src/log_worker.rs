@@ -79,7 +79,8 @@ pub struct LogWorker<F: Fs> {
 impl<F: Fs> LogWorker<F> {
     /// A worker over an opened log.
     #[must_use]
-    pub fn new(wal: Wal<F>) -> LogWorker<F> {
+    pub fn new(mut wal: Wal<F>) -> LogWorker<F> {
+        wal.accept_large_entries();
         LogWorker {
             wal,
             persists: VecDeque::new(),

@@ -27,6 +27,7 @@ mod reads;
 mod repair;
 mod requests;
 mod sessions;
+mod sizes;
 mod slow_disk;
 mod snapshots;
 mod space;

@@ -24,7 +24,8 @@ pub struct Options {
     pub segment_bytes: u64,
     /// Maximum total size of segments and spares. At the limit no spare is prepared, and an append
     /// is refused with [`WalError::NoSpace`](crate::WalError::NoSpace) until entries were purged.
-    /// Only copies of damaged entries may exceed it, by one segment at a time.
+    /// Only copies of damaged entries and [large entries](crate::Wal::accept_large_entries) may
+    /// exceed it.
     pub max_bytes: u64,
     /// Bytes of the file system that must stay free: an allocation that would leave less is
     /// refused.

@@ -186,11 +186,12 @@ impl<F: Fs> Preparer<F> {
     }
 
     fn reserve_number(&self) -> Option<u64> {
+        let limit = self.shared.limit(&self.options);
         let mut pool = self.shared.pool();
         let ahead = pool.ready.len() + pool.preparing;
         let bytes = pool.bytes(&self.shared, &self.options);
-        let wanted = ahead < self.options.spare_segments
-            && bytes + self.options.segment_bytes <= self.options.max_bytes;
+        let wanted =
+            ahead < self.options.spare_segments && bytes + self.options.segment_bytes <= limit;
         // An earlier failure does not predict the next attempt, which is made when a spare has been
         // used up.
         pool.found_no_space &= wanted;
@@ -230,6 +231,13 @@ impl<F: Fs> Shared<F> {
     pub(crate) fn pool(&self) -> std::sync::MutexGuard<'_, Pool<F>> {
         // After a panic elsewhere the pool is still consistent: each change of it is a single step.
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The size limit of the log. The newest segment is never purged, so there must be room for
+    /// another one beside it, however large it is.
+    pub(crate) fn limit(&self, options: &Options) -> u64 {
+        let newest = self.view().segments.back().map_or(0, |it| it.segment.bytes);
+        options.max_bytes.max(newest + options.segment_bytes)
     }
 
     /// Adds a spare that was allocated under a [reserved](Pool::reserve) number, or notes why there

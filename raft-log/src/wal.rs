@@ -19,6 +19,7 @@ use crate::segment::{Preparer, Spare, TailSegment, activate, allocate, fresh_tai
 use crate::terms::Terms;
 use crate::view::{Listed, Places, Shared};
 
+mod large;
 mod open;
 mod repair;
 mod shrink;
@@ -54,6 +55,8 @@ pub struct Wal<F: Fs> {
     dir: PathBuf,
     binding: Binding,
     options: Options,
+    /// See [`Wal::accept_large_entries`].
+    accepts_large: bool,
     shared: Arc<Shared<F>>,
     control: Control<F>,
     hard_state: HardState<F>,
@@ -88,11 +91,15 @@ impl<F: Fs> Wal<F> {
     pub fn append(&mut self, entries: &[EntryRef<'_>]) -> Result<(), WalError> {
         self.check_usable()?;
         self.check_entries(entries)?;
-        let fresh = self.segments_needed(entries);
-        self.reserve_spares(fresh)?;
+        let mut large = self.reserve_for(entries)?.into_iter();
         for entry in entries {
-            if !self.place().fits(entry.payload.len() as u64) {
-                self.begin_fresh_run();
+            let bytes = entry.payload.len() as u64;
+            if !self.place().fits(bytes) {
+                let spare = match Place::fresh(self.options.segment_bytes).fits(bytes) {
+                    true => self.shared.pool().ready.pop(),
+                    false => large.next(),
+                };
+                self.begin_fresh_run(spare.expect("as many were reserved as needed"));
             } else if self.pending.is_empty() {
                 self.begin_tail_run();
             }
@@ -314,7 +321,7 @@ impl<F: Fs> Wal<F> {
     /// Checks that do not depend on the place in the log.
     fn check_content(&self, entry: &EntryRef<'_>) -> Result<(), WalError> {
         let (index, bytes) = (entry.index, entry.payload.len() as u64);
-        let limit = self.options.payload_bytes_max();
+        let limit = self.payload_bytes_max();
         if entry.kind == 0 {
             return Err(WalError::NoKind { index });
         }
@@ -350,33 +357,46 @@ impl<F: Fs> Wal<F> {
         }
     }
 
-    fn segments_needed(&self, entries: &[EntryRef<'_>]) -> usize {
-        let (mut place, mut fresh) = (self.place(), 0);
+    /// The sizes of the segments that these entries begin.
+    fn segments_needed(&self, entries: &[EntryRef<'_>]) -> Vec<u64> {
+        let (mut place, mut fresh) = (self.place(), Vec::new());
         for entry in entries {
             let bytes = entry.payload.len() as u64;
             if !place.fits(bytes) {
-                fresh += 1;
-                place = Place::fresh(self.options.segment_bytes);
+                place = Place::fresh(self.segment_bytes_for(bytes));
+                fresh.push(place.segment_bytes);
             }
             place.take(bytes);
         }
         fresh
     }
 
+    /// Makes sure that there is room for these entries. Returns the segments for the large ones.
+    fn reserve_for(&mut self, entries: &[EntryRef<'_>]) -> Result<Vec<Spare<F>>, WalError> {
+        let sizes = self.segments_needed(entries);
+        if sizes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let is_large = |bytes: &u64| *bytes > self.options.segment_bytes;
+        let (large, usual): (Vec<u64>, Vec<u64>) = sizes.into_iter().partition(is_large);
+        let limit = match (large.first(), self.shared.limit(&self.options)) {
+            (None, limit) => limit,
+            // A large entry may be larger than the limit itself.
+            (Some(_), limit) if self.size_bytes() <= limit => u64::MAX,
+            (Some(&needed), _) => {
+                return Err(WalError::NoSpace {
+                    needed,
+                    available: 0,
+                });
+            }
+        };
+        self.reserve_spares(usual.len(), limit)?;
+        self.allocate_large(&large)
+    }
+
     /// Makes sure that at least `count` spares are ready, and allocates those that the preparer has
-    /// not.
-    fn reserve_spares(&mut self, count: usize) -> Result<(), WalError> {
-        self.reserve_spares_within(count, self.options.max_bytes)
-    }
-
-    /// Makes sure that a spare is ready for copies of damaged entries, whatever the size limit. A
-    /// node whose log is full and damaged needs these copies first: without them it cannot apply
-    /// entries, take a snapshot or purge.
-    fn reserve_spare_for_copies(&mut self) -> Result<(), WalError> {
-        self.reserve_spares_within(1, u64::MAX)
-    }
-
-    fn reserve_spares_within(&mut self, count: usize, limit: u64) -> Result<(), WalError> {
+    /// not, as long as the log stays within `limit` bytes.
+    fn reserve_spares(&mut self, count: usize, limit: u64) -> Result<(), WalError> {
         loop {
             let number = {
                 let mut pool = self.shared.pool();
@@ -409,13 +429,7 @@ impl<F: Fs> Wal<F> {
         self.pending.push(run);
     }
 
-    fn begin_fresh_run(&mut self) {
-        let spare = self
-            .shared
-            .pool()
-            .ready
-            .pop()
-            .expect("reserve_spares made as many as needed");
+    fn begin_fresh_run(&mut self, spare: Spare<F>) {
         let header = SegmentHeader {
             number: self.next_segment,
             nonce: self.fs.random_u64(),

@@ -51,6 +51,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
         chain.expect("the verifier requires a certificate")
     }
 
+    /// The stream below the encryption.
+    #[must_use]
+    pub fn get_ref(&self) -> &S {
+        self.stream.get_ref().0
+    }
+
     /// The stream below.
     pub fn get_mut(&mut self) -> &mut S {
         self.stream.get_mut().0

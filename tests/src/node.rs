@@ -332,6 +332,19 @@ impl NodeProcess {
         self.dir.with_extension("log")
     }
 
+    /// The memory of its process that is not backed by files, in bytes.
+    ///
+    /// # Panics
+    /// It does not run.
+    #[must_use]
+    pub fn memory_bytes(&self) -> u64 {
+        let path = format!("/proc/{}/status", self.pid().expect("it runs"));
+        let status = std::fs::read_to_string(path).expect("it runs");
+        let line = status.lines().find_map(|it| it.strip_prefix("RssAnon:"));
+        let kib = line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
+        kib.expect("a number") << 10
+    }
+
     /// Size of all files in its data directory.
     ///
     /// # Panics

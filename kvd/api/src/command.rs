@@ -20,7 +20,7 @@ use super::transaction::{Condition, Step, Transaction};
 pub(crate) mod tests;
 
 /// Version of the encoding of a [`Command`].
-pub const COMMAND_VERSION: u8 = 5;
+pub const COMMAND_VERSION: u8 = 6;
 
 /// Version of the commands that every program knows. Other commands are encoded with the version
 /// that introduced them. An older program then stops at the version number. If it skipped such a
@@ -34,6 +34,8 @@ pub const STATE_HASH_VERSION: u8 = 3;
 const CUSTOM_VERSION: u8 = 4;
 /// Version that introduced [`Command::History`], [`Command::Lease`] and [`Command::Transaction`].
 pub const HISTORY_VERSION: u8 = 5;
+/// Version that introduced [`Command::StrictTransaction`].
+pub const STRICT_VERSION: u8 = 6;
 
 /// The most elements in any list of a transaction; a longer list is malformed. The configured limit
 /// of a cluster is lower.
@@ -263,6 +265,9 @@ pub enum Command {
     Lease(LeaseChange),
     /// Starts or shortens the history, or changes its limits. Since version 5.
     History(HistoryChange),
+    /// A transaction that is undone if its reads do not fit into the answer. The other kinds cut
+    /// such reads short. Since version 6.
+    StrictTransaction(Transaction),
 }
 
 /// The hash of the state after one log entry.
@@ -289,6 +294,25 @@ pub struct Custom {
 }
 
 impl Command {
+    /// The command for a transaction whose reads must not be cut. It is a
+    /// [`Command::StrictTransaction`] only if it reads, because older members do not know that.
+    pub fn strict(transaction: Transaction) -> Command {
+        let mut steps = transaction.then.iter().chain(&transaction.otherwise);
+        match steps.any(|step| matches!(step, Step::Op(Op::Range(_)))) {
+            true => Command::StrictTransaction(transaction),
+            false => Command::Transaction(transaction),
+        }
+    }
+
+    /// The same transaction for a cluster with members that do not know
+    /// [`Command::StrictTransaction`]. A session takes both for one request.
+    pub fn lenient(&self) -> Option<Command> {
+        let Command::StrictTransaction(transaction) = self else {
+            return None;
+        };
+        Some(Command::Transaction(transaction.clone()))
+    }
+
     /// Encodes the command. These bytes are checksummed by the client and stored unchanged.
     pub fn encode(&self) -> Bytes {
         codec::encode(self.version(), self).into()
@@ -309,6 +333,7 @@ impl Command {
             Command::StateHash(_) => STATE_HASH_VERSION,
             Command::Custom(_) => CUSTOM_VERSION,
             Command::Transaction(_) | Command::Lease(_) | Command::History(_) => HISTORY_VERSION,
+            Command::StrictTransaction(_) => STRICT_VERSION,
         }
     }
 
@@ -414,7 +439,8 @@ pub enum OpResult {
     NotANumber,
     /// The sum does not fit into 64 bits. The command was undone.
     Overflow,
-    /// The answer, which includes previous values, would be too large. The command was undone.
+    /// The previous values, or the reads of a [`Command::StrictTransaction`], do not fit into one
+    /// answer. The command was undone.
     AnswerTooLarge {
         /// The most bytes in one answer.
         limit_bytes: u64,

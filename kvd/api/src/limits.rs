@@ -1,6 +1,7 @@
 //! Limits for commands, queries, answers and sessions.
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 
 use super::command::{
     ANSWER_ITEMS_CEILING, Command, Compare, KeyRange, Op, RangeQuery, TXN_LIST_CEILING, Test, Txn,
@@ -84,7 +85,9 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
             )?;
             at_most("command", custom.command.len(), limits.value_bytes)
         }
-        Command::Transaction(transaction) => limits.check_transaction(transaction),
+        Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
+            limits.check_transaction(transaction)
+        }
         Command::Lease(LeaseChange::Grant { ttl_ms, .. }) => {
             let (ttl, longest) = (*ttl_ms, LEASE_TTL_MS_MAX);
             match ttl <= longest {
@@ -103,6 +106,39 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
         | Command::Members(_)
         | Command::StateHash(_) => Ok(()),
     }
+}
+
+/// Checks the lists of an encoded transaction. One with a list beyond [`TXN_LIST_CEILING`] cannot be
+/// decoded, and its sender should hear of the limit instead.
+///
+/// # Errors
+/// The first list that is too long.
+pub fn check_lists(limits: &CommandLimits, encoded: &[u8]) -> Result<(), LimitError> {
+    // The places of the kinds in `Command`, after the version byte.
+    let long = match encoded {
+        [_, 1, lists @ ..] => long_list::<Compare, Op>(lists),
+        [_, 7 | 10, lists @ ..] => long_list::<Condition, Step>(lists),
+        _ => None,
+    };
+    at_most("transaction", long.unwrap_or(0), limits.capped().txn_ops)
+}
+
+/// The length of the first of the three lists of a transaction that is beyond the ceiling.
+fn long_list<C: DeserializeOwned, S: DeserializeOwned>(mut rest: &[u8]) -> Option<usize> {
+    for list in 0..3 {
+        let length;
+        (length, rest) = postcard::take_from_bytes::<usize>(rest).ok()?;
+        if length > TXN_LIST_CEILING {
+            return Some(length);
+        }
+        for _ in 0..length {
+            rest = match list {
+                0 => postcard::take_from_bytes::<C>(rest).ok()?.1,
+                _ => postcard::take_from_bytes::<S>(rest).ok()?.1,
+            };
+        }
+    }
+    None
 }
 
 /// Checks a query.

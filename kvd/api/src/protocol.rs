@@ -664,7 +664,7 @@ pub enum Refusal {
         detail: String,
     },
     /// A bounded queue is full.
-    #[error("overloaded: {what}, limit {limit}")]
+    #[error("overloaded: {what}, limit {limit}{}", setting_of(what))]
     Overloaded {
         /// The queue.
         what: String,
@@ -672,9 +672,9 @@ pub enum Refusal {
         limit: u64,
     },
     /// Something is larger than its limit.
-    #[error("{what} of {bytes} is beyond the limit of {limit}")]
+    #[error("{what} of {bytes} is beyond the limit of {limit}{}", setting_of(what))]
     TooLarge {
-        /// One of `key`, `value`, `request`, `transaction`, `command` and `reply`.
+        /// One of `key`, `value`, `request`, `transaction`, `command`, `reply` and `answer`.
         what: String,
         /// Its size in bytes; for a transaction, the number of its steps.
         bytes: u64,
@@ -722,9 +722,9 @@ pub enum Refusal {
         /// What happened.
         why: String,
     },
-    /// The client has declared that it does not need the result of this sequence number any more.
-    /// An earlier attempt may have been executed.
-    #[error("the client has declared this sequence done")]
+    /// The result of this sequence number is not kept: the client has given it up, or the cluster
+    /// needed its room. An earlier attempt may have been executed.
+    #[error("the result of this write is not kept any more")]
     SequenceDone,
     /// The change is not possible with the present members.
     #[error("the members were not changed: {why}")]
@@ -788,6 +788,24 @@ pub enum Refusal {
     },
 }
 
+const SESSIONS_IN_USE: &str = "sessions in use";
+
+/// The setting of a node that limits something, as the end of a sentence.
+fn setting_of(what: &str) -> &'static str {
+    match what {
+        "key" => " (limits.key_bytes)",
+        "value" | "command" | "question" => " (limits.value_bytes)",
+        "request" => " (limits.request_bytes)",
+        "transaction" => " (limits.txn_ops)",
+        "requests waiting" => " (limits.uncommitted_bytes)",
+        "watchers" => " (limits.watchers)",
+        "HTTP connections" => " (limits.http_clients)",
+        "HTTP watchers" => " (limits.http_watchers)",
+        "leases" => " (limits.leases)",
+        _ => "",
+    }
+}
+
 impl From<LimitError> for Refusal {
     fn from(error: LimitError) -> Refusal {
         match error {
@@ -804,6 +822,24 @@ impl From<LimitError> for Refusal {
 }
 
 impl Refusal {
+    /// The refusal of a new session while the table of sessions is full.
+    pub fn sessions_full(limit: u64) -> Refusal {
+        let what = SESSIONS_IN_USE.into();
+        Refusal::Overloaded { what, limit }
+    }
+
+    /// Whether this is [`Refusal::sessions_full`].
+    pub fn is_sessions_full(&self) -> bool {
+        matches!(self, Refusal::Overloaded { what, .. } if what == SESSIONS_IN_USE)
+    }
+
+    /// Whether a command was refused because a member does not know its version. An older node says
+    /// so with the text of [`DecodeError::NewerVersion`].
+    pub fn is_for_version(&self) -> bool {
+        matches!(self, Refusal::OlderMembers { .. })
+            || matches!(self, Refusal::BadRequest { why } if why.starts_with("format version "))
+    }
+
     /// Whether this attempt may have had an effect. An operation has failed only if all of its
     /// attempts were definitely refused.
     pub fn outcome(&self) -> Outcome {

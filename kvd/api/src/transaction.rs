@@ -7,7 +7,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::bounded::vec_at_most;
-use super::command::{CmpOp, CommandResult, Compare, Op, OpResult, TXN_LIST_CEILING};
+use super::command::{
+    ANSWER_ITEMS_CEILING, CmpOp, CommandResult, Compare, Op, OpResult, TXN_LIST_CEILING,
+};
 use super::protocol::Refusal;
 
 /// Changes of several keys that take effect together, as one revision: `then` if all conditions
@@ -150,7 +152,10 @@ fn refusal_of(result: &OpResult) -> Option<Refusal> {
         OpResult::NotANumber => "the value to add to is not a decimal 64-bit integer".to_owned(),
         OpResult::Overflow => "the sum does not fit into 64 bits".to_owned(),
         OpResult::AnswerTooLarge { limit_bytes } => {
-            format!("the answer would have more than {limit_bytes} bytes")
+            format!(
+                "the answer would have more than {ANSWER_ITEMS_CEILING} keys or {limit_bytes} bytes; \
+                 nothing was changed"
+            )
         }
         OpResult::Put { .. }
         | OpResult::Deleted { .. }

@@ -256,7 +256,8 @@ impl Client {
 
     /// Like [`Client::write`], but in a session of this name. Repeating the write with the same
     /// name, even from another process, returns the first result and has no further effect, for as
-    /// long as the cluster remembers the session.
+    /// long as the cluster remembers the session. A result of more than 1 KiB may be dropped
+    /// earlier: the repetition then has no effect either, and its outcome is unknown.
     ///
     /// # Errors
     /// As for [`Client::write`].

@@ -73,6 +73,7 @@ pub(crate) fn understand(
     let snapshot = reader.snapshot();
     let limits = reader.limits();
     let http_clients = reader.count("limits.http_clients");
+    let http_watchers = reader.count("limits.http_watchers");
     let watchers = reader.count("limits.watchers");
     let leases = reader.count("limits.leases");
     let http = reader.http();
@@ -87,6 +88,7 @@ pub(crate) fn understand(
         snapshot: snapshot?,
         limits: limits?,
         http_clients: http_clients?,
+        http_watchers: http_watchers?,
         watchers: watchers?,
         leases: leases?,
         http: http?,
@@ -94,6 +96,10 @@ pub(crate) fn understand(
         recorder_bytes: recorder_bytes?,
     };
     reader.fit_default_request(&mut config);
+    if reader.is_default("limits.http_watchers") {
+        // A configuration may have raised `http_clients` for the sake of its watchers.
+        config.http_watchers = config.http_watchers.max(config.http_clients);
+    }
     reader.check(&config);
     Some(config)
 }
@@ -334,11 +340,15 @@ impl Reader<'_> {
         }))
     }
 
+    fn is_default(&self, path: &str) -> bool {
+        let setting = self.settings.get(path);
+        setting.is_some_and(|it| matches!(it.origin, Origin::Default))
+    }
+
     /// Lowers the default of `limits.request_bytes` to what the other settings allow, but not below
     /// the longest key and value: then the checks name the setting that is too small.
     fn fit_default_request(&self, config: &mut Config) {
-        let setting = self.settings.get("limits.request_bytes");
-        if !setting.is_some_and(|it| matches!(it.origin, Origin::Default)) {
+        if !self.is_default("limits.request_bytes") {
             return;
         }
         let limits = &mut config.limits;
@@ -360,6 +370,9 @@ impl Reader<'_> {
         self.check_limits(&config.limits);
         if config.http_clients == 0 {
             self.wrong("limits.http_clients", "must not be 0");
+        }
+        if config.http_watchers == 0 {
+            self.wrong("limits.http_watchers", "must not be 0");
         }
         if config.leases > LEASES_MAX {
             let label = format!("a cluster has at most {LEASES_MAX} leases");

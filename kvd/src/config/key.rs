@@ -121,7 +121,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 31] = [
+pub static KEYS: [Key; 32] = [
     required(
         "cluster",
         "id",
@@ -264,6 +264,13 @@ pub static KEYS: [Key; 31] = [
         Kind::Count,
         "256",
         "connections to the HTTP endpoint; idle ones are closed when others wait",
+    ),
+    key(
+        "limits",
+        "http_watchers",
+        Kind::Count,
+        "1024",
+        "watches over HTTP, beside these connections; the default is raised to http_clients",
     ),
     key(
         "limits",

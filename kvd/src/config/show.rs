@@ -6,6 +6,7 @@ use super::Loaded;
 use super::key::{KEYS, Key, Kind};
 use super::layer::{Setting, Value};
 use super::problem::Origin;
+use super::unit::format_bytes;
 
 /// Column of the comment after a value.
 const REMARK_COLUMN: usize = 34;
@@ -16,9 +17,21 @@ impl Loaded {
     pub fn show(&self) -> String {
         lines(|key| {
             let setting = self.settings.get(&key.path())?;
-            let value = toml_of(key, &value_text(setting));
+            let fitted = self
+                .fitted_default(key)
+                .filter(|_| matches!(setting.origin, Origin::Default));
+            let value = toml_of(key, &fitted.unwrap_or_else(|| value_text(setting)));
             Some((value, self.origin_text(&setting.origin)))
         })
+    }
+
+    /// The value in force of a key whose default depends on other keys.
+    fn fitted_default(&self, key: &Key) -> Option<String> {
+        match key.path().as_str() {
+            "limits.request_bytes" => Some(format_bytes(self.config.limits.request_bytes)),
+            "limits.http_watchers" => Some(self.config.http_watchers.to_string()),
+            _ => None,
+        }
     }
 
     fn origin_text(&self, origin: &Origin) -> String {

@@ -31,7 +31,9 @@ impl Applying {
 impl Driver {
     /// Whether there is work left over that no event will bring: call [`Driver::turn`] again soon.
     pub fn has_more(&self) -> bool {
-        self.applying.unreported.is_some()
+        let has_answers =
+            self.reads.has_more(&self.replica) || self.watches.has_more(&self.replica);
+        self.applying.unreported.is_some() || has_answers && !self.halted
     }
 
     /// Tells the core what the turn before has applied, so that it hands out more.
@@ -73,6 +75,7 @@ impl Driver {
             replica.store.skip(index.0);
             self.writes.reroute_displaced(index);
             self.history.note_applied(index);
+            self.results.note_applied(index);
             self.leases.note_applied(index, term, replica);
             self.checkpoints.note_applied(index.0, replica);
             return true;
@@ -90,6 +93,7 @@ impl Driver {
         self.members.note_applied(index, term, &applied, replica);
         self.writes.answer_applied(index, term, applied, replica);
         self.history.note_applied(index);
+        self.results.note_applied(index);
         self.leases.note_applied(index, term, replica);
         let news = replica.store.agreed().filter(|news| Some(*news) != agreed);
         if let Some(suspect) = news.and_then(|news| self.checkpoints.compare(news)) {

@@ -3,7 +3,7 @@
 use kvd_api::command::{Command, HISTORY_VERSION};
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
-use raft_core::{EntryId, LogIndex, NodeId};
+use raft_core::{EntryId, LogIndex};
 
 use super::TICK_MS;
 use super::replica::Replica;
@@ -73,18 +73,19 @@ impl Replica {
         if self.store.has_history() {
             return None;
         }
-        let members = self.node.configuration().members();
-        let is_older = |id: &&NodeId| **id != self.id && !self.knows_command(**id, HISTORY_VERSION);
-        let older = members.iter().filter(is_older).map(|id| self.name_of(*id));
-        let older: Vec<String> = older.collect();
+        let older = self.older_than(HISTORY_VERSION);
         Some(match older.is_empty() {
             // The client tries again.
             true => Refusal::NoLeader {
                 detail: "the history of this cluster is about to begin".into(),
             },
-            false => Refusal::OlderMembers {
-                older: format!("{} may be older", older.join(", ")),
-            },
+            false => older_members(&older),
         })
     }
+}
+
+/// The refusal of a request that these members may not know.
+pub(super) fn older_members(names: &[String]) -> Refusal {
+    let older = format!("{} may be older", names.join(", "));
+    Refusal::OlderMembers { older }
 }

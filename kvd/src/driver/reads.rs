@@ -15,6 +15,7 @@ use kvd_store::history::{NotKept, PastPage};
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 
 use super::backups::BackupOrder;
+use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
 use super::views::Views;
 use super::{ClientId, leases};
@@ -25,6 +26,8 @@ pub(super) enum Wanted {
     Range(RangeQuery),
     /// The first of many pages.
     FirstPage(RangeQuery),
+    /// One of the other pages.
+    NextPage(RangeQuery),
     /// The reply of a state machine.
     Reply(Custom),
     /// A backup.
@@ -53,6 +56,7 @@ impl Wanted {
             }
             // Each page is checked when it is read.
             Wanted::FirstPage(_)
+            | Wanted::NextPage(_)
             | Wanted::Reply(_)
             | Wanted::Everything
             | Wanted::Leases { .. } => Ok(()),
@@ -68,6 +72,15 @@ struct Read {
     deadline: u64,
 }
 
+/// A read that the store can answer.
+#[derive(Debug)]
+struct Due {
+    client: ClientId,
+    id: u64,
+    wanted: Wanted,
+    is_local: bool,
+}
+
 #[derive(Debug)]
 struct Round {
     asked_at: u64,
@@ -80,13 +93,14 @@ pub(super) struct Reads {
     waiting: Vec<Read>,
     asked: BTreeMap<ReadId, Round>,
     confirmed: BTreeMap<LogIndex, Vec<Read>>,
+    due: Paced<Due>,
     /// The id of the last round. Id 0 belongs to the watches.
     last: u64,
     count: usize,
     /// A round was refused; nothing is asked before this tick.
     not_before: u64,
     /// The states that are kept for readers of many pages.
-    pub(super) views: Views,
+    views: Views,
     /// Pieces of backups that the shell has not taken yet.
     pub(super) backups: Vec<BackupOrder>,
 }
@@ -126,6 +140,11 @@ impl Reads {
         self.count == 0
     }
 
+    /// Whether the next turn has reads to answer.
+    pub(super) fn has_more(&self, replica: &Replica) -> bool {
+        self.due.has_more(&replica.slow_clients)
+    }
+
     pub(super) fn forget_client(&mut self, client: ClientId) {
         let mut gone = 0;
         let mut forget = |reads: &mut Vec<Read>| {
@@ -139,6 +158,7 @@ impl Reads {
             .for_each(|round| forget(&mut round.reads));
         self.confirmed.values_mut().for_each(forget);
         self.count -= gone;
+        self.due.forget(client);
         self.views.forget(client);
     }
 }
@@ -158,7 +178,18 @@ impl Reads {
             return replica.refuse(client, id, refusal);
         }
         match consistency {
-            Consistency::Local => self.answer_from_store(client, id, &wanted, true, replica),
+            Consistency::Local => {
+                let is_local = true;
+                self.answer_or_queue(
+                    Due {
+                        client,
+                        id,
+                        wanted,
+                        is_local,
+                    },
+                    replica,
+                );
+            }
             Consistency::Linearizable => {
                 self.take_linearizable(client, id, wanted, timeout_ms, replica)
             }
@@ -200,23 +231,24 @@ impl Reads {
         });
     }
 
+    fn answer_or_queue(&mut self, read: Due, replica: &mut Replica) {
+        if let Some(read) = self.due.admit(read.client, read, &replica.slow_clients) {
+            self.answer_from_store(&read, replica);
+        }
+    }
+
     /// Answers from this node's store as it is now.
-    fn answer_from_store(
-        &mut self,
-        client: ClientId,
-        id: u64,
-        wanted: &Wanted,
-        local: bool,
-        replica: &mut Replica,
-    ) {
+    fn answer_from_store(&mut self, read: &Due, replica: &mut Replica) {
+        let (client, id, local) = (read.client, read.id, read.is_local);
         let applied = replica.store.applied_index();
-        let response = match wanted {
+        let response = match &read.wanted {
             Wanted::Range(query) => Response::Range {
                 result: replica.store.query(query),
                 applied,
                 local,
             },
             Wanted::FirstPage(query) => self.views.first_page(client, query, local, replica),
+            Wanted::NextPage(query) => self.views.next_page(client, query, replica),
             Wanted::Reply(question) => match replica.store.query_machine(question) {
                 Ok(reply) => Response::Replied {
                     reply,
@@ -229,6 +261,7 @@ impl Reads {
             Wanted::Past(revision, query) => past(*revision, query, replica),
             Wanted::Leases { after, limit } => leases::list(*after, *limit, replica),
         };
+        self.due.spend(answer_bytes(&response));
         replica.answer(client, id, response);
     }
 
@@ -268,17 +301,34 @@ impl Reads {
         }
     }
 
+    /// Answers a portion of the reads that the store can answer.
     pub(super) fn answer_confirmed(&mut self, replica: &mut Replica) {
         let applied = LogIndex(replica.store.applied_index());
-        while let Some(first) = self.confirmed.first_entry() {
-            if *first.key() > applied {
-                return;
-            }
-            for read in first.remove() {
+        while let Some(first) = self.confirmed.first_entry()
+            && *first.key() <= applied
+        {
+            for Read {
+                client, id, wanted, ..
+            } in first.remove()
+            {
                 self.count -= 1;
-                self.answer_from_store(read.client, read.id, &read.wanted, false, replica);
+                let is_local = false;
+                self.answer_or_queue(
+                    Due {
+                        client,
+                        id,
+                        wanted,
+                        is_local,
+                    },
+                    replica,
+                );
             }
         }
+        self.due.begin_portion();
+        while let Some(read) = self.due.next(&replica.slow_clients) {
+            self.answer_from_store(&read, replica);
+        }
+        self.due.begin_portion();
     }
 
     /// Refuses all open reads, because this node must not answer from its state. `why` is for a
@@ -288,10 +338,11 @@ impl Reads {
         let rounds = std::mem::take(&mut self.asked).into_values();
         open.extend(rounds.flat_map(|round| round.reads));
         open.extend(std::mem::take(&mut self.confirmed).into_values().flatten());
-        for read in open {
-            self.count -= 1;
+        self.count -= open.len();
+        let due = self.due.take_all().map(|read| (read.client, read.id));
+        for (client, id) in open.iter().map(|read| (read.client, read.id)).chain(due) {
             let refusal = replica.elsewhere(why.to_owned());
-            replica.refuse(read.client, read.id, refusal);
+            replica.refuse(client, id, refusal);
         }
     }
 

@@ -65,6 +65,8 @@ pub(super) struct Replica {
     pub(super) clock_ms: u64,
     /// The time of the applied entries, and the tick since which it has stood under this leader.
     stamp: (u64, u64),
+    /// Clients that have many answers which they have not read.
+    pub(super) slow_clients: BTreeSet<ClientId>,
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
     /// The newest protocol that each peer speaks, as of its last link.
@@ -105,6 +107,7 @@ impl Replica {
             term: node.term(),
             clock_ms: 0,
             stamp: (0, 0),
+            slow_clients: BTreeSet::new(),
             links: BTreeSet::new(),
             protocols: BTreeMap::new(),
             outsiders: Outsiders::default(),
@@ -194,6 +197,14 @@ impl Replica {
         others.all(|id| self.knows_command(*id, version))
     }
 
+    /// The names of the members that are not known to understand commands of this version.
+    pub(super) fn older_than(&self, version: u8) -> Vec<String> {
+        let members = self.node.configuration().members();
+        let is_older = |id: &&NodeId| **id != self.id && !self.knows_command(**id, version);
+        let older = members.iter().filter(is_older);
+        older.map(|id| self.name_of(*id)).collect()
+    }
+
     /// Whether parts of the log wait for room on the disk.
     pub(super) fn is_blocked(&self) -> bool {
         self.space.is_blocked(self.syncs.age_ticks(self.now))
@@ -280,13 +291,26 @@ impl Replica {
     /// # Errors
     /// Definite: it will never take effect.
     pub(super) fn propose_internal(&mut self, command: &Command) -> Result<EntryId, ProposeError> {
-        let command = command.encode();
         let principal = Principal::new(ClientRole::Internal, self.options.name.clone());
+        self.propose_as(&principal, (SessionRef::None, 0), command)
+    }
+
+    /// Proposes a command without a sequence number on behalf of a principal.
+    ///
+    /// # Errors
+    /// Definite: it will never take effect.
+    pub(super) fn propose_as(
+        &mut self,
+        principal: &Principal,
+        (session, done_below): (SessionRef, u64),
+        command: &Command,
+    ) -> Result<EntryId, ProposeError> {
+        let command = command.encode();
         let payload = CommandEnvelope {
             principal: principal.borrowed(),
-            session: SessionRef::None,
+            session,
             sequence: 0,
-            done_below: 0,
+            done_below,
             log_time_ms: self.log_time_ms(),
             command_crc: command_crc(&command),
             command: &command,

@@ -87,8 +87,9 @@ impl Driver {
                     .take(client, id, consistency, wanted, timeout_ms, replica);
             }
             Request::ScanOn { query } => {
-                let page = self.reads.views.next_page(client, &query, replica);
-                replica.answer(client, id, page);
+                let wanted = Wanted::NextPage(query);
+                self.reads
+                    .take(client, id, Consistency::Local, wanted, 0, replica);
             }
             Request::Backup {
                 consistency,

@@ -164,6 +164,7 @@ impl Driver {
         if replica.space.is_short() {
             reasons.push("no space left for the log".into());
         }
+        reasons.extend(self.standstill.text(replica));
         if let Some(repair) = replica.repair_progress() {
             reasons.push(repair.to_string());
         }

@@ -1,25 +1,31 @@
 //! Requests that wait for changes.
 //!
 //! A node remembers a watcher only while a request of it waits. The position is in the request, so
-//! a slow watcher costs nothing, and any node can answer the next one.
+//! any node can answer the next one.
 //!
 //! After each turn, the keys that were changed are looked up among the waiting requests. Only those
-//! that they concern read the history, from the first revision of the turn on.
+//! that they concern read the history, from the first revision of the turn on, and [a portion at a
+//! time](super::paced).
 
+mod index;
 mod progress;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::RangeBounds;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-use kvd_api::command::KeyRange;
+use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
+use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::{ReadId, ReadState};
 
+use self::index::Index;
 use self::progress::Progress;
 use super::ClientId;
+use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
+
+/// The work of comparing a changed key with a range, as bytes of an answer.
+const VISIT_BYTES: usize = 8;
 
 /// After this many new revisions all requests are looked at, instead of looking up each key.
 const REVISIONS_MAX: u64 = 10_000;
@@ -46,12 +52,9 @@ struct Waiting {
 pub(super) struct Watches {
     waiting: BTreeMap<WaitId, Waiting>,
     deadlines: BTreeSet<(u64, WaitId)>,
-    by_key: HashMap<Bytes, BTreeSet<WaitId>>,
-    by_prefix: HashMap<Bytes, BTreeSet<WaitId>>,
-    /// The lengths of the prefixes, and how many there are of each.
-    prefix_lengths: BTreeMap<usize, usize>,
-    /// Requests for other ranges, which are compared one by one.
-    others: BTreeSet<WaitId>,
+    index: Index,
+    /// Requests that are new or concerned by a change, and have not read the history yet.
+    due: Paced<Waiting>,
     last: WaitId,
     /// All changes up to this revision were compared with all requests.
     seen: u64,
@@ -68,39 +71,51 @@ impl Watches {
         &mut self,
         client: ClientId,
         id: u64,
-        mut query: WatchQuery,
+        query: WatchQuery,
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
-        self.wake(replica);
+        if let Err(refusal) = check(&query.range, &replica.options.limits) {
+            return replica.refuse(client, id, refusal);
+        }
         if let Some(why) = self.cut_off(replica) {
             let refusal = replica.elsewhere(why.into());
             return replica.refuse(client, id, refusal);
         }
-        match look(&query, replica) {
-            Ok(changes) if is_news(&changes) => {
-                replica.answer(client, id, Response::Changes(changes));
-            }
-            Err(refusal) => replica.refuse(client, id, refusal),
+        let request = Waiting {
+            client,
+            id,
+            asked_from: query.from.revision,
+            query,
+            deadline: replica.deadline(timeout_ms),
+        };
+        self.wake(replica);
+        if let Some(request) = self.due.admit(client, request, &replica.slow_clients) {
+            self.look(request, replica);
+        }
+    }
+
+    /// Reads the history for a request. It is answered, or waits for the revisions after `seen`.
+    fn look(&mut self, mut request: Waiting, replica: &mut Replica) {
+        let found = changes(&request.query, replica);
+        let visits = found.as_ref().map_or(0, |(_, visits)| *visits);
+        self.due.spend((visits + 1) * VISIT_BYTES);
+        let response = match found {
+            Ok((changes, _)) if is_news(&changes) => Response::Changes(changes),
+            Err(refusal) => Response::Refused(refusal),
             Ok(_) if self.waiting.len() >= replica.watchers_max => {
-                let refusal = Refusal::Overloaded {
+                Response::Refused(Refusal::Overloaded {
                     what: "watchers".into(),
                     limit: replica.watchers_max as u64,
-                };
-                replica.refuse(client, id, refusal);
+                })
             }
-            Ok(changes) => {
-                let asked_from = std::mem::replace(&mut query.from, changes.next).revision;
-                let deadline = replica.deadline(timeout_ms);
-                self.add(Waiting {
-                    client,
-                    id,
-                    query,
-                    asked_from,
-                    deadline,
-                });
+            Ok((changes, _)) => {
+                request.query.from = changes.next;
+                return self.add(request);
             }
-        }
+        };
+        self.due.spend(answer_bytes(&response));
+        replica.answer(request.client, request.id, response);
     }
 
     /// Why this node may hear of no more changes.
@@ -119,8 +134,23 @@ impl Watches {
         self.progress.note_reads(confirmed, failed);
     }
 
-    /// Answers the requests that the new revisions of the store concern.
-    pub(super) fn wake(&mut self, replica: &mut Replica) {
+    /// Answers a portion of the requests that have changes.
+    pub(super) fn answer_changed(&mut self, replica: &mut Replica) {
+        self.wake(replica);
+        self.due.begin_portion();
+        while let Some(request) = self.due.next(&replica.slow_clients) {
+            self.look(request, replica);
+        }
+        self.due.begin_portion();
+    }
+
+    /// Whether the next turn has requests to answer.
+    pub(super) fn has_more(&self, replica: &Replica) -> bool {
+        self.due.has_more(&replica.slow_clients)
+    }
+
+    /// Queues the requests that the new revisions of the store concern.
+    fn wake(&mut self, replica: &Replica) {
         let newest = replica.store.revision();
         let seen = std::mem::replace(&mut self.seen, newest);
         if seen == newest || self.waiting.is_empty() {
@@ -128,94 +158,40 @@ impl Watches {
         }
         let is_kept = replica.store.oldest_change() <= seen + 1;
         let woken = match newest.checked_sub(seen) {
-            Some(1..=REVISIONS_MAX) if is_kept => self.concerned(seen + 1, replica),
+            Some(1..=REVISIONS_MAX) if is_kept => {
+                let mut keys = Vec::new();
+                replica
+                    .store
+                    .for_changed_keys(seen + 1, |key| keys.push(key));
+                self.index.concerned(keys)
+            }
             // The store was replaced, or has advanced a lot.
             _ => self.waiting.keys().copied().collect(),
         };
         for wait in woken {
-            let waiting = self.waiting.get_mut(&wait).expect("the request waits");
-            let query = &mut waiting.query;
+            let mut request = self.remove(wait);
             // Earlier revisions had nothing for this request, and may have been dropped since.
-            query.from = query.from.max(Position::at(seen + 1));
-            let response = match look(query, replica) {
-                Ok(changes) if !is_news(&changes) => continue,
-                Ok(changes) => Response::Changes(changes),
-                Err(refusal) => Response::Refused(refusal),
-            };
-            let Waiting { client, id, .. } = self.remove(wait);
-            replica.answer(client, id, response);
+            request.query.from = request.query.from.max(Position::at(seen + 1));
+            self.due.push(request.client, request);
         }
-    }
-
-    /// The requests for one of the keys that were changed since a revision.
-    fn concerned(&self, since: u64, replica: &Replica) -> BTreeSet<WaitId> {
-        let mut concerned = BTreeSet::new();
-        replica.store.for_changed_keys(since, |key| {
-            concerned.extend(self.by_key.get(key).into_iter().flatten());
-            for length in self
-                .prefix_lengths
-                .keys()
-                .take_while(|it| **it <= key.len())
-            {
-                let waits = self.by_prefix.get(&key[..*length]);
-                concerned.extend(waits.into_iter().flatten());
-            }
-            for wait in &self.others {
-                let (start, end) = self.waiting[wait].query.range.bounds();
-                let bounds = (
-                    start.as_ref().map(|it| &it[..]),
-                    end.as_ref().map(|it| &it[..]),
-                );
-                if RangeBounds::<[u8]>::contains(&bounds, key) {
-                    concerned.insert(*wait);
-                }
-            }
-        });
-        concerned
     }
 
     fn add(&mut self, waiting: Waiting) {
         self.last += 1;
-        let wait = self.last;
-        match &waiting.query.range {
-            KeyRange::Key(key) => {
-                self.by_key.entry(key.clone()).or_default().insert(wait);
-            }
-            KeyRange::Prefix(prefix) => {
-                *self.prefix_lengths.entry(prefix.len()).or_default() += 1;
-                let waits = self.by_prefix.entry(prefix.clone()).or_default();
-                waits.insert(wait);
-            }
-            KeyRange::Between { .. } | KeyRange::All => {
-                self.others.insert(wait);
-            }
-        }
-        self.deadlines.insert((waiting.deadline, wait));
-        self.waiting.insert(wait, waiting);
+        self.index.add(&waiting.query.range, self.last);
+        self.deadlines.insert((waiting.deadline, self.last));
+        self.waiting.insert(self.last, waiting);
     }
 
     fn remove(&mut self, wait: WaitId) -> Waiting {
         let waiting = self.waiting.remove(&wait).expect("the request waits");
         self.deadlines.remove(&(waiting.deadline, wait));
-        match &waiting.query.range {
-            KeyRange::Key(key) => forget(&mut self.by_key, key, wait),
-            KeyRange::Prefix(prefix) => {
-                forget(&mut self.by_prefix, prefix, wait);
-                if let Some(count) = self.prefix_lengths.get_mut(&prefix.len()) {
-                    *count -= 1;
-                    if *count == 0 {
-                        self.prefix_lengths.remove(&prefix.len());
-                    }
-                }
-            }
-            KeyRange::Between { .. } | KeyRange::All => {
-                self.others.remove(&wait);
-            }
-        }
+        self.index.remove(&waiting.query.range, wait);
         waiting
     }
 
     pub(super) fn forget_client(&mut self, client: ClientId) {
+        self.due.forget(client);
         let waits = self.waiting.iter().filter(|(_, it)| it.client == client);
         let waits: Vec<WaitId> = waits.map(|(wait, _)| *wait).collect();
         for wait in waits {
@@ -272,21 +248,22 @@ impl Watches {
     /// Refuses all requests, because this node must not answer from its state.
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         let waits: Vec<WaitId> = self.waiting.keys().copied().collect();
-        for wait in waits {
-            let Waiting { client, id, .. } = self.remove(wait);
+        let waiting: Vec<Waiting> = waits.into_iter().map(|wait| self.remove(wait)).collect();
+        for Waiting { client, id, .. } in self.due.take_all().chain(waiting) {
             let refusal = replica.elsewhere(why.to_owned());
             replica.refuse(client, id, refusal);
         }
     }
 }
 
-fn forget(waits: &mut HashMap<Bytes, BTreeSet<WaitId>>, key: &Bytes, wait: WaitId) {
-    if let Some(of_key) = waits.get_mut(key) {
-        of_key.remove(&wait);
-        if of_key.is_empty() {
-            waits.remove(key);
-        }
+/// Refuses a range in which no key can ever change.
+fn check(range: &KeyRange, limits: &CommandLimits) -> Result<(), Refusal> {
+    limits::check_query(limits, &RangeQuery::new(range.clone()))?;
+    if matches!(range, KeyRange::Between { start, end } if start >= end) {
+        let why = "the range is empty: its end must come after its first key".into();
+        return Err(Refusal::BadRequest { why });
     }
+    Ok(())
 }
 
 /// Whether an answer has changes, or ends before the newest revision: then the client must ask
@@ -295,13 +272,13 @@ fn is_news(changes: &Changes) -> bool {
     !changes.changes.is_empty() || changes.next.revision <= changes.revision
 }
 
-fn look(query: &WatchQuery, replica: &Replica) -> Result<Changes, Refusal> {
+fn changes(query: &WatchQuery, replica: &Replica) -> Result<(Changes, usize), Refusal> {
     if let Some(refusal) = replica.without_history() {
         return Err(refusal);
     }
     replica
         .store
-        .changes(query)
+        .changes_and_visits(query)
         .map_err(|kept| Refusal::NoSuchRevision {
             asked: query.from.revision,
             oldest: kept.oldest,

@@ -110,6 +110,7 @@ struct Ticket {
     /// An earlier attempt than the present one may still take effect: then no refusal of a later
     /// one is a *failed*.
     in_doubt: bool,
+    is_grant: bool,
 }
 
 impl Ticket {
@@ -142,6 +143,8 @@ pub(super) struct Writes {
     proposed: BTreeMap<(LogIndex, Term), TicketId>,
     deadlines: BTreeSet<(u64, TicketId)>,
     bytes: u64,
+    /// Tickets that create a lease. They count against the limit of leases.
+    grants: usize,
     last: u64,
     /// The last entry that this node proposed as leader.
     last_proposed: Option<(LogIndex, Term)>,
@@ -237,7 +240,7 @@ impl Writes {
         replica: &mut Replica,
     ) {
         match self.check(&write, replica) {
-            Ok(()) => self.add(origin, principal, write, replica),
+            Ok(command) => self.add(origin, principal, write, check::is_grant(&command), replica),
             Err(refusal) => self.conclude(origin, Response::Refused(refusal), replica),
         }
     }
@@ -247,6 +250,7 @@ impl Writes {
         origin: Origin,
         principal: Principal,
         write: ForwardedWrite,
+        is_grant: bool,
         replica: &mut Replica,
     ) {
         self.last += 1;
@@ -260,8 +264,10 @@ impl Writes {
             arrived_us: replica.clock_us.saturating_sub(replica.waited_us),
             stage: Stage::Waiting,
             in_doubt: false,
+            is_grant,
         };
         self.bytes += ticket.bytes();
+        self.grants += usize::from(is_grant);
         self.deadlines.insert((deadline, id));
         self.waiting.insert(id);
         self.tickets.insert(id, ticket);
@@ -276,6 +282,7 @@ impl Writes {
         if replica.is_leader() && !replica.node.quorum_has_room() {
             self.refuse_for_want_of_room(replica);
         } else if replica.is_leader() {
+            self.refuse_newer_commands(replica);
             while self.propose_batch(replica) {}
             let starved = self.next_without_room(replica);
             replica.space.note_starved(starved, replica.now);
@@ -554,6 +561,7 @@ impl Writes {
             return;
         };
         self.bytes -= ticket.bytes();
+        self.grants -= usize::from(ticket.is_grant);
         self.waiting.remove(&id);
         self.deadlines.remove(&(ticket.deadline, id));
         self.conclude(ticket.origin, honest(&ticket, response), replica);
@@ -621,6 +629,7 @@ impl Writes {
             proposed: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             bytes: 0,
+            grants: 0,
             last: boot_counter << TICKETS_PER_START_BITS,
             not_before: 0,
             stopwatch: Stopwatch::default(),

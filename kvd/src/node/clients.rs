@@ -1,31 +1,70 @@
 //! Serves client connections, each with one task that reads requests and one that writes answers.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
+use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
 use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::inbox::Inbox;
-use crate::driver::{ClientId, Event};
+use crate::driver::{ClientId, Event, answer_bytes};
 
 /// Unanswered requests of one connection. Beyond this limit the connection is not read, and the
 /// stream's window slows the client down.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// Bytes of answers that are encoded ahead of writing. A client that requests much and reads
-/// nothing costs this much memory and one answer more; unencoded answers share their bytes with the
-/// store.
+/// Bytes of answers that are encoded ahead of writing.
 const WRITE_BYTES: usize = 1 << 20;
 
+/// A client is slow while more bytes of answers than this wait to be encoded. The driver builds no
+/// further answers to its reads and watches.
+const SLOW_BYTES: usize = 4 << 20;
+
 /// Sends answers to the writer of one client.
-type Outlet = mpsc::UnboundedSender<ResponseFrame>;
+#[derive(Clone, Debug)]
+struct Outlet {
+    /// Each answer with its size.
+    sender: mpsc::UnboundedSender<(ResponseFrame, usize)>,
+    /// The size of the answers in the channel.
+    bytes: Arc<AtomicUsize>,
+}
+
+/// The answers that wait for the writer of one client.
+struct Answers {
+    receiver: mpsc::UnboundedReceiver<(ResponseFrame, usize)>,
+    bytes: Arc<AtomicUsize>,
+}
+
+impl Outlet {
+    fn new() -> (Outlet, Answers) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let bytes = Arc::new(AtomicUsize::new(0));
+        let outlet = Outlet {
+            sender,
+            bytes: bytes.clone(),
+        };
+        (outlet, Answers { receiver, bytes })
+    }
+
+    /// Returns `false` if the client has disconnected.
+    fn send(&self, frame: ResponseFrame) -> bool {
+        let bytes = answer_bytes(&frame.body);
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.sender.send((frame, bytes)).is_ok()
+    }
+
+    fn is_slow(&self) -> bool {
+        self.bytes.load(Ordering::Relaxed) > SLOW_BYTES
+    }
+}
 
 /// Answers one request from outside the loop.
 #[derive(Debug)]
@@ -38,8 +77,7 @@ pub(super) struct Reply {
 impl Reply {
     pub(super) fn send(self, body: Response) {
         if let Some(outlet) = self.outlet {
-            // The send fails if the client has disconnected.
-            let _ = outlet.send(ResponseFrame { id: self.id, body });
+            outlet.send(ResponseFrame { id: self.id, body });
         }
     }
 
@@ -53,6 +91,8 @@ impl Reply {
 #[derive(Default)]
 pub(super) struct Clients {
     outlets: HashMap<ClientId, Outlet>,
+    /// The clients that were reported as slow.
+    slow: BTreeSet<ClientId>,
     writers: JoinSet<()>,
     last: u64,
 }
@@ -75,7 +115,7 @@ impl Clients {
         W: AsyncWrite + Unpin + Send + 'static,
     {
         let id = self.number();
-        let (outlet, answers) = mpsc::unbounded_channel();
+        let (outlet, answers) = Outlet::new();
         self.outlets.insert(id, outlet);
         while self.writers.try_join_next().is_some() {}
         let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
@@ -91,13 +131,24 @@ impl Clients {
         });
     }
 
-    /// Hands an answer to the client's writer. It is dropped if the client has disconnected.
-    pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) {
-        if let Some(outlet) = self.outlets.get(&client)
-            && outlet.send(frame).is_err()
-        {
+    /// Hands an answer to the client's writer. It is dropped if the client has disconnected. Returns
+    /// whether the client has just become slow.
+    pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) -> bool {
+        let Some(outlet) = self.outlets.get(&client) else {
+            return false;
+        };
+        if !outlet.send(frame) {
             self.outlets.remove(&client);
+            return false;
         }
+        outlet.is_slow() && self.slow.insert(client)
+    }
+
+    /// The slow clients that have caught up or gone since the last call.
+    pub(super) fn take_caught_up(&mut self) -> Vec<ClientId> {
+        let has_caught_up =
+            |client: &ClientId| !self.outlets.get(client).is_some_and(Outlet::is_slow);
+        self.slow.extract_if(.., has_caught_up).collect()
     }
 
     pub(super) fn reply(&self, client: ClientId, id: u64) -> Reply {
@@ -173,7 +224,7 @@ async fn read_requests<R: AsyncRead + Unpin>(
 /// Writes answers until the node ends the stream or the client cannot be reached.
 async fn write_answers<W: AsyncWrite + Unpin>(
     mut sender: FrameSender<W>,
-    mut answers: mpsc::UnboundedReceiver<ResponseFrame>,
+    mut answers: Answers,
     permits: Arc<Semaphore>,
 ) {
     if let Err(error) = write_all(&mut sender, &mut answers, &permits).await {
@@ -186,19 +237,20 @@ async fn write_answers<W: AsyncWrite + Unpin>(
 
 async fn write_all<W: AsyncWrite + Unpin>(
     sender: &mut FrameSender<W>,
-    answers: &mut mpsc::UnboundedReceiver<ResponseFrame>,
+    answers: &mut Answers,
     permits: &Semaphore,
 ) -> Result<(), FrameError> {
     let mut batch: Vec<Bytes> = Vec::new();
-    while let Some(first) = answers.recv().await {
+    while let Some(first) = answers.receiver.recv().await {
         let mut next = Some(first);
         let mut bytes = 0;
-        while let Some(answer) = next {
-            let frame = answer.encode();
+        while let Some((answer, size)) = next {
+            answers.bytes.fetch_sub(size, Ordering::Relaxed);
+            let frame = encode(&answer);
             bytes += frame.len();
             batch.push(frame);
             next = (bytes < WRITE_BYTES)
-                .then(|| answers.try_recv().ok())
+                .then(|| answers.receiver.try_recv().ok())
                 .flatten();
         }
         sender.send_all(&batch).await?;
@@ -207,6 +259,26 @@ async fn write_all<W: AsyncWrite + Unpin>(
     }
     // The node has ended the stream. What was written must arrive before the connection closes.
     sender.finish().await
+}
+
+/// Encodes an answer, or a refusal if no frame holds it. Otherwise the connection would end, and the
+/// client would ask again for ever.
+fn encode(answer: &ResponseFrame) -> Bytes {
+    let frame = answer.encode();
+    if frame.len() <= CLIENT_FRAME_BYTES_MAX {
+        return frame;
+    }
+    let mut refusal = Refusal::TooLarge {
+        what: "answer".into(),
+        bytes: frame.len() as u64,
+        limit: CLIENT_FRAME_BYTES_MAX as u64,
+    };
+    if let Response::Written { .. } = answer.body {
+        let why = format!("the write was applied, but its {refusal}");
+        refusal = Refusal::OutcomeUnknown { why };
+    }
+    let (id, body) = (answer.id, Response::Refused(refusal));
+    ResponseFrame { id, body }.encode()
 }
 
 #[cfg(test)]
@@ -255,19 +327,20 @@ mod tests {
     #[tokio::test]
     async fn answers_that_nobody_reads_are_not_encoded_ahead() {
         let (answers, _unread) = tokio::io::duplex(64);
-        let (outlet, mut waiting) = mpsc::unbounded_channel();
+        let (outlet, mut waiting) = Outlet::new();
         let why = "x".repeat(WRITE_BYTES / 4);
         for id in 0..100 {
             let why = why.clone();
             let body = Response::Refused(Refusal::BadRequest { why });
-            outlet.send(ResponseFrame { id, body }).unwrap();
+            assert!(outlet.send(ResponseFrame { id, body }));
         }
         let permits = Semaphore::new(0);
         let mut sender = FrameSender::new(answers, FRAME_BYTES);
         let writing = write_all(&mut sender, &mut waiting, &permits);
         let stuck = tokio::time::timeout(Duration::from_millis(50), writing).await;
         assert!(stuck.is_err(), "{stuck:?}");
-        assert!(waiting.len() >= 95, "{} are left", waiting.len());
+        let left = waiting.receiver.len();
+        assert!(left >= 95, "{left} are left");
         assert_eq!(permits.available_permits(), 0, "nothing was delivered");
     }
 }

@@ -5,6 +5,7 @@
 //! rights as over QUIC. Web pages of others must not use it through a browser: a request with an
 //! `Origin` is refused, and on loopback one with a foreign `Host`.
 
+mod body;
 mod caller;
 mod cluster;
 mod conditions;
@@ -20,7 +21,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, RawQuery};
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
@@ -34,9 +34,11 @@ use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use self::body::WholeBody;
 use self::caller::{Caller, admit};
 use self::conditions::{Condition, conditions, etag, number, parameters, unknown};
 use self::connections::Bounded;
+pub(super) use self::connections::{WatcherPlaces, share_descriptors};
 use self::secure::Secured;
 use self::value::value_of;
 
@@ -55,9 +57,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Seconds that a client should wait before it tries again.
 const RETRY_AFTER_S: &str = "1";
 
-/// Form encoding makes a value up to three times as long.
-const BODY_FACTOR: u64 = 3;
-
 /// What the endpoint serves.
 pub(super) struct Site {
     pub(super) asker: Asker,
@@ -68,6 +67,9 @@ pub(super) struct Site {
     pub(super) node: String,
     /// Knows the certificates.
     pub(super) endpoint: Arc<raft_net::Endpoint>,
+    pub(super) watchers: WatcherPlaces,
+    /// `limits.request_bytes`.
+    pub(super) request_bytes: u64,
 }
 
 /// The node, as the client of one request may use it.
@@ -82,7 +84,6 @@ struct Endpoint {
 /// The address is taken, or not one of this machine.
 pub(super) async fn serve(
     listen: SocketAddr,
-    request_bytes: u64,
     connections_max: usize,
     site: Site,
 ) -> Result<SocketAddr, Failure> {
@@ -93,9 +94,11 @@ pub(super) async fn serve(
     let address = listener
         .local_addr()
         .map_err(|error| Failure::start(&what, &error))?;
-    let body_limit =
-        usize::try_from(request_bytes.saturating_mul(BODY_FACTOR)).unwrap_or(usize::MAX);
+    let body_limit = body::limit(site.request_bytes);
     let site = Arc::new(site);
+    // The connection of a watch keeps its place among the watchers until it is closed.
+    let closing = axum::middleware::map_response(|response| async { close(response) });
+    let watch = get(watch::watch).layer(closing);
     let router = Router::new()
         .route("/", get(page::page))
         .route("/cluster", get(cluster::cluster))
@@ -104,8 +107,8 @@ pub(super) async fn serve(
         .route("/set/{*key}", post(set_key).put(set_key))
         .route("/del/{*key}", delete(delete_key))
         .route("/txn", post(txn::run))
-        .route("/watch/", get(watch::watch))
-        .route("/watch/{*key}", get(watch::watch))
+        .route("/watch/", watch.clone())
+        .route("/watch/{*key}", watch)
         .route("/status", get(status))
         .route(
             "/version",
@@ -214,7 +217,7 @@ async fn set_key(
     Path(key): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
-    body: Bytes,
+    WholeBody(body): WholeBody,
 ) -> HttpResponse {
     let conditions = match conditions(query.as_deref(), &headers) {
         Ok(conditions) => conditions,
@@ -423,12 +426,12 @@ impl Endpoint {
                 otherwise: Vec::new(),
             }),
         };
-        self.run(command).await
+        self.run(&command).await
     }
 
     /// Writes without a session. The node never retries such a write, so the reported outcome is
     /// exact, and the session table needs no entry per request.
-    async fn run(&self, command: Command) -> Response {
+    async fn run(&self, command: &Command) -> Response {
         let needs_history = command.needs_history();
         let command = command.encode();
         let crc = command_crc(&command);
@@ -446,6 +449,11 @@ impl Endpoint {
             false => self.ask(request).await,
         }
     }
+}
+
+/// Closes the connection after this answer.
+fn close(response: HttpResponse) -> HttpResponse {
+    ([(header::CONNECTION, "close")], response).into_response()
 }
 
 fn absent() -> HttpResponse {

@@ -15,7 +15,7 @@ use kvd_store::store::ApplyRefusal;
 use raft_core::{LogIndex, NodeId, Term};
 use raft_log::ReadError;
 use raft_log::fs::OsFs;
-use raft_net::{Endpoint, Identity, Impairment, Lane, NetEvent, PeerAddress};
+use raft_net::{Endpoint, Identity, Impairment, Lane, NetEvent, PeerAddress, SendError};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::{mpsc, oneshot};
 
@@ -25,7 +25,7 @@ use super::certificates::Certificates;
 use super::clients::{Clients, NewClient};
 use super::facts::FactFinder;
 use super::freshness::FreshnessKeeper;
-use super::http::Site;
+use super::http::{Site, WatcherPlaces, share_descriptors};
 use super::inbox::{Inbox, Queued};
 use super::known_problems::{self, KnownProblems};
 use super::log_thread::{FromLog, LogThread};
@@ -68,10 +68,6 @@ const FETCH_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Ticks between two measurements of the machine and checks of the certificate.
 const FACTS_TICKS: u64 = 100;
-
-/// File descriptors that clients never take: segments of the log, snapshots in transfer, sockets,
-/// and what the runtime needs.
-const DESCRIPTORS_KEPT: u64 = 512;
 
 /// How long the last messages of a refused node may take to leave.
 const LAST_WORDS: Duration = Duration::from_millis(100);
@@ -129,6 +125,7 @@ pub(super) struct Shell {
     tasks: SnapshotTasks,
     pub(super) reader: raft_log::Reader<OsFs>,
     clients: Clients,
+    http_watchers: WatcherPlaces,
     backups: BackupStreams,
     pub(super) scheduled: Option<ScheduledBackups>,
     pub(super) controls: mpsc::WeakSender<Control>,
@@ -218,6 +215,10 @@ impl Shell {
         let endpoint = Arc::new(endpoint);
         let metrics = Arc::new(Metrics::default());
         let recent = Arc::new(Recent::default());
+        let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let (connections, watchers) =
+            share_descriptors(descriptors, config.http_clients, config.http_watchers);
+        let http_watchers = WatcherPlaces::new(watchers);
         let http = match config.http.listen {
             Some(listen) => {
                 let site = Site {
@@ -227,9 +228,10 @@ impl Shell {
                     cluster: config.cluster.clone(),
                     node: config.node.name.clone(),
                     endpoint: endpoint.clone(),
+                    watchers: http_watchers.clone(),
+                    request_bytes: config.limits.request_bytes,
                 };
-                let (bytes, connections) = (config.limits.request_bytes, http_connections(config));
-                Some(super::http::serve(listen, bytes, connections, site).await?)
+                Some(super::http::serve(listen, connections, site).await?)
             }
             None => None,
         };
@@ -271,6 +273,7 @@ impl Shell {
             tasks,
             reader: booted.reader,
             clients: Clients::default(),
+            http_watchers,
             backups,
             scheduled,
             controls,
@@ -313,7 +316,13 @@ impl Shell {
         }
         if let Ok(End::Stopped) = end {
             self.members.close(self.admission.lineage().clone()).await?;
-            self.clients.drain(DRAIN_PATIENCE).await;
+            // Requests over HTTP that are open or still come are refused, and each watch says so.
+            drop(inputs);
+            self.asked.clear();
+            let watchers = tokio::time::timeout(DRAIN_PATIENCE, self.http_watchers.all_free());
+            if let ((), Err(_)) = tokio::join!(self.clients.drain(DRAIN_PATIENCE), watchers) {
+                tracing::debug!("HTTP watchers left without their last event");
+            }
             self.endpoint.close("stopping").await;
         }
         let log = self.log;
@@ -375,6 +384,9 @@ impl Shell {
                 }
             }
             Woken::More => {}
+        }
+        for client in self.clients.take_caught_up() {
+            self.driver.note_slow(client, false);
         }
         self.drain()?;
         self.follow_admission()?;
@@ -706,7 +718,11 @@ impl Shell {
                 // The send fails if the caller has stopped waiting.
                 drop(answer.send(frame.body));
             }
-            None => self.clients.answer(client, frame),
+            None => {
+                if self.clients.answer(client, frame) {
+                    self.driver.note_slow(client, true);
+                }
+            }
         }
     }
 
@@ -758,11 +774,18 @@ impl Shell {
         } else {
             Lane::Bulk
         };
-        if let Err(error) = self
+        match self
             .endpoint
             .send(to.0, lane, peer::encode(self.cluster, message))
         {
-            tracing::trace!(%to, %error, "message not sent");
+            Ok(()) => {}
+            // A repetition would fail too.
+            Err(error @ SendError::TooLarge { .. })
+                if self.tasks.problems.is_new("too large for a link", "") =>
+            {
+                tracing::error!(%to, %error, "message too large for the link");
+            }
+            Err(error) => tracing::trace!(%to, %error, "message not sent"),
         }
     }
 
@@ -790,17 +813,6 @@ impl Shell {
             let _ = inbox.send(Event::Fetched { fetch, entries }).await;
         });
     }
-}
-
-/// The number of HTTP connections that leaves enough file descriptors for the log, the snapshots
-/// and the admin socket.
-fn http_connections(config: &Config) -> usize {
-    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let spare = descriptors.saturating_sub(DESCRIPTORS_KEPT);
-    config
-        .http_clients
-        .min(usize::try_from(spare).unwrap_or(usize::MAX))
-        .max(1)
 }
 
 /// Logs the error and waits. The core asks again as soon as it learns of the failure: without the

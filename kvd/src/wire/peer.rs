@@ -13,7 +13,7 @@
 use bytes::Bytes;
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::vec_at_most;
-use kvd_api::command::{HISTORY_VERSION, HashAt, STATE_HASH_VERSION};
+use kvd_api::command::{HISTORY_VERSION, HashAt, STATE_HASH_VERSION, STRICT_VERSION};
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::Response;
 use kvd_api::{DecodeError, codec};
@@ -31,7 +31,7 @@ mod head;
 mod tests;
 
 /// The newest version of the encoding. A node also reports it in the handshake.
-pub const PEER_VERSION: u8 = 4;
+pub const PEER_VERSION: u8 = 5;
 
 /// Version of the messages that every release knows. Each later message is encoded in the version
 /// that introduced it, so that an older program does not mistake it for a malformed one.
@@ -51,6 +51,9 @@ pub const LINEAGE_PROTOCOL: u16 = LINEAGE_VERSION as u16;
 /// brought no new message.
 pub const HISTORY_PROTOCOL: u16 = 4;
 
+/// From this protocol version on, nodes know strict transactions. It brought no new message.
+const STRICT_PROTOCOL: u16 = 5;
+
 /// The newest command version that a node knows, according to its protocol version in the
 /// handshake.
 pub fn command_version(protocol: u16) -> u8 {
@@ -58,8 +61,10 @@ pub fn command_version(protocol: u16) -> u8 {
         2
     } else if protocol < HISTORY_PROTOCOL {
         STATE_HASH_VERSION
-    } else {
+    } else if protocol < STRICT_PROTOCOL {
         HISTORY_VERSION
+    } else {
+        STRICT_VERSION
     }
 }
 

@@ -124,6 +124,20 @@ impl Kept {
     }
 }
 
+/// The results that one session keeps.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeptResults {
+    /// The id of the session.
+    pub session: u64,
+    /// The principal that may use the session.
+    pub owner: Principal,
+    /// The first sequence number without a result.
+    pub next: u64,
+    /// The approximate size of the results.
+    pub bytes: u64,
+}
+
 /// How to handle a request.
 #[derive(Debug)]
 pub(crate) enum Decision {
@@ -159,6 +173,19 @@ impl SessionTable {
     /// The approximate size of all kept results, in bytes.
     pub fn kept_bytes(&self) -> u64 {
         self.kept_bytes
+    }
+
+    /// The sessions whose results take at least this many bytes, the least recently used first.
+    pub fn large_results(&self, bytes: u64) -> impl Iterator<Item = KeptResults> + '_ {
+        self.by_use.iter().filter_map(move |(_, id)| {
+            let session = self.by_id.get(id).filter(|it| it.kept_bytes >= bytes)?;
+            Some(KeptResults {
+                session: *id,
+                owner: session.principal.clone(),
+                next: session.next,
+                bytes: session.kept_bytes,
+            })
+        })
     }
 
     /// All sessions by id.

@@ -332,7 +332,11 @@ impl Store {
         envelope: &CommandEnvelope<'_>,
         command: Command,
     ) -> Result<CommandResult, ApplyRefusal> {
-        let content = content_hash(envelope.command);
+        // A client may repeat a strict transaction in its older form, or the other way round.
+        let content = match command.lenient() {
+            Some(lenient) => content_hash(&lenient.encode()),
+            None => content_hash(envelope.command),
+        };
         match self.sessions.decide(
             id,
             self.log_time_ms,
@@ -361,6 +365,7 @@ impl Store {
             Command::Op(_)
             | Command::Txn(_)
             | Command::Transaction(_)
+            | Command::StrictTransaction(_)
             | Command::CloseSession
             | Command::KeepAlive
             | Command::Members(_)
@@ -545,6 +550,7 @@ fn reserved_operation(command: &Command) -> Option<Operation> {
         | Command::StateHash(_)
         | Command::Custom(_)
         | Command::Transaction(_)
+        | Command::StrictTransaction(_)
         | Command::Lease(_) => None,
         _ => None,
     }
@@ -563,6 +569,7 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::StateHash(_)
             | Command::Custom(_)
             | Command::Transaction(_)
+            | Command::StrictTransaction(_)
             | Command::Lease(_)
             | Command::History(_),
         ) => envelope.sequence == 0 && envelope.done_below == 0,
@@ -581,6 +588,7 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::CloseSession
             | Command::Custom(_)
             | Command::Transaction(_)
+            | Command::StrictTransaction(_)
             | Command::Lease(_)
             | Command::History(_),
         ) => (1..u64::MAX).contains(&envelope.sequence) && envelope.done_below <= envelope.sequence,

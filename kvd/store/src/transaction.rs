@@ -191,6 +191,8 @@ struct Execution<'a> {
     leases: &'a LeaseTable,
     limits: &'a StoreLimits,
     room: Room,
+    /// A read that does not fit into the answer undoes the command.
+    is_strict: bool,
 }
 
 /// Runs a command. `revision` is the revision of the store before it. Also returns what the command
@@ -207,6 +209,7 @@ pub(crate) fn run(
         leases,
         limits,
         room: Room::new(limits),
+        is_strict: matches!(command, Command::StrictTransaction(_)),
     };
     match command {
         Command::Op(op) => execution.run([Step::Op(op)], true),
@@ -215,7 +218,9 @@ pub(crate) fn run(
             let ops = if succeeded { txn.then } else { txn.otherwise };
             execution.run(ops.into_iter().map(Step::Op), succeeded)
         }
-        Command::Transaction(transaction) => execution.run_transaction(transaction),
+        Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
+            execution.run_transaction(transaction)
+        }
         // These change no data, or have functions of their own.
         Command::CloseSession
         | Command::KeepAlive
@@ -396,10 +401,17 @@ impl Execution<'_> {
                 want_previous,
             } => self.delete(&range, want_previous),
             Op::Increment { key, by } => self.increment(key, by),
-            Op::Range(query) => {
-                let revision = self.changes.revision_after();
-                OpResult::Range(read(self.changes.data, &query, revision, &mut self.room))
-            }
+            Op::Range(query) => self.read(&query),
+        }
+    }
+
+    fn read(&mut self, query: &RangeQuery) -> OpResult {
+        let revision = self.changes.revision_after();
+        let result = read(self.changes.data, query, revision, &mut self.room);
+        let has_own_limit = query.limit != 0 && result.items.len() == query.limit as usize;
+        match self.is_strict && result.more && !has_own_limit {
+            true => self.answer_too_large(),
+            false => OpResult::Range(result),
         }
     }
 

@@ -128,7 +128,10 @@ fn leader_checks_what_is_forwarded() {
     };
     for (write, expected) in [
         (corrupt, "the command does not match its checksum"),
-        (large, "key of 5 is beyond the limit of 4"),
+        (
+            large,
+            "key of 5 is beyond the limit of 4 (limits.key_bytes)",
+        ),
     ] {
         let mut world = small();
         world.hold(1, 2);

@@ -32,7 +32,7 @@ pub fn set(world: &mut World, key: &str, value: &str) {
     world.written(write);
 }
 
-fn watch(world: &mut World, id: u64, range: KeyRange, from: u64) -> u64 {
+pub fn watch(world: &mut World, id: u64, range: KeyRange, from: u64) -> u64 {
     let query = WatchQuery::new(range, Position::at(from));
     let timeout_ms = u32::try_from(10 * ET * TICK_MS).unwrap();
     let request = world.ask(id, Request::Watch { query, timeout_ms });

@@ -302,6 +302,7 @@ impl<F: Fs> Parts<'_, F> {
             binding: self.binding,
             options: self.options,
             shared: Arc::new(shared),
+            accepts_large: false,
             control: self.control,
             hard_state: self.hard_state,
             tail,

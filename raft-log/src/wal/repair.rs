@@ -24,7 +24,7 @@ impl<F: Fs> Wal<F> {
         while !rest.is_empty() {
             let fitting = self.repairs.fitting(rest);
             if fitting == 0 {
-                self.begin_repair_file()?;
+                self.begin_repair_file(rest[0].payload.len() as u64)?;
                 continue;
             }
             let (now, later) = rest.split_at(fitting);
@@ -48,14 +48,8 @@ impl<F: Fs> Wal<F> {
         Ok(())
     }
 
-    pub(super) fn begin_repair_file(&mut self) -> Result<(), WalError> {
-        self.reserve_spare_for_copies()?;
-        let spare = self
-            .shared
-            .pool()
-            .ready
-            .pop()
-            .expect("one was reserved above");
+    fn begin_repair_file(&mut self, payload_bytes: u64) -> Result<(), WalError> {
+        let spare = self.take_spare_for_copies(payload_bytes)?;
         let generation = self.control.slot().generation;
         self.repairs
             .begin_file(&self.fs, &self.dir, self.binding, generation, spare)

@@ -44,35 +44,42 @@ impl<F: Fs> Wal<F> {
         self.sync()?;
         let end_term = self.term(from - 1);
         let end_term = end_term.ok_or(WalError::UnknownEnd { index: from - 1 })?;
-        if self.repairs.last() >= from {
-            self.reserve_spare_for_copies()?; // For the copies that stay.
-        }
+        let spare = match self.repairs.last() >= from {
+            true => Some(self.take_spare_for_copies(self.bytes_of_copies_before(from))?),
+            false => None,
+        };
         let (dropped, keep) = self.unlist(from).map_err(|fault| self.shared.fail(fault))?;
         self.lower(from, end_term, &keep)
             .map_err(|fault| self.shared.fail(fault))?;
         self.remove_segments(dropped)
             .map_err(|fault| self.shared.fail(fault))?;
         self.tail = Some(keep);
-        self.drop_copies_from(from)
+        spare.map_or(Ok(()), |spare| self.move_copies_to(spare))
     }
 
-    /// Removes the copies of entries that were cut off. Otherwise one could be taken for the copy
-    /// of a later entry with the same index.
-    fn drop_copies_from(&mut self, from: u64) -> Result<(), WalError> {
-        if self.repairs.last() < from {
-            return Ok(());
-        }
+    fn bytes_of_copies_before(&self, index: u64) -> u64 {
+        let view = self.shared.view();
+        let copies = view.repaired.range(..index);
+        copies.map(|(_, it)| it.bytes.end - it.bytes.start).sum()
+    }
+
+    /// Moves the copies that stay into a new file, and removes those of entries that were cut off.
+    /// Otherwise one could be taken for the copy of a later entry with the same index.
+    fn move_copies_to(&mut self, spare: Spare<F>) -> Result<(), WalError> {
         let kept: Vec<_> = self.shared.view().repaired.values().cloned().collect();
         let (cluster, generation) = (self.binding.cluster, self.control.slot().generation);
-        let spare = self.shared.pool().ready.pop();
+        let mut spare = Some(spare);
         let (fs, dir, binding) = (&self.fs, &self.dir, self.binding);
         let rewritten = self
             .repairs
             .rewrite(cluster, generation, &kept, |repairs| {
-                let spare = spare.expect("one was reserved before anything changed");
+                let spare = spare.take().expect("only one file is begun");
                 repairs.begin_file(fs, dir, binding, generation, spare)
             })
             .map_err(|fault| self.shared.fail(fault))?;
+        if let Some(unused) = spare {
+            self.give_back(unused);
+        }
         {
             let mut view = self.shared.view();
             let moved = rewritten.parts.into_iter();
@@ -324,7 +331,7 @@ impl<F: Fs> Wal<F> {
     fn drop_pending(&mut self) {
         for run in std::mem::take(&mut self.pending) {
             if let Some((spare, _)) = run.fresh {
-                self.shared.pool().ready.push(spare);
+                self.give_back(spare);
             }
         }
     }

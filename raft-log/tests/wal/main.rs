@@ -15,6 +15,7 @@ mod fuzz;
 #[path = "../fuzzing/mod.rs"]
 mod fuzzing;
 mod group;
+mod large;
 mod mirrored;
 mod nonce;
 mod preparer_thread;

@@ -1,6 +1,6 @@
 //! Tests HTTP watches as an `EventSource` reads them: it continues after the last id that it got.
 
-use kvd_tests::{Cluster, HttpEvent, eventually, http_events};
+use kvd_tests::{Cluster, HttpEvent, eventually, http_events, http_request};
 
 fn connect(
     cluster: &Cluster,
@@ -64,4 +64,29 @@ fn large_revision_is_one_event() {
     assert_eq!(event.id, Some(deleted["revision"].to_string()));
     let changes: Vec<serde_json::Value> = serde_json::from_str(&event.data).expect("a list");
     assert_eq!(changes.len(), 2_500);
+}
+
+#[test]
+fn stop_of_the_node_ends_the_stream_with_its_reason() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let mut events = connect(&cluster, "/watch/config", None);
+    named(events.next(), "position");
+    cluster.nodes[0].stop();
+    assert!(named(events.next(), "end").data.contains("stopping"));
+}
+
+/// An `EventSource` would never connect again after status 503.
+#[test]
+fn one_watcher_too_many_is_told_to_come_again() {
+    let builder = Cluster::builder().nodes(1);
+    let cluster = builder.set("limits", "http_watchers", 1).build();
+    let _first = connect(&cluster, "/watch/config", None);
+    let accept = [("Accept", "text/event-stream")];
+    let second = http_request(cluster.nodes[0].http, "GET", "/watch/config", &accept, b"");
+    let second = second.expect("an answer");
+    assert_eq!(second.code, 200);
+    assert_eq!(second.header("X-Accel-Buffering").as_deref(), Some("no"));
+    for part in ["event: end", "limits.http_watchers", "retry: "] {
+        assert!(second.text().contains(part), "{}", second.text());
+    }
 }

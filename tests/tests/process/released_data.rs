@@ -1,5 +1,5 @@
 //! Opens what the programs of each release wrote: data directories, bundles and backups. The
-//! script `testdata/released/make` says what they hold.
+//! scripts in `testdata/released` say what they hold.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,13 @@ use std::process::Command;
 
 use kvd::bundle::Bundle;
 use kvd::durable_file;
+use kvd::kv::limits::StoreLimits;
+use kvd::kv::store::Store;
+use kvd::recover::core_entries;
 use kvd_tests::{Cluster, run_command, scratch_root};
+use raft_core::EntryKind;
+use raft_log::fs::OsFs;
+use raft_log::{Binding, Options, Wal};
 use raft_net::pki::Authority;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -126,4 +132,36 @@ fn bundle_of_b645346_keeps_its_deny_list() {
         Bundle::read_file_with_terms(&dir.path().join("n3.kvd")).expect("a bundle");
     assert_eq!(bundle.node, "n3");
     assert!(terms.denied.concat().contains("robot"), "{terms:?}");
+}
+
+/// The hash covers every entry with its result, so a member of that release would agree.
+#[test]
+fn log_of_b645346_is_applied_to_the_same_hash() {
+    let dir = unpack("b645346-log");
+    let status = fs::read(dir.path().join("status.json")).expect("it was unpacked");
+    let status: Value = serde_json::from_slice(&status).expect("JSON");
+    let last = status["state_hash"]["applied"].as_u64().expect("an index");
+    let bundle = read_bundle(dir.path(), "n1");
+    let binding = Binding {
+        cluster: bundle.cluster.0,
+        node: bundle.node_id,
+    };
+    let log = dir.path().join("data/log");
+    let (wal, _) = Wal::open(&OsFs, &log, binding, Options::default()).expect("it opens");
+    let entries = wal
+        .reader()
+        .entries(1..last + 1, u64::MAX)
+        .expect("all entries");
+    let mut store = Store::new(StoreLimits::default());
+    for entry in core_entries(entries).expect("known kinds") {
+        match entry.kind == EntryKind::Command {
+            true => drop(store.apply(entry.index.0, &entry.payload)),
+            false => store.skip(entry.index.0),
+        }
+    }
+    assert!(last > 30 && store.applied_index() == last);
+    assert_eq!(
+        format!("{:016x}", store.hash()),
+        status["state_hash"]["hash"]
+    );
 }

@@ -45,7 +45,7 @@ fn written_limit_of_requests_holds_over_http_too() {
 }
 
 #[test]
-fn read_that_is_cut_is_reported() {
+fn transaction_whose_reads_do_not_fit_changes_nothing() {
     let cluster = Cluster::builder().nodes(1).build();
     let pairs: String = (0..1024).map(|key| format!("q/{key}\tx\n")).collect();
     cluster.kvctl_with(&["import", "-"], pairs.as_bytes()).ok();
@@ -57,10 +57,13 @@ fn read_that_is_cut_is_reported() {
             .count(),
         1024
     );
-    let cut = cluster
-        .kvctl_with(&["txn"], b"get q/*\nget q/1")
-        .expect_code(7);
-    assert!(cut.stderr.contains("step 2"), "{}", cut.stderr);
+    let steps = b"get q/*\nget q/1\ndel q/*";
+    let refused = cluster.kvctl_with(&["txn"], steps).expect_code(7);
+    assert!(refused.stderr.contains("1024 keys"), "{}", refused.stderr);
+    let body = br#"{"then": [{"get": {"prefix": "q/"}}, {"get": {"key": "q/1"}}, {"del": {"key": "q/1"}}]}"#;
+    let refused = http_request(cluster.nodes[0].http, "POST", "/txn", &[], body).expect("it runs");
+    assert_eq!(refused.code, 400, "{}", refused.text());
+    assert_eq!(cluster.kvctl_line("get q/1").ok().trim_end(), "x");
 }
 
 #[test]

@@ -222,3 +222,37 @@ fn old_node_is_renewed_or_named_as_too_old() {
         cluster.kvctl(&["cert", "renew"]).ok();
     });
 }
+
+/// The old node leads in the second round, and must not get a command that it does not know.
+#[test]
+fn cut_read_is_reported_beside_an_old_member_and_undone_after_its_upgrade() {
+    with_each_release(|release| {
+        if release.is_first() {
+            return;
+        }
+        let mut cluster = Cluster::builder()
+            .nodes(2)
+            .programs(&release.programs)
+            .build();
+        upgrade(&mut cluster, 0);
+        cluster.programs = binaries().clone();
+        let pairs: String = (0..1025).map(|key| format!("q/{key}\tx\n")).collect();
+        cluster.kvctl_with(&["import", "-"], pairs.as_bytes()).ok();
+        let run = |cluster: &Cluster| {
+            cluster
+                .kvctl_with(&["txn"], b"get q/*\nincr runs")
+                .expect_code(7)
+        };
+        for leader in ["n1", "n2"] {
+            cluster.kvctl(&["leader", "transfer", leader]).ok();
+            assert!(run(&cluster).stderr.contains("incomplete"));
+            let body = br#"{"then": [{"get": {"prefix": "q/"}}]}"#;
+            let cut = kvd_tests::http_request(cluster.nodes[0].http, "POST", "/txn", &[], body);
+            assert!(cut.expect("it runs").text().contains(r#""more":true"#));
+        }
+        upgrade(&mut cluster, 1);
+        cluster.leader();
+        assert!(run(&cluster).stderr.contains("nothing was changed"));
+        assert_eq!(cluster.kvctl(&["get", "runs"]).ok().trim_end(), "2");
+    });
+}

@@ -181,6 +181,22 @@ fn commands_have_the_version_that_introduced_them() {
 }
 
 #[test]
+fn strict_transaction_has_a_version_of_its_own_and_only_if_it_reads() {
+    let write = Transaction::step(Step::Op(put()));
+    assert_eq!(Command::strict(write.clone()), write.into());
+    let read = Transaction::step(Op::Range(RangeQuery::key("k")).into());
+    let strict = Command::strict(read.clone());
+    let (bytes, lenient) = (strict.encode(), Command::from(read));
+    assert_eq!(
+        (&bytes[..2], &bytes[2..]),
+        (&[6, 10][..], &lenient.encode()[2..])
+    );
+    assert_eq!(strict.lenient(), Some(lenient));
+    assert_eq!(Command::decode(&bytes), Ok(strict));
+    assert!(Command::decode(&[&[HISTORY_VERSION], &bytes[1..]].concat()).is_err());
+}
+
+#[test]
 fn lists_of_leases_are_bounded_before_memory_is_taken() {
     let ids = vec![1; crate::lease::LEASES_PER_COMMAND + 1];
     let bytes = Command::Lease(LeaseChange::Renew { ids }).encode();

@@ -15,7 +15,7 @@ use raft_net::{ConnectError, Credentials, FrameReceiver, FrameSender, connect_cl
 use tokio::net::{UdpSocket, UnixStream};
 use tokio::task::JoinSet;
 
-use super::error::Reachability;
+use super::error::{Reachability, TOO_MANY_CONNECTIONS};
 use super::link::Link;
 
 /// Prefix of endpoints that name an admin socket instead of a host.
@@ -169,6 +169,11 @@ fn reachability_of(error: ConnectError) -> Reachability {
         ConnectError::Resolve { reason, .. } => Reachability::Unresolved(reason),
         ConnectError::TimedOut { .. } => Reachability::TimedOut,
         ConnectError::BadServer { reason } => Reachability::NotTrusted(reason),
+        ConnectError::Rejected(reason)
+            if reason.refusal == Some(raft_net::Refusal::TooManyConnections) =>
+        {
+            Reachability::CertificateRejected(TOO_MANY_CONNECTIONS.to_owned())
+        }
         ConnectError::Rejected(reason) => Reachability::CertificateRejected(reason.to_string()),
         ConnectError::Socket(_) | ConnectError::Tls { .. } | ConnectError::Lost(_) | _ => {
             Reachability::Lost(said)

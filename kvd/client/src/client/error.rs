@@ -105,6 +105,10 @@ pub struct Finding {
     pub found: Reachability,
 }
 
+/// The reason of a node that rejects a valid certificate. It does not tell which limit is reached.
+pub(super) const TOO_MANY_CONNECTIONS: &str =
+    "too many connections (limits.clients or limits.clients_per_identity)";
+
 /// Whether an endpoint could be reached, and if not, why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -152,6 +156,9 @@ impl fmt::Display for Reachability {
             }
             Reachability::ConnectionRefused => f.write_str("connection refused"),
             Reachability::TimedOut => f.write_str("timed out"),
+            Reachability::CertificateRejected(reason) if reason == TOO_MANY_CONNECTIONS => {
+                write!(f, "has {reason}")
+            }
             Reachability::CertificateRejected(reason) => {
                 write!(f, "rejected the certificate: {reason}")
             }

@@ -100,7 +100,7 @@ impl Client {
         &self,
         transaction: Transaction,
     ) -> Result<CommandResult, ClientError> {
-        self.write_checked(transaction.into()).await
+        self.write_checked(Command::strict(transaction)).await
     }
 
     /// Changes how much history the cluster keeps.
@@ -237,6 +237,6 @@ impl TransactionBuilder {
     /// As for [`Client::write`]. A transaction that writes a key twice, or uses an unknown lease, is
     /// refused as a whole.
     pub async fn run(self) -> Result<CommandResult, ClientError> {
-        self.client.write_checked(self.transaction.into()).await
+        self.client.run_transaction(self.transaction).await
     }
 }

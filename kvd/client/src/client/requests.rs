@@ -13,6 +13,9 @@
 //!
 //! A request waits again if it was refused for now, which closes the attempt, or if the link broke,
 //! which leaves the attempt open.
+//!
+//! While the cluster has no room for another session, a write is sent without one. Such a write is
+//! never repeated after an open attempt.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use kvd_api::command::{Custom, KeyRange, RangeQuery, command_crc};
+use kvd_api::command::{Command, Custom, KeyRange, RangeQuery, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::history::WatchQuery;
 use kvd_api::protocol::{
@@ -112,6 +115,18 @@ impl Call {
         })
     }
 
+    /// Replaces a strict transaction by the form that older members know. Returns whether it was one.
+    fn make_lenient(&mut self) -> bool {
+        let (Call::Write { command } | Call::NamedWrite { command, .. }) = self else {
+            return false;
+        };
+        let Some(lenient) = Command::decode(command).ok().and_then(|it| it.lenient()) else {
+            return false;
+        };
+        *command = lenient.encode();
+        true
+    }
+
     /// Whether the request may have taken effect if an attempt was not answered.
     fn changes_something(&self) -> bool {
         match self {
@@ -178,6 +193,8 @@ struct Unanswered {
     deadline: Duration,
     /// Session and sequence number. Assigned when the write is first sent.
     place: Option<(usize, u64)>,
+    /// The write is sent without a session.
+    is_bare: bool,
     /// Id of the frame on the present link.
     frame: Option<u64>,
     attempts: u32,
@@ -197,6 +214,8 @@ pub(crate) struct Requests {
     sessions: Vec<Session>,
     /// Index of the session for new writes.
     current: usize,
+    /// The last write that was sent without a session.
+    bare: Option<Ticket>,
     next_frame: u64,
     next_ticket: u64,
     retry_overloaded: bool,
@@ -212,6 +231,7 @@ impl Requests {
             frames: HashMap::new(),
             sessions: vec![Session::new(session_name)],
             current: 0,
+            bare: None,
             // The hello uses id 0.
             next_frame: 1,
             next_ticket: 0,
@@ -243,6 +263,7 @@ impl Requests {
             call,
             deadline,
             place,
+            is_bare: false,
             frame: None,
             attempts: 0,
             open: 0,
@@ -273,8 +294,17 @@ impl Requests {
     /// the next link.
     pub(crate) fn on_link_lost(&mut self) {
         for (_, ticket) in self.frames.drain() {
-            if let Some(request) = self.unanswered.get_mut(&ticket) {
-                request.frame = None;
+            let Some(request) = self.unanswered.get_mut(&ticket) else {
+                continue;
+            };
+            request.frame = None;
+            if request.is_bare {
+                // It ends at once, with an unknown outcome.
+                self.deadlines.remove(&(request.deadline, ticket));
+                request.deadline = Duration::ZERO;
+                request.last_refusal = None;
+                self.deadlines.insert((request.deadline, ticket));
+            } else {
                 self.waiting.insert(ticket);
             }
         }
@@ -289,11 +319,21 @@ impl Requests {
             return (frames, longest);
         }
         for ticket in std::mem::take(&mut self.waiting) {
+            if self.would_overtake_bare(ticket) {
+                self.waiting.insert(ticket);
+                continue;
+            }
             let (frame, timeout) = self.attempt(ticket, now);
             longest = longest.max(timeout);
             frames.push(frame);
         }
         (frames, longest)
+    }
+
+    /// A write without a session has no sequence number that keeps later writes behind it.
+    fn would_overtake_bare(&self, ticket: Ticket) -> bool {
+        let is_behind = |bare: Ticket| bare < ticket && self.unanswered.contains_key(&bare);
+        self.bare.is_some_and(is_behind) && self.unanswered[&ticket].is_ordered()
     }
 
     /// While writes of an expired session are unanswered, new writes get no sequence number,
@@ -319,7 +359,7 @@ impl Requests {
             .unanswered
             .get_mut(&ticket)
             .expect("the ticket was found among the unanswered");
-        if request.place.is_none() && matches!(request.call, Call::Write { .. }) {
+        if request.place.is_none() && request.is_ordered() && !request.is_bare {
             request.place = Some((current, self.sessions[current].take_sequence()));
         }
         let doublings = request.attempts.min(ATTEMPT_DOUBLINGS_MAX);
@@ -339,7 +379,6 @@ impl Requests {
             .max(1);
         let body = match request.call.clone() {
             Call::Write { command } | Call::NamedWrite { command, .. } => {
-                let place = place.expect("a write that is sent has its place");
                 self.write(place, command, timeout_ms)
             }
             Call::Read { consistency, query } => Request::Read {
@@ -377,11 +416,15 @@ impl Requests {
         (RequestFrame { id, body }, timeout)
     }
 
-    fn write(&self, (session, sequence): (usize, u64), command: Bytes, timeout_ms: u32) -> Request {
+    fn write(&self, place: Option<(usize, u64)>, command: Bytes, timeout_ms: u32) -> Request {
+        let (session, sequence, done_below) = match place {
+            Some((at, sequence)) => (self.sessions[at].reference(), sequence, self.done_below(at)),
+            None => (SessionRef::None, 0, 0),
+        };
         Request::Write {
-            session: self.sessions[session].reference(),
+            session,
             sequence,
-            done_below: self.done_below(session),
+            done_below,
             crc: command_crc(&command),
             command,
             timeout_ms,
@@ -463,6 +506,14 @@ impl Requests {
         }
         let open = request.open > 0 && is_write;
         request.last_refusal = Some(refusal.clone());
+        if request.is_bare && open {
+            return self.give_up(ticket, open, refusal);
+        }
+        if refusal.is_for_version() && request.call.make_lenient()
+            || refusal.is_sessions_full() && !open && self.make_bare(ticket)
+        {
+            return Step::Later;
+        }
         match refusal {
             Refusal::NotLeader { leader } => leader.map_or(Step::Elsewhere, Step::At),
             Refusal::NoLeader { .. }
@@ -490,6 +541,24 @@ impl Requests {
             | Refusal::QuorumAtRisk { .. } => self.give_up(ticket, open, refusal),
             _ => self.give_up(ticket, open, refusal),
         }
+    }
+
+    /// Takes a write out of a session for which the cluster has no room, so that the sessions of
+    /// finished clients do not keep this one from writing. Returns `false` if other writes have
+    /// sequence numbers too: only the session keeps their order.
+    fn make_bare(&mut self, ticket: Ticket) -> bool {
+        let has_place = |request: &&Unanswered| request.is_ordered() && request.place.is_some();
+        let is_alone = self.unanswered.values().filter(has_place).count() == 1;
+        let request = self.unanswered.get_mut(&ticket);
+        let Some(request) = request.filter(|it| is_alone && it.is_ordered()) else {
+            return false;
+        };
+        if let Some((session, sequence)) = request.place.take() {
+            self.sessions[session].unanswered.remove(&sequence);
+        }
+        request.is_bare = true;
+        self.bare = Some(ticket);
+        true
     }
 
     /// Ends a request for which retrying does not help. `open`: an earlier attempt may have taken
@@ -545,6 +614,11 @@ impl Requests {
 }
 
 impl Unanswered {
+    /// Whether it is a write that takes effect after all earlier ones.
+    fn is_ordered(&self) -> bool {
+        matches!(self.call, Call::Write { .. })
+    }
+
     fn timed_out(self) -> CallError {
         let is_write = self.call.changes_something();
         if !is_write || self.open == 0 {

@@ -15,6 +15,7 @@ use super::dial::{Pending, Target};
 use super::link::Link;
 use super::*;
 
+mod fallbacks;
 mod nodes;
 mod seeds;
 

@@ -1,16 +1,22 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
-use kvd_api::command::{Command, command_crc};
+use kvd_api::command::{Command, STRICT_VERSION, command_crc};
 use kvd_api::lease::LeaseChange;
-use kvd_api::limits;
-use kvd_api::protocol::Refusal;
+use kvd_api::limits::{self, CommandLimits};
+use kvd_api::protocol::{Refusal, Response};
 
-use super::Writes;
+use super::{TicketId, Writes};
+use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
 use crate::wire::peer::ForwardedWrite;
 
 impl Writes {
-    pub(super) fn check(&self, write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
+    /// Returns the command of a write that may be queued.
+    pub(super) fn check(
+        &self,
+        write: &ForwardedWrite,
+        replica: &Replica,
+    ) -> Result<Command, Refusal> {
         if replica.stopping.is_some() && !replica.is_leader() {
             return Err(Refusal::Stopping);
         }
@@ -25,24 +31,21 @@ impl Writes {
         if command_crc(&write.command) != write.crc {
             return Err(Refusal::CommandCorrupt);
         }
-        let command = Command::decode(&write.command).map_err(|error| Refusal::BadRequest {
-            why: error.to_string(),
-        })?;
+        let command = decode(&write.command, &replica.options.limits)?;
         check_issuer(&command)?;
         if command.needs_history()
             && let Some(refusal) = replica.without_history()
         {
             return Err(refusal);
         }
-        if let Command::Transaction(transaction) = &command
+        if let Command::Transaction(transaction) | Command::StrictTransaction(transaction) =
+            &command
             && let Some(key) = transaction.written_twice()
         {
             let why = format!("the transaction writes {} twice", key.escape_ascii());
             return Err(Refusal::BadRequest { why });
         }
-        if matches!(command, Command::Lease(LeaseChange::Grant { .. }))
-            && replica.store.leases().len() >= replica.leases_max
-        {
+        if is_grant(&command) && replica.store.leases().len() + self.grants >= replica.leases_max {
             return Err(Refusal::Overloaded {
                 what: "leases".into(),
                 limit: replica.leases_max as u64,
@@ -57,8 +60,34 @@ impl Writes {
         if let Command::Custom(custom) = &command {
             replica.store.check_machine_command(custom)?;
         }
-        Ok(())
+        Ok(command)
     }
+
+    /// Refuses the waiting writes at which a member would have to stop. Only the leader can tell,
+    /// and a write may have been queued here before this node led.
+    pub(super) fn refuse_newer_commands(&mut self, replica: &mut Replica) {
+        if replica.every_member_knows(STRICT_VERSION) {
+            return;
+        }
+        let is_newer = |id: &TicketId| self.tickets[id].write.command[0] >= STRICT_VERSION;
+        let newer: Vec<TicketId> = self.waiting.iter().copied().filter(is_newer).collect();
+        for id in newer {
+            let refusal = older_members(&replica.older_than(STRICT_VERSION));
+            self.finish(id, Response::Refused(refusal), replica);
+        }
+    }
+}
+
+pub(super) fn is_grant(command: &Command) -> bool {
+    matches!(command, Command::Lease(LeaseChange::Grant { .. }))
+}
+
+fn decode(command: &[u8], limits: &CommandLimits) -> Result<Command, Refusal> {
+    Command::decode(command).or_else(|error| {
+        limits::check_lists(limits, command)?;
+        let why = error.to_string();
+        Err(Refusal::BadRequest { why })
+    })
 }
 
 /// Refuses commands that only the cluster itself may issue.
@@ -73,6 +102,7 @@ fn check_issuer(command: &Command) -> Result<(), Refusal> {
         | Command::KeepAlive
         | Command::Custom(_)
         | Command::Transaction(_)
+        | Command::StrictTransaction(_)
         | Command::Lease(_)
         | Command::History(_) => return Ok(()),
         _ => "this node does not know the command",

@@ -11,31 +11,36 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use axum::serve::IncomingStream;
 use kvd_api::auth::{Principal, Role};
+use kvd_api::protocol::Response;
 use raft_net::CertificateDer;
 
-use super::connections::Bounded;
+use super::connections::{Bounded, Place};
 use super::secure::Secured;
-use super::{Endpoint, Site};
+use super::{Endpoint, Site, close, refused};
 use crate::node::shell::principal_of;
 
 /// What a connection tells about its client.
 #[derive(Clone)]
-pub(super) enum Caller {
-    /// Somebody on this machine.
-    Local,
-    /// The owner of the first certificate in this chain, which a handshake has verified.
-    Certificate(Arc<[CertificateDer<'static>]>),
+pub(super) struct Caller {
+    /// The client owns the first certificate in this chain, which a handshake has verified. `None`
+    /// for somebody on this machine.
+    chain: Option<Arc<[CertificateDer<'static>]>>,
+    pub(super) place: Place,
 }
 
 impl Connected<IncomingStream<'_, Bounded>> for Caller {
-    fn connect_info(_: IncomingStream<'_, Bounded>) -> Caller {
-        Caller::Local
+    fn connect_info(stream: IncomingStream<'_, Bounded>) -> Caller {
+        let place = stream.io().place.clone();
+        Caller { chain: None, place }
     }
 }
 
 impl Connected<IncomingStream<'_, Secured>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Secured>) -> Caller {
-        Caller::Certificate(stream.io().chain().into())
+        Caller {
+            chain: Some(stream.io().chain().into()),
+            place: stream.io().get_ref().place.clone(),
+        }
     }
 }
 
@@ -43,7 +48,7 @@ impl Caller {
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
     pub(super) fn principal(&self, site: &Site) -> Result<Principal, String> {
-        let Caller::Certificate(chain) = self else {
+        let Some(chain) = &self.chain else {
             return Ok(Principal::new(Role::Http, "http"));
         };
         if site.endpoint.is_retired(chain) {
@@ -64,15 +69,26 @@ pub(super) async fn admit(
     mut request: Request,
     next: Next,
 ) -> HttpResponse {
-    let is_local = matches!(caller, Caller::Local);
+    let is_local = caller.chain.is_none();
     let checked = check_headers(request.headers(), is_local);
     match checked.and_then(|()| caller.principal(&site)) {
         Ok(principal) => {
             request.extensions_mut().insert(principal);
-            next.run(request).await
+            let Some(refusal) = caller.place.refusal() else {
+                return next.run(request).await;
+            };
+            close(match is_served_beyond_the_limit(request.uri().path()) {
+                true => next.run(request).await,
+                false => refused(Response::Refused(refusal)),
+            })
         }
         Err(why) => (StatusCode::FORBIDDEN, why).into_response(),
     }
+}
+
+/// Probes must not take a busy node for dead, and watches have a limit of their own.
+fn is_served_beyond_the_limit(path: &str) -> bool {
+    matches!(path, "/livez" | "/readyz" | "/metrics") || path.starts_with("/watch/")
 }
 
 impl FromRequestParts<Arc<Site>> for Endpoint {

@@ -1,18 +1,23 @@
 //! Limits the number of HTTP connections, so that idle ones never use up the file descriptors that
 //! the log needs.
 //!
-//! Connections beyond the limit wait in the queue of the operating system. An idle connection is
-//! closed after a minute, or after a second while others wait.
+//! Connections beyond the limit wait. An idle connection is closed after a minute, or after a second
+//! while others wait. If that frees no place, those that wait get one of a few extra places, where
+//! only probes are served and all other requests are told the limit.
+//!
+//! A watch may last for months. Its connection changes to a place among the watchers, so that
+//! watches never take what other requests need.
 
 use std::future::Future as _;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::serve::Listener;
+use kvd_api::protocol::Refusal;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -22,19 +27,138 @@ use tokio::time::{Instant, Sleep, sleep};
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// How long a connection may be idle while all places are taken.
 const CROWDED_IDLE_MAX: Duration = Duration::from_secs(1);
+/// How long connections wait while no place becomes free. Idle ones are closed before.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// Places for connections that have waited in vain. They last for one request.
+const EXTRA_PLACES: usize = 16;
 /// How often an idle connection checks the time.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// File descriptors that connections never take: segments of the log, snapshots in transfer,
+/// sockets, and what the runtime needs.
+const DESCRIPTORS_KEPT: u64 = 512;
+
+/// Lowers the numbers of connections for requests and for watchers to what this many file
+/// descriptors allow. Neither kind leaves the other with less than half.
+pub(in crate::node) fn share_descriptors(
+    descriptors: u64,
+    clients: usize,
+    watchers: usize,
+) -> (usize, usize) {
+    let spare = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT)).unwrap_or(usize::MAX);
+    let clients = clients.min(spare.saturating_sub(watchers).max(spare / 2));
+    (clients.max(1), watchers.min(spare - clients).max(1))
+}
+
+/// The places of the connections that stream changes.
+#[derive(Clone)]
+pub(in crate::node) struct WatcherPlaces {
+    places: Arc<Semaphore>,
+    count: u32,
+}
+
+impl WatcherPlaces {
+    pub(in crate::node) fn new(count: usize) -> WatcherPlaces {
+        let count = u32::try_from(count).unwrap_or(u32::MAX);
+        let places = Arc::new(Semaphore::new(count as usize));
+        WatcherPlaces { places, count }
+    }
+
+    /// Waits until the connections of all watchers are closed.
+    pub(in crate::node) async fn all_free(&self) {
+        drop(self.places.acquire_many(self.count).await);
+    }
+}
+
+/// The place that a connection takes, shared with the requests on it.
+#[derive(Clone)]
+pub(super) struct Place(Arc<Mutex<Taken>>);
+
+struct Taken {
+    _permit: OwnedSemaphorePermit,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Usual,
+    Watcher,
+    /// Beyond this limit.
+    Extra(usize),
+}
+
+impl Place {
+    /// The refusal of requests on a connection beyond the limit.
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        let Kind::Extra(limit) = self.taken().kind else {
+            return None;
+        };
+        let (what, limit) = ("HTTP connections".into(), limit as u64);
+        Some(Refusal::Overloaded { what, limit })
+    }
+
+    /// Changes to a place among the watchers. The connection must be closed after this request.
+    ///
+    /// # Errors
+    /// All of these places are taken.
+    pub(super) fn become_watcher(&self, watchers: &WatcherPlaces) -> Result<(), Refusal> {
+        let permit = watchers.places.clone().try_acquire_owned();
+        let permit = permit.map_err(|_| Refusal::Overloaded {
+            what: "HTTP watchers".into(),
+            limit: watchers.count.into(),
+        })?;
+        *self.taken() = Taken {
+            _permit: permit,
+            kind: Kind::Watcher,
+        };
+        Ok(())
+    }
+
+    fn taken(&self) -> MutexGuard<'_, Taken> {
+        // The value is replaced as a whole, so a panic cannot leave half of it.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// A listener that serves a limited number of connections at a time.
 pub(super) struct Bounded {
     listener: TcpListener,
     places: Arc<Semaphore>,
+    connections_max: usize,
+    extra: Arc<Semaphore>,
+    /// The last connection has waited in vain, so the next one need not.
+    is_stuck: bool,
 }
 
 impl Bounded {
     pub(super) fn new(listener: TcpListener, connections_max: usize) -> Bounded {
-        let places = Arc::new(Semaphore::new(connections_max.max(1)));
-        Bounded { listener, places }
+        Bounded {
+            listener,
+            places: Arc::new(Semaphore::new(connections_max.max(1))),
+            connections_max,
+            extra: Arc::new(Semaphore::new(EXTRA_PLACES)),
+            is_stuck: false,
+        }
+    }
+
+    async fn find_place(&mut self) -> Taken {
+        let patience = if self.is_stuck {
+            Duration::ZERO
+        } else {
+            WAIT_MAX
+        };
+        let extra = async {
+            sleep(patience).await;
+            self.extra.clone().acquire_owned().await
+        };
+        let (permit, kind) = tokio::select! {
+            biased;
+            permit = self.places.clone().acquire_owned() => (permit, Kind::Usual),
+            permit = extra => (permit, Kind::Extra(self.connections_max)),
+        };
+        self.is_stuck = kind != Kind::Usual;
+        let _permit = permit.expect("nobody closes the semaphores");
+        Taken { _permit, kind }
     }
 }
 
@@ -43,13 +167,12 @@ impl Listener for Bounded {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        let place = self.places.clone().acquire_owned().await;
-        let place = place.expect("nobody closes the semaphore");
         let (stream, remote) = Listener::accept(&mut self.listener).await;
+        let taken = self.find_place().await;
         let connection = Connection {
             stream,
             places: self.places.clone(),
-            _place: place,
+            place: Place(Arc::new(Mutex::new(taken))),
             is_asked: false,
             active: Instant::now(),
             check: Box::pin(sleep(CHECK_EVERY)),
@@ -66,7 +189,7 @@ impl Listener for Bounded {
 pub(super) struct Connection {
     stream: TcpStream,
     places: Arc<Semaphore>,
-    _place: OwnedSemaphorePermit,
+    pub(super) place: Place,
     /// Something was read and nothing written since: a request is being handled.
     is_asked: bool,
     /// When something was last read or written.
@@ -87,10 +210,10 @@ impl Connection {
 
     fn has_idled(&self) -> bool {
         let is_crowded = self.places.available_permits() == 0 && !self.is_asked;
-        let limit = if is_crowded {
-            CROWDED_IDLE_MAX
-        } else {
-            IDLE_MAX
+        let limit = match self.place.taken().kind {
+            Kind::Usual if is_crowded => CROWDED_IDLE_MAX,
+            Kind::Usual | Kind::Watcher => IDLE_MAX,
+            Kind::Extra(_) => WAIT_MAX,
         };
         self.active.elapsed() >= limit
     }
@@ -160,6 +283,15 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
+
+    #[test]
+    fn requests_and_watchers_share_too_few_descriptors() {
+        assert_eq!(share_descriptors(65_536, 256, 1024), (256, 1024));
+        assert_eq!(share_descriptors(1024, 100, 1024), (100, 412));
+        assert_eq!(share_descriptors(1024, 5000, 5000), (256, 256));
+        assert_eq!(share_descriptors(1024, 5000, 12), (500, 12));
+        assert_eq!(share_descriptors(100, 256, 1024), (1, 1));
+    }
 
     /// Idle connections take all places; a later one is served all the same.
     #[tokio::test]

@@ -1,21 +1,27 @@
 //! `POST /txn`: runs a transaction in JSON.
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use kvd_api::command::Command;
 use kvd_api::protocol::Response;
 use kvd_client::text::transaction::{from_json, result_json};
 
+use super::body::WholeBody;
 use super::{Endpoint, bad_request, refused};
 
-pub(super) async fn run(endpoint: Endpoint, body: Bytes) -> HttpResponse {
+pub(super) async fn run(endpoint: Endpoint, WholeBody(body): WholeBody) -> HttpResponse {
     let transaction = match from_json(&body) {
         Ok(transaction) => transaction,
         Err(why) => return bad_request(&format!("not a transaction: {why}")),
     };
-    let response = endpoint.run(Command::Transaction(transaction)).await;
+    let command = Command::strict(transaction);
+    let mut response = endpoint.run(&command).await;
+    if matches!(&response, Response::Refused(refusal) if refusal.is_for_version())
+        && let Some(lenient) = command.lenient()
+    {
+        response = endpoint.run(&lenient).await;
+    }
     let Response::Written { result, .. } = &response else {
         return refused(response);
     };

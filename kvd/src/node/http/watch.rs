@@ -80,6 +80,9 @@ pub(super) async fn watch(
     let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let is_event_source = accepted.is_some_and(|it| it.contains(EVENT_STREAM));
     let events = Events::new(options.shows_previous, is_event_source);
+    if let Err(refusal) = caller.place.become_watcher(&endpoint.site.watchers) {
+        return not_begun(Response::Refused(refusal), &events);
+    }
     let from = match first_revision(&endpoint, &options).await {
         Ok(from) => from,
         Err(response) => return not_begun(response, &events),

@@ -356,9 +356,9 @@ fn cut_extended_and_unknown_frames_are_refused() {
         decode(CLUSTER, Bytes::from_static(&[1, 99])),
         Err(DecodeError::Malformed.into())
     );
-    let newer = DecodeError::NewerVersion { found: 5, known: 4 };
+    let newer = DecodeError::NewerVersion { found: 6, known: 5 };
     assert_eq!(
-        decode(CLUSTER, Bytes::from_static(&[5, 0])),
+        decode(CLUSTER, Bytes::from_static(&[6, 0])),
         Err(newer.into())
     );
 }
@@ -397,8 +397,9 @@ fn a_message_has_the_version_that_brought_its_kind() {
 fn what_a_node_knows_follows_from_its_protocol_version() {
     assert_eq!(command_version(1), 2);
     assert_eq!(command_version(LINEAGE_PROTOCOL), 3);
-    assert_eq!(command_version(u16::from(PEER_VERSION)), 5);
-    assert_eq!(command_version(u16::MAX), 5);
+    assert_eq!(command_version(HISTORY_PROTOCOL), 5);
+    assert_eq!(command_version(u16::from(PEER_VERSION)), 6);
+    assert_eq!(command_version(u16::MAX), 6);
 }
 
 proptest! {

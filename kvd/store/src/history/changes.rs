@@ -34,6 +34,14 @@ impl Store {
     /// # Errors
     /// Changes at this position are not kept any more.
     pub fn changes(&self, query: &WatchQuery) -> Result<Changes, NotKept> {
+        self.changes_and_visits(query).map(|(changes, _)| changes)
+    }
+
+    /// As [`Store::changes`], with the number of changed keys that were compared with the range.
+    ///
+    /// # Errors
+    /// As for [`Store::changes`].
+    pub fn changes_and_visits(&self, query: &WatchQuery) -> Result<(Changes, usize), NotKept> {
         let refusal = |oldest| NotKept {
             oldest,
             newest: self.revision,
@@ -48,6 +56,7 @@ impl Store {
             want_previous: query.want_previous,
             room: Room::new(&self.limits),
             changes: Vec::new(),
+            visits: 0,
         };
         let next = match &query.range {
             KeyRange::Key(key) => found.add_key(&key.clone().into(), query.from.revision),
@@ -55,13 +64,14 @@ impl Store {
                 found.add_range(&query.range, query.from)
             }
         };
-        Ok(Changes {
+        let changes = Changes {
             changes: found.changes,
             next: next
                 .unwrap_or(Position::at(self.revision + 1))
                 .max(query.from),
             revision: self.revision,
-        })
+        };
+        Ok((changes, found.visits))
     }
 
     /// The oldest revision whose changes are kept; one above the newest if there is none.
@@ -72,7 +82,7 @@ impl Store {
 
     /// Passes the keys that were changed from a revision on. A key may come more than once. Changes
     /// before [`Store::oldest_change`] may be missing.
-    pub fn for_changed_keys(&self, since: u64, mut take: impl FnMut(&[u8])) {
+    pub fn for_changed_keys<'a>(&'a self, since: u64, mut take: impl FnMut(&'a [u8])) {
         let history = self.history.iter();
         let changes = history.flat_map(|it| it.changes.iter_from(Bound::Included(&since)));
         for (_, change) in changes {
@@ -92,6 +102,7 @@ struct Found<'a> {
     want_previous: bool,
     room: Room,
     changes: Vec<KeyChange>,
+    visits: usize,
 }
 
 impl Found<'_> {
@@ -106,7 +117,6 @@ impl Found<'_> {
             };
             is_after_start && is_before(key, &end)
         };
-        let mut visits = 0;
         let changes = self
             .history
             .changes
@@ -117,15 +127,15 @@ impl Found<'_> {
                 false => 0,
             };
             for (key, at) in change.keys.as_slice().iter().zip(0..).skip(passed as usize) {
-                let is_full =
-                    visits == VISITS_MAX || is_inside(key.borrow()) && !self.add(key, *revision);
+                let is_full = self.visits == VISITS_MAX
+                    || is_inside(key.borrow()) && !self.add(key, *revision);
                 if is_full {
                     return Some(Position {
                         revision: *revision,
                         passed: at,
                     });
                 }
-                visits += 1;
+                self.visits += 1;
             }
         }
         None

@@ -35,10 +35,7 @@ impl From<ApplyRefusal> for Refusal {
                 what: "results kept for the session".into(),
                 limit,
             },
-            ApplyRefusal::SessionsFull { limit } => Refusal::Overloaded {
-                what: "sessions in use".into(),
-                limit,
-            },
+            ApplyRefusal::SessionsFull { limit } => Refusal::sessions_full(limit),
             ApplyRefusal::Members(refusal) => Refusal::MembersRefused {
                 why: refusal.to_string(),
             },

@@ -1,0 +1,70 @@
+//! Drops large results that clients have left in their sessions, before they fill the table.
+//!
+//! A client gives up a result with its next write, so one that has finished never does. The leader
+//! does it in the name of the client, with the same keep-alive that the client could send. Every
+//! release applies that alike. The session stays: a late repetition of a write is still not applied
+//! twice, but its outcome is unknown.
+
+use kvd_api::command::Command;
+use kvd_api::envelope::SessionRef;
+use kvd_api::limits::SessionLimits;
+use raft_core::{EntryId, LogIndex};
+
+use super::replica::Replica;
+
+/// Smaller results are never dropped. Those of a full table take a quarter of the limit.
+const LARGE_BYTES: u64 = 1 << 10;
+
+/// The most entries of one round.
+const ROUND_ENTRIES_MAX: usize = 1024;
+
+/// The upkeep of the results in the table of sessions.
+#[derive(Debug, Default)]
+pub(super) struct Results {
+    /// The last entry of the round that is on its way.
+    proposed: Option<EntryId>,
+    /// No round begins before this tick.
+    not_before: u64,
+}
+
+impl Results {
+    /// Begins a round if this node leads and more than half of the limit is taken. The round drops
+    /// the oldest results, down to three eighths. Returns whether it has proposed anything.
+    pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
+        let limit = SessionLimits::default().total_result_bytes as u64;
+        let mut kept = replica.store.sessions().kept_bytes();
+        if kept <= limit / 2
+            || self.proposed.is_some()
+            || replica.now < self.not_before
+            || !replica.is_leader()
+            || replica.is_quarantined
+        {
+            return false;
+        }
+        self.not_before = replica.now + 1;
+        let sessions = replica.store.sessions().clone();
+        for results in sessions.large_results(LARGE_BYTES).take(ROUND_ENTRIES_MAX) {
+            if kept <= limit / 8 * 3 || !replica.has_room_for_internal() {
+                break;
+            }
+            let session = (SessionRef::Id(results.session), results.next);
+            match replica.propose_as(&results.owner, session, &Command::KeepAlive) {
+                Ok(entry) => self.proposed = Some(entry),
+                // During a transfer, or while too much is uncommitted. The next round goes on.
+                Err(_) => break,
+            }
+            kept -= results.bytes;
+        }
+        self.proposed.is_some()
+    }
+
+    /// An entry was applied.
+    pub(super) fn note_applied(&mut self, index: LogIndex) {
+        self.proposed.take_if(|entry| entry.index <= index);
+    }
+
+    /// Role, term or leader has changed.
+    pub(super) fn leadership_changed(&mut self) {
+        self.proposed = None;
+    }
+}

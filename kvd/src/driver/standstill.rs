@@ -1,0 +1,38 @@
+//! Notices that writes wait and nothing is committed, whatever the cause.
+
+use raft_core::{LogIndex, Storage as _};
+
+use super::TICK_MS;
+use super::replica::Replica;
+
+/// Election timeouts without a commit after which a node is not healthy.
+const PATIENCE_TIMEOUTS: u64 = 10;
+
+/// For how long the commit index has stood still while writes wait.
+#[derive(Debug, Default)]
+pub(super) struct Standstill {
+    commit: LogIndex,
+    ticks: u64,
+}
+
+impl Standstill {
+    /// Counts a tick. `has_writes`: clients wait for writes here, which may not be in the log yet.
+    pub(super) fn tick(&mut self, has_writes: bool, replica: &Replica) {
+        let commit = replica.node.commit_index();
+        let is_waiting = has_writes || replica.node.storage().last_index() > commit;
+        let has_stood = std::mem::replace(&mut self.commit, commit) == commit;
+        self.ticks = match is_waiting && has_stood && replica.leader.is_some() {
+            true => self.ticks + 1,
+            false => 0,
+        };
+    }
+
+    /// The reason why this node is not healthy, if the standstill has lasted too long.
+    pub(super) fn text(&self, replica: &Replica) -> Option<String> {
+        let patience = PATIENCE_TIMEOUTS * replica.options.election_timeout_ticks;
+        let (commit, seconds) = (self.commit.0, self.ticks * TICK_MS / 1000);
+        (self.ticks >= patience).then(|| {
+            format!("writes wait, but the commit index has stood at {commit} for {seconds} s")
+        })
+    }
+}

@@ -1,0 +1,38 @@
+//! Reads the body of a request, up to a limit that follows from `limits.request_bytes`.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::{FromRequest, Request};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response as HttpResponse};
+
+use super::Site;
+
+/// Form encoding makes a value up to three times as long.
+const BODY_FACTOR: u64 = 3;
+
+/// The longest body.
+pub(super) fn limit(request_bytes: u64) -> usize {
+    usize::try_from(request_bytes.saturating_mul(BODY_FACTOR)).unwrap_or(usize::MAX)
+}
+
+/// A body. The refusal of a longer one names the limit.
+pub(super) struct WholeBody(pub(super) Bytes);
+
+impl FromRequest<Arc<Site>> for WholeBody {
+    type Rejection = HttpResponse;
+
+    async fn from_request(request: Request, site: &Arc<Site>) -> Result<Self, HttpResponse> {
+        match Bytes::from_request(request, site).await {
+            Ok(body) => Ok(WholeBody(body)),
+            Err(rejection) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
+                let limit = site.request_bytes;
+                let text =
+                    format!("request is beyond the limit of {limit} (limits.request_bytes)\n");
+                Err((rejection.status(), text).into_response())
+            }
+            Err(rejection) => Err(rejection.into_response()),
+        }
+    }
+}
