@@ -7,6 +7,7 @@
 //!   [`control`]: what an administrator tells one node.
 //! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses, rights.
 //! - [`limits`]: the largest commands, answers and sessions.
+//! - [`lock`]: which keys take part in a lock, and which of them holds it.
 //!
 //! This package is pure code without files, sockets or clocks. Decoders never panic, and the memory
 //! that they allocate is bounded by the size of their input.
@@ -22,6 +23,7 @@ pub mod envelope;
 pub mod history;
 pub mod lease;
 pub mod limits;
+pub mod lock;
 pub mod members;
 pub mod names;
 pub mod protocol;

@@ -12,10 +12,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::command::{CmpOp, Compare, KeyRange, KeyValue, RangeQuery, Test};
+use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::lease::LEASE_TTL_MS_MIN;
+use kvd_api::lock::Participant;
 use kvd_api::protocol::{Consistency, Refusal};
-use kvd_api::transaction::Condition;
 use tokio::time::{Instant, sleep};
 
 use self::keeper::Keeper;
@@ -33,15 +33,6 @@ pub struct Lock {
     own: Participant,
     client: Client,
     keeper: Keeper,
-}
-
-/// A key that holds a lock or waits for it, as long as it belongs to this lease.
-#[derive(Clone, Debug)]
-struct Participant {
-    key: Bytes,
-    lease: u64,
-    /// The revision at which the key was created.
-    fence: u64,
 }
 
 /// What a participant finds when it looks at the others.
@@ -189,7 +180,7 @@ impl Client {
             Ok(_) | Err(ClientError::Refused(Refusal::NoSuchLease { .. })) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let own = Participant { key, lease, fence };
+        let own = Participant::new(key, lease, fence);
         Ok(Some(Lock {
             keeper: Keeper::start(self.clone(), own.clone(), ttl, asked),
             client: self.clone(),
@@ -208,9 +199,8 @@ impl Client {
         while let Some(page) = pages.next().await? {
             revision = page.result.revision;
             for item in page.result.items {
-                if let Some(lease) = lease_named(&item.key[prefix.len()..]) {
-                    let (key, fence) = (item.key.clone(), item.create_revision);
-                    all.push((Participant { key, lease, fence }, item));
+                if let Some(candidate) = Participant::candidate(prefix, &item) {
+                    all.push((candidate, item));
                 }
             }
         }
@@ -234,26 +224,11 @@ impl Client {
     /// The newest revision, if the participant still exists. Reads do not tell the lease of a key,
     /// so this is a transaction without steps.
     async fn confirm(&self, participant: &Participant) -> Result<Option<u64>, ClientError> {
-        let Participant { key, lease, fence } = participant.clone();
-        let test = Test::CreateRevision(CmpOp::Equal, fence);
-        let op = CmpOp::Equal;
-        let check = self.txn().when(Compare {
-            key: key.clone(),
-            test,
-        });
-        let result = check
-            .when(Condition::Lease { key, op, lease })
-            .run()
-            .await?;
+        let conditions = participant.conditions().into_iter();
+        let check = conditions.fold(self.txn(), |check, condition| check.when(condition));
+        let result = check.run().await?;
         Ok(result.succeeded.then_some(result.revision))
     }
-}
-
-/// The lease that the end of a key names, in the one way in which participants write it.
-fn lease_named(hex: &[u8]) -> Option<u64> {
-    let hex = std::str::from_utf8(hex).ok()?;
-    let lease = u64::from_str_radix(hex, 16).ok()?;
-    (lease != 0 && format!("{lease:x}") == hex).then_some(lease)
 }
 
 /// Whether repeating a request cannot help.
@@ -346,19 +321,15 @@ impl Lock {
 
     async fn look(&self, prefix: &str) -> Result<Place, ClientError> {
         let (candidates, revision) = self.client.candidates(prefix).await?;
-        let is_own =
-            |(it, _): &(Participant, _)| it.key == self.own.key && it.fence == self.own.fence;
-        let Some(at) = candidates.iter().position(is_own) else {
+        let Some(standing) = self.own.standing(&candidates) else {
             return Ok(Place::Gone);
         };
-        for (earlier, _) in candidates[..at].iter().rev() {
+        for earlier in &standing.earlier {
             if self.client.takes_part(earlier).await? {
                 return Ok(Place::Behind(earlier.key.clone(), revision));
             }
         }
-        // Otherwise the one read has shown that the own key is unchanged and the first.
-        let is_in_doubt = at > 0 || candidates[at].1.mod_revision != self.own.fence;
-        if is_in_doubt && self.client.confirm(&self.own).await?.is_none() {
+        if standing.is_in_doubt && self.client.confirm(&self.own).await?.is_none() {
             return Ok(Place::Gone);
         }
         Ok(Place::First)
