@@ -8,6 +8,8 @@
 //! - [`serial`]: checks strict serializability of transactions over the whole store.
 //! - [`store`]: the model of the whole store of kvd.
 //! - [`once`]: checks whether each acknowledged write took effect exactly once.
+//! - [`leases`]: checks that leases end neither early nor much too late.
+//! - [`lock`]: checks that a lock has one holder at each revision.
 //! - [`text`]: a text format for histories.
 //!
 //! The checkers work on plain values and know nothing of clusters. To check another system,
@@ -15,7 +17,9 @@
 
 pub mod history;
 pub mod kv;
+pub mod leases;
 pub mod linearizable;
+pub mod lock;
 pub mod once;
 pub mod serial;
 pub mod store;

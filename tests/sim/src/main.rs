@@ -5,6 +5,7 @@
 //! kvd-sim --seeds 0..10000 --minutes 5    # many runs; the first failure is shrunk and printed
 //! kvd-sim --operators --seeds 0..10000    # also with disks that are restored from older copies or lost
 //! kvd-sim --coordinated --seeds 0..10000  # with watchers, leases and locks
+//! kvd-sim --leased --seeds 0..10000       # with idle times, and programs that meddle with locks
 //! kvd-sim --scenario FILE                 # a scenario from a file
 //! ```
 
@@ -18,7 +19,9 @@ use std::time::Duration;
 use clap::Parser;
 
 use kvd_sim::sim::campaign::{self, Campaign};
-use kvd_sim::sim::{Failure, Scenario, Timeline, coordinated, operators, run, shrink, swarm};
+use kvd_sim::sim::{
+    Failure, Scenario, Timeline, coordinated, leased, operators, run, shrink, swarm,
+};
 
 /// Simulated clusters of kvd: the real driver, store and log over simulated disks, network and
 /// time.
@@ -41,6 +44,9 @@ struct Arguments {
     /// Adds programs that watch keys, and programs that compete for a lock.
     #[arg(long, conflicts_with = "operators")]
     coordinated: bool,
+    /// Adds long idle times, and programs that delete keys of a lock and revoke leases of others.
+    #[arg(long, conflicts_with_all = ["operators", "coordinated"])]
+    leased: bool,
     /// Stops after this number of minutes, even if seeds are left.
     #[arg(long, default_value_t = f64::INFINITY)]
     minutes: f64,
@@ -61,10 +67,11 @@ struct Arguments {
 impl Arguments {
     /// The function that generates a scenario from a seed.
     fn draw(&self) -> fn(u64) -> Scenario {
-        match (self.operators, self.coordinated) {
-            (true, _) => operators,
-            (_, true) => coordinated,
-            (false, false) => swarm,
+        match (self.operators, self.coordinated, self.leased) {
+            (true, _, _) => operators,
+            (_, true, _) => coordinated,
+            (_, _, true) => leased,
+            (false, false, false) => swarm,
         }
     }
 }

@@ -6,11 +6,12 @@ mod campaigns;
 use std::io::Write as _;
 use std::time::Duration;
 
-use kvd_sim::sim::{Scenario, coordinated, operators, swarm};
+use kvd_sim::sim::{Scenario, coordinated, leased, operators, swarm};
 
 use self::campaigns::{assert_repeatable, cut_power, play};
 
 const SEEDS_SECONDS: u64 = 60;
+const LEASED_SECONDS: u64 = 20;
 const POWER_CUTS_SECONDS: u64 = 12;
 
 /// The first seed for scenarios with operators is drawn from the seeds below this one, see
@@ -47,6 +48,15 @@ fn fresh_seeds_keep_every_promise() {
     play_from(swarm, first, third);
     play_from(operators, first % OPERATORS_PLAYED, third);
     play_from(coordinated, first, third);
+}
+
+/// Runs scenarios with idle times and programs that meddle with locks.
+#[test]
+fn fresh_seeds_keep_the_promises_of_leases_and_locks() {
+    let first = number("KVD_SIM_FIRST", new_seed());
+    let limit = Duration::from_secs(number("KVD_SIM_SECONDS", LEASED_SECONDS));
+    show(&format!("KVD_SIM_FIRST={first}"));
+    play_from(leased, first, limit);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Simulated programs that coordinate: watchers of keys, and holders of a lock.
+//! Simulated programs that coordinate: watchers of keys, holders of a lock, and those of
+//! [`program`](super::program).
 //!
 //! Each has one request in flight, sends it again through another node if no answer comes, and
 //! records what it was told. `verdict` compares that with the log.
@@ -15,6 +16,7 @@ use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::program::{Journal, Program, Running};
 use super::{Place, Us};
 
 /// Time after which an unanswered request is sent again.
@@ -22,7 +24,7 @@ const RETRY_US: Us = 700_000;
 /// The same for a request that waits for changes.
 const WATCH_RETRY_US: Us = 1_500_000;
 /// Timeout of a request at a node.
-const TIMEOUT_MS: u32 = 1_000;
+pub(super) const TIMEOUT_MS: u32 = 1_000;
 /// Pause after a refusal, and between two looks at the lock.
 const PAUSE_US: Us = 50_000;
 /// Times to live of the leases.
@@ -31,9 +33,9 @@ const TTL_MS: Range<u64> = 1_000..3_000;
 /// The key that only the holder of the lock writes.
 pub(super) const GUARDED: &str = "guarded";
 /// Prefix of the participants' keys.
-const LOCK: &str = "lock/";
+pub(super) const LOCK: &str = "lock/";
 
-/// A watcher or a holder.
+/// A watcher, a holder or another program.
 #[derive(Debug)]
 pub(super) struct Actor {
     rng: StdRng,
@@ -44,6 +46,7 @@ pub(super) struct Actor {
     /// The request in flight and when it is sent again.
     attempt: Option<(u64, Us)>,
     not_before: Us,
+    idle_until: Us,
     is_stopped: bool,
 }
 
@@ -51,6 +54,7 @@ pub(super) struct Actor {
 enum Task {
     Watch(Watched),
     Hold(Held),
+    Run(Running),
 }
 
 /// What a watcher has received.
@@ -131,6 +135,12 @@ impl Actor {
         Actor::new(rng, Task::Hold(held))
     }
 
+    pub(super) fn running<P: Program + 'static>(seed: u64, new: fn(&mut StdRng) -> P) -> Actor {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let running = Running::new(Box::new(new(&mut rng)), &mut rng);
+        Actor::new(rng, Task::Run(running))
+    }
+
     fn new(rng: StdRng, task: Task) -> Actor {
         Actor {
             rng,
@@ -139,19 +149,34 @@ impl Actor {
             attempts: 0,
             attempt: None,
             not_before: 0,
+            idle_until: 0,
             is_stopped: false,
         }
     }
 
-    /// Holders do nothing more. Watchers go on until they have everything.
+    /// It does nothing more. A watcher goes on until it has everything.
     pub(super) fn stop(&mut self) {
-        self.is_stopped = matches!(self.task, Task::Hold(_));
+        self.is_stopped = self.watched().is_none();
+    }
+
+    /// It sends nothing before this time. A watcher goes on, because it adds nothing to the log.
+    pub(super) fn idle(&mut self, until: Us) {
+        if self.watched().is_none() {
+            self.idle_until = self.idle_until.max(until);
+        }
+    }
+
+    pub(super) fn journal(&self) -> Option<&Journal> {
+        match &self.task {
+            Task::Run(running) => Some(&running.journal),
+            Task::Watch(_) | Task::Hold(_) => None,
+        }
     }
 
     pub(super) fn watched(&self) -> Option<&Watched> {
         match &self.task {
             Task::Watch(watched) => Some(watched),
-            Task::Hold(_) => None,
+            Task::Hold(_) | Task::Run(_) => None,
         }
     }
 
@@ -159,14 +184,14 @@ impl Actor {
     pub(super) fn held_lease(&self, now: Us) -> Option<u64> {
         match &self.task {
             Task::Hold(held) if now < held.held_until => Some(held.lease),
-            Task::Hold(_) | Task::Watch(_) => None,
+            Task::Hold(_) | Task::Watch(_) | Task::Run(_) => None,
         }
     }
 
     /// The request that it sends now, if any, with the receiver and the request id.
     pub(super) fn act(&mut self, now: Us, nodes: usize) -> Option<(Place, u64, Request)> {
         let waits = self.attempt.is_some_and(|(_, until)| now < until);
-        if waits || now < self.not_before || self.is_stopped {
+        if waits || now < self.not_before.max(self.idle_until) || self.is_stopped {
             return None;
         }
         let is_new = self.attempt.is_none();
@@ -179,6 +204,7 @@ impl Actor {
                 }
                 (held.request(), RETRY_US)
             }
+            Task::Run(running) => (running.request(now), RETRY_US),
         };
         self.attempts += 1;
         self.attempt = Some((self.attempts, now + retry_us));
@@ -224,6 +250,9 @@ impl Actor {
             (Task::Hold(held), response) => {
                 let pause_us = held.answered(now, &response, &mut self.rng);
                 self.not_before = now + pause_us;
+            }
+            (Task::Run(running), response) => {
+                self.not_before = now + running.answered(now, response, &mut self.rng);
             }
         }
     }

@@ -207,6 +207,11 @@ pub enum Fault {
         /// Duration.
         ms: u64,
     },
+    /// All programs that use leases fall silent, and renew nothing. Clients and watchers go on.
+    Idle {
+        /// Duration.
+        ms: u64,
+    },
     /// The disk is copied, whether or not the process runs. This fault and the following ones need
     /// a scenario with `identity_ms` above 0.
     Copy {
@@ -255,6 +260,7 @@ impl Fault {
             | Fault::SlowDisk { ms, .. }
             | Fault::Full { ms, .. }
             | Fault::ClockRate { ms, .. }
+            | Fault::Idle { ms }
             | Fault::LoseAnswers { ms } => ms,
             Fault::ClockJump { .. }
             | Fault::Transfer { .. }
@@ -300,6 +306,7 @@ impl Fault {
             | Fault::Remove { .. }
             | Fault::Replace { .. }
             | Fault::Members { .. }
+            | Fault::Idle { .. }
             | Fault::LoseAnswers { .. } => None,
         }
     }
@@ -335,6 +342,7 @@ impl Fault {
             Fault::Blackout { .. }
             | Fault::Loss { .. }
             | Fault::Compact { .. }
+            | Fault::Idle { .. }
             | Fault::LoseAnswers { .. } => Vec::new(),
         }
     }
@@ -406,6 +414,7 @@ impl fmt::Display for Fault {
                 signed(f, '-', remove)
             }
             Fault::LoseAnswers { ms } => write!(f, "lose-answers {ms}"),
+            Fault::Idle { ms } => write!(f, "idle {ms}"),
             Fault::Copy { node } => write!(f, "copy n{}", n(node)),
             Fault::Restore {
                 node,
@@ -459,7 +468,9 @@ fn parse(words: &mut Words<'_>) -> Option<Fault> {
     let name = words.word()?;
     match name {
         "members" => parse_members(words),
-        "blackout" | "compact" | "loss" | "lose-answers" | "split" => parse_world(name, words),
+        "blackout" | "compact" | "idle" | "loss" | "lose-answers" | "split" => {
+            parse_world(name, words)
+        }
         "cut" | "slow-link" | "transfer" | "replace" | "add" | "remove" => parse_link(name, words),
         _ => parse_node(name, words),
     }
@@ -473,6 +484,9 @@ fn parse_world(name: &str, words: &mut Words<'_>) -> Option<Fault> {
         },
         "compact" => Fault::Compact {
             kept: words.number()?,
+        },
+        "idle" => Fault::Idle {
+            ms: words.number()?,
         },
         "loss" => Fault::Loss {
             permille: words.number()?.try_into().ok()?,

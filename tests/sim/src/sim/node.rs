@@ -7,7 +7,7 @@ use std::path::Path;
 use kvd::driver::{Driver, DriverOptions};
 use kvd::identity::{NewIdentity, NodeIdentity};
 use kvd::kv::limits::CommandLimits;
-use kvd::log_worker::LogWorker;
+use kvd::log_worker::{LogReport, LogWorker};
 use kvd::recover::{RecoverOptions, Recovered, recover};
 use kvd::snapshots::SnapshotDir;
 use kvd::wire::client::MemberAddress;
@@ -52,6 +52,8 @@ pub(super) struct Process {
     pub(super) log_is_busy: bool,
     /// Number of times that the log thread has worked.
     pub(super) log_works: u64,
+    /// The room for new entries that the log reported last, in bytes.
+    pub(super) room_bytes: u64,
     /// The next segment is being prepared.
     pub(super) is_preparing: bool,
     /// Received snapshots that the driver has not installed yet, with their transfers.
@@ -119,6 +121,15 @@ pub(super) fn id(place: Place) -> NodeId {
 
 pub(super) fn place(id: NodeId) -> Place {
     usize::try_from(id.0).expect("ids of this world are small") - 1
+}
+
+/// The room for new entries. A full log keeps its rest for elections.
+pub(super) fn room_bytes(report: &LogReport) -> u64 {
+    if report.full {
+        0
+    } else {
+        report.prepared_bytes
+    }
 }
 
 fn binding(node: NodeId) -> Binding {
@@ -232,6 +243,7 @@ impl SimNode {
             found: opened.to_string(),
             log_is_busy: false,
             log_works: 0,
+            room_bytes: room_bytes(&space),
             is_preparing: false,
             staged: BTreeMap::new(),
             tickets: 0,

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use super::promises::LeaseCounts;
 use super::scenario::Scenario;
 use super::timeline::Timeline;
 use super::world::{Counts, WITHIN_LIMIT, World};
@@ -33,6 +34,8 @@ pub struct Figures {
     pub entries: u64,
     /// Events in the nodes.
     pub counts: Counts,
+    /// Leases and the lock, in runs with owners or contenders.
+    pub leases: LeaseCounts,
     /// Runs that ended because restored or wiped disks had lost an acknowledged write or a vote,
     /// and no node could have known it.
     pub excused: u64,
@@ -49,6 +52,7 @@ impl Figures {
             *sum += more;
         }
         self.counts.add(&other.counts);
+        self.leases.add(&other.leases);
         self.excused += other.excused;
         self.without_quorum += other.without_quorum;
     }
@@ -78,6 +82,9 @@ impl fmt::Display for Figures {
              {configurations} configurations committed",
             self.entries
         )?;
+        if self.leases != LeaseCounts::default() {
+            write!(f, "\n{}", self.leases)?;
+        }
         if restored + wiped == 0 {
             return Ok(());
         }
@@ -242,6 +249,7 @@ fn figures(world: &World) -> Figures {
         calls,
         entries: world.committed().len() as u64,
         counts: world.counts(),
+        leases: LeaseCounts::of(world),
         ..Figures::default()
     }
 }

@@ -59,6 +59,13 @@ pub struct Scenario {
     pub watchers: u64,
     /// Programs that compete for a lock.
     pub holders: u64,
+    /// Programs that take leases, renew them for a while, and abandon them.
+    pub owners: u64,
+    /// Programs that compete for a lock by the rule of the real client.
+    pub contenders: u64,
+    /// Programs that delete and overwrite keys of the lock, and revoke the leases of others.
+    /// Holders do not expect that, so a scenario has either these or holders.
+    pub meddlers: u64,
     /// The faults, each with its time in milliseconds; ascending.
     pub faults: Vec<(u64, Fault)>,
 }
@@ -86,6 +93,9 @@ impl Scenario {
             identity_ms: 0,
             watchers: 0,
             holders: 0,
+            owners: 0,
+            contenders: 0,
+            meddlers: 0,
             faults: Vec::new(),
         }
     }
@@ -125,7 +135,7 @@ impl fmt::Display for Scenario {
 
 impl Scenario {
     /// The numeric settings with their names, without the seed.
-    fn numbers(&self) -> [(&'static str, u64); 17] {
+    fn numbers(&self) -> [(&'static str, u64); 20] {
         [
             ("nodes", self.nodes as u64),
             ("spares", self.spares as u64),
@@ -144,6 +154,9 @@ impl Scenario {
             ("identity-ms", self.identity_ms),
             ("watchers", self.watchers),
             ("holders", self.holders),
+            ("owners", self.owners),
+            ("contenders", self.contenders),
+            ("meddlers", self.meddlers),
         ]
     }
 
@@ -167,6 +180,9 @@ impl Scenario {
             "identity-ms" => self.identity_ms = value,
             "watchers" => self.watchers = value,
             "holders" => self.holders = value,
+            "owners" => self.owners = value,
+            "contenders" => self.contenders = value,
+            "meddlers" => self.meddlers = value,
             _ => return None,
         }
         Some(())
@@ -220,12 +236,17 @@ fn take_line(mut scenario: Scenario, line: &str) -> Option<Scenario> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::{coordinated, operators, swarm};
+    use crate::sim::{coordinated, leased, operators, swarm};
 
     #[test]
     fn scenario_is_parsed_from_its_text() {
         for seed in 0..200 {
-            for mut scenario in [swarm(seed), operators(seed), coordinated(seed)] {
+            for mut scenario in [
+                swarm(seed),
+                operators(seed),
+                coordinated(seed),
+                leased(seed),
+            ] {
                 scenario.story = "first line\nsecond line".into();
                 assert_eq!(scenario.to_string().parse(), Ok(scenario));
             }

@@ -32,6 +32,7 @@ pub(super) fn check_answers(world: &World) -> Result<(), Violation> {
     let log = replay(world);
     check_history(&history_of(&calls, &log, world.now()))?;
     check_once(&calls, &log)?;
+    super::promises::check(world)?;
     super::coordination::check(world)
 }
 

@@ -11,6 +11,7 @@ mod links;
 mod operator;
 mod probe;
 mod rot;
+mod service;
 mod state;
 mod transfers;
 
@@ -35,6 +36,7 @@ use self::limit::Ballots;
 pub(super) use self::limit::WITHIN_LIMIT;
 use self::links::Links;
 use self::probe::Probes;
+use self::service::Records;
 pub use self::transfers::SnapshotTransfer;
 use self::transfers::Transfers;
 use super::actor::Actor;
@@ -143,8 +145,10 @@ pub struct World {
     clients: Vec<Client>,
     /// When each client acts next.
     client_wakes: Vec<Option<Us>>,
-    /// Watchers and holders.
+    /// Watchers, and the programs that use leases.
     actors: Vec<Actor>,
+    /// For the checkers of leases and locks; `None` without owners and contenders.
+    records: Option<Records>,
     probes: Probes,
     /// Until when answers to clients are lost.
     answers_lost_until: Us,
@@ -192,6 +196,7 @@ impl World {
                 .collect(),
             client_wakes: vec![None; scenario.clients],
             actors: actors::of(scenario),
+            records: (scenario.owners + scenario.contenders > 0).then(Records::new),
             probes: Probes::default(),
             answers_lost_until: 0,
             watchers: Watchers::new(ReplayedStore(Store::new(StoreLimits::default()))),
@@ -234,10 +239,10 @@ impl World {
             && next.key().0 <= until
         {
             let ((at, _), due) = next.remove_entry();
-            self.now = at;
+            self.pass_time(at);
             self.dispatch(due)?;
         }
-        self.now = until;
+        self.pass_time(until);
         Ok(())
     }
 
@@ -506,6 +511,9 @@ impl World {
         let is_elected =
             state.role == Role::Leader && self.leaders.insert(state.term, core.id()).is_none();
         self.counts.elections += u64::from(is_elected);
+        if let Some(records) = self.records.as_mut().filter(|_| is_elected) {
+            records.service.note_election();
+        }
         let term = state.term;
         let seen = self
             .watchers

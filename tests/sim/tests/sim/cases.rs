@@ -8,6 +8,7 @@ mod disks;
 mod elections;
 mod hashes;
 mod kept;
+mod leases;
 mod members;
 mod networks;
 mod reads;

@@ -3,6 +3,8 @@
 
 mod agree;
 mod histories;
+mod leases;
 mod linearizable;
+mod lock;
 mod serial;
 mod shared;

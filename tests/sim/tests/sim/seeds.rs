@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_sim::sim::{Scenario, coordinated, operators, swarm};
+use kvd_sim::sim::{Scenario, coordinated, leased, operators, swarm};
 
 use crate::campaigns::{assert_repeatable, cut_power, play};
 
@@ -27,6 +27,11 @@ fn scenarios_with_operators_keep_every_promise() {
 #[test]
 fn scenarios_with_watchers_and_locks_keep_every_promise() {
     play_first_seeds(coordinated);
+}
+
+#[test]
+fn scenarios_with_idle_times_and_meddlers_keep_every_promise() {
+    play_first_seeds(leased);
 }
 
 #[test]

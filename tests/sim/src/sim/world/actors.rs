@@ -5,23 +5,40 @@ use kvd::driver::{ClientId, TICK_MS};
 use kvd::wire::client::ResponseFrame;
 
 use super::{ANSWER_US, Due, World};
+use crate::sim::Us;
 use crate::sim::actor::{Actor, Watched};
+use crate::sim::program::{Contender, Journal, Meddler, Owner};
 use crate::sim::scenario::Scenario;
 use crate::watch::Violation;
 
 /// Their client ids begin here, above those of the clients and the probe.
 const FIRST: usize = 1 << 20;
 
-/// The watchers and holders of a scenario.
+/// Makes an actor from its seed.
+type New = fn(u64) -> Actor;
+
+/// The programs of a scenario. The seed of each depends on its place in this order.
 pub(super) fn of(scenario: &Scenario) -> Vec<Actor> {
-    let seed = |number: u64| scenario.seed ^ (number + 1) << 48;
-    let watchers = (0..scenario.watchers).map(|it| Actor::watcher(seed(it)));
-    let holders = (0..scenario.holders).map(|it| Actor::holder(seed(scenario.watchers + it)));
-    watchers.chain(holders).collect()
+    let kinds: [(u64, New); 5] = [
+        (scenario.watchers, Actor::watcher),
+        (scenario.holders, Actor::holder),
+        (scenario.owners, |seed| Actor::running(seed, Owner::new)),
+        (scenario.contenders, |seed| {
+            Actor::running(seed, Contender::new)
+        }),
+        (scenario.meddlers, |seed| Actor::running(seed, Meddler::new)),
+    ];
+    let each = kinds
+        .into_iter()
+        .flat_map(|(count, new)| (0..count).map(move |_| new));
+    let numbered = each.zip(1_u64..);
+    numbered
+        .map(|(new, number)| new(scenario.seed ^ number << 48))
+        .collect()
 }
 
 impl World {
-    /// Whether programs watch keys or compete for a lock.
+    /// Whether programs watch keys or use leases.
     pub(in crate::sim) fn has_actors(&self) -> bool {
         !self.actors.is_empty()
     }
@@ -69,7 +86,7 @@ impl World {
         }
     }
 
-    /// Takes an answer if it is for a watcher or a holder.
+    /// Takes an answer if it is for an actor.
     pub(super) fn answer_actor(&mut self, client: usize, frame: &ResponseFrame) -> bool {
         let number = client.checked_sub(FIRST);
         let Some(number) = number.filter(|number| *number < self.actors.len()) else {
@@ -89,6 +106,14 @@ impl World {
 
     pub(super) fn stop_actors(&mut self) {
         self.actors.iter_mut().for_each(Actor::stop);
+    }
+
+    pub(super) fn idle_actors(&mut self, until: Us) {
+        self.actors.iter_mut().for_each(|actor| actor.idle(until));
+    }
+
+    pub(in crate::sim) fn journals(&self) -> impl Iterator<Item = &Journal> {
+        self.actors.iter().filter_map(Actor::journal)
     }
 
     pub(in crate::sim) fn watched(&self) -> impl Iterator<Item = &Watched> {

@@ -71,9 +71,9 @@ pub(super) enum Due {
         id: u64,
         response: Box<Response>,
     },
-    /// Watchers and holders act.
+    /// Watchers and the programs that use leases act.
     Actors,
-    /// An answer reaches its watcher or holder.
+    /// An answer reaches one of them.
     ActorAnswer {
         number: usize,
         id: u64,

@@ -229,6 +229,9 @@ impl World {
             Err(failure) => self.storage_failed(place, &failure.to_string()),
             Ok(_) if self.nodes[place].disk.is_stopped() => self.power_went(place),
             Ok(report) => {
+                if let Some(process) = &mut self.nodes[place].process {
+                    process.room_bytes = node::room_bytes(&report);
+                }
                 if let Some(through) = report.persisted {
                     self.watchers
                         .observe(node::id(place), &NodeEvent::Durable(through))?;

@@ -89,6 +89,7 @@ impl World {
             Fault::Replace { old, new } => self.replace(old, new)?,
             Fault::Members { add, remove } => self.change(add, remove)?,
             Fault::LoseAnswers { .. } => self.answers_lost_until = until,
+            Fault::Idle { .. } => self.idle_actors(until),
             Fault::Copy { node } => self.copy_disk(node),
             Fault::Restore {
                 node,

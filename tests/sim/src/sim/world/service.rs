@@ -1,0 +1,94 @@
+//! Records for the checkers of leases what the cluster could do at each moment, and when each entry
+//! was committed. The clock of the log is not consulted.
+
+use raft_core::{LogIndex, Role, Storage as _, Term};
+
+use super::World;
+use crate::check::leases::{Service, ServiceHistory};
+use crate::sim::Us;
+use crate::sim::ledger::Ledger;
+use crate::sim::node::Process;
+
+/// A leader that needs longer than this to commit an entry is impaired. The end of a lease may have
+/// to wait for two other entries, and all three must fit into the second by which it may be late.
+const PROMPT_US: Us = 250_000;
+/// A log with less prepared room takes no renewal, in bytes.
+const ROOM_MIN_BYTES: u64 = 1 << 10;
+/// A log with less prepared room may have promised all of it to writes in flight, in bytes.
+const ROOM_AMPLE_BYTES: u64 = 4 << 10;
+
+/// What a run with leases has recorded.
+#[derive(Debug)]
+pub(in crate::sim) struct Records {
+    pub(in crate::sim) service: ServiceHistory,
+    pub(in crate::sim) ledger: Ledger,
+    /// An entry of the newest leader that is not committed, and since when it is known.
+    awaited: Option<(Term, LogIndex, Us)>,
+}
+
+impl Records {
+    pub(super) fn new() -> Records {
+        Records {
+            service: ServiceHistory::default(),
+            ledger: Ledger::new(),
+            awaited: None,
+        }
+    }
+
+    /// Whether this leader commits its entries promptly.
+    fn is_prompt(&mut self, leader: &Process, now: Us) -> bool {
+        let core = leader.driver.node();
+        let (term, commit) = (core.term(), core.commit_index());
+        self.awaited
+            .take_if(|(of, index, _)| *of != term || *index <= commit);
+        let last = core.storage().last_index();
+        if commit < last {
+            self.awaited.get_or_insert((term, last, now));
+        }
+        self.awaited
+            .is_none_or(|(.., since)| now - since < PROMPT_US)
+    }
+}
+
+impl World {
+    /// Lets time pass in which nothing happens.
+    pub(super) fn pass_time(&mut self, until: Us) {
+        if until > self.now
+            && let Some(mut records) = self.records.take()
+        {
+            records.ledger.catch_up(self.committed(), self.now);
+            let service = self.service(&mut records);
+            records.service.extend(until, service);
+            self.records = Some(records);
+        }
+        self.now = until;
+    }
+
+    fn service(&self, records: &mut Records) -> Service {
+        let awake = self.nodes.iter().filter(|it| it.paused_until <= self.now);
+        let awake = awake.filter_map(|it| it.process.as_ref());
+        let accepts = |it: &&Process| {
+            it.driver.node().role() == Role::Leader && it.room_bytes >= ROOM_MIN_BYTES
+        };
+        let Some(leader) = awake
+            .filter(accepts)
+            .max_by_key(|it| it.driver.node().term())
+        else {
+            return Service::Down;
+        };
+        let is_prompt = records.is_prompt(leader, self.now);
+        // Any full log may be one that the quorum needs.
+        let mut running = self.nodes.iter().filter_map(|it| it.process.as_ref());
+        let has_room = leader.room_bytes >= ROOM_AMPLE_BYTES
+            && running.all(|it| it.room_bytes >= ROOM_MIN_BYTES);
+        match is_prompt && has_room {
+            true => Service::Up,
+            false => Service::Impaired,
+        }
+    }
+
+    /// The records of a run with owners or contenders.
+    pub(in crate::sim) fn lease_records(&self) -> Option<&Records> {
+        self.records.as_ref()
+    }
+}
