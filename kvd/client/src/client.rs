@@ -25,6 +25,7 @@
 
 mod address_book;
 mod backups;
+mod certificate_files;
 mod certificates;
 mod cluster_status;
 mod dial;
@@ -39,13 +40,14 @@ mod leases;
 mod link;
 mod lock;
 mod pages;
+mod pulse;
 mod requests;
 mod seeds;
 #[cfg(test)]
 mod tests;
 mod watch;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -62,6 +64,7 @@ use crate::contexts::{self, Context, ContextError};
 use crate::machine::Handle;
 
 pub use backups::BackupStream;
+pub use certificate_files::CertificateFiles;
 pub use cluster_status::{ClusterStatus, Concerns, NodeReport};
 pub use dial::{Dial, Greeting, Pending, Target};
 pub use direct::NodeError;
@@ -137,6 +140,7 @@ pub struct Client {
     seeds: Seeds,
     window: Arc<Semaphore>,
     watchers: Arc<watch::Connections>,
+    beginnings: Arc<watch::Beginnings>,
 }
 
 impl std::fmt::Debug for Client {
@@ -168,16 +172,36 @@ impl Client {
     /// `seeds` which members it learns of.
     #[must_use]
     pub fn with_seeds(options: ClientOptions, seeds: Seeds) -> Client {
-        let network = Network {
-            credentials: Mutex::new(options.credentials.clone()),
-            options: raft_net::ClientOptions::default(),
-        };
+        let network = Network::new(options.credentials.clone(), None);
+        Client::over(Arc::new(network), options, seeds)
+    }
+
+    /// Like [`Client::with_seeds`], for credentials that were read from these files. The client
+    /// reads them again for each connection, so it takes up a renewed certificate and a replaced
+    /// authority. It keeps what it has while the files are invalid or name another owner.
+    #[must_use]
+    pub fn with_certificate_files(
+        options: ClientOptions,
+        seeds: Seeds,
+        files: CertificateFiles,
+    ) -> Client {
+        let network = Network::new(options.credentials.clone(), Some(files));
         Client::over(Arc::new(network), options, seeds)
     }
 
     /// Creates a client over another transport, such as a pipe to a node in the same process.
     #[must_use]
     pub fn over(dial: Arc<dyn Dial>, options: ClientOptions, seeds: Seeds) -> Client {
+        Client::start(dial, options, seeds, None)
+    }
+
+    /// `watches_for`: see [`EngineOptions::watches_for`].
+    fn start(
+        dial: Arc<dyn Dial>,
+        options: ClientOptions,
+        seeds: Seeds,
+        watches_for: Option<mpsc::WeakUnboundedSender<EngineRequest>>,
+    ) -> Client {
         let (engine, inbox) = mpsc::unbounded_channel();
         let engine_options = EngineOptions {
             retry_overloaded: options.retry_overloaded,
@@ -185,6 +209,7 @@ impl Client {
             session_name: rand::random(),
             cluster: cluster_of(&options),
             seeds: seeds.clone(),
+            watches_for,
         };
         let addresses = [seeds.addresses(), options.endpoints.clone()].concat();
         let addresses = AddressBook::new(&addresses, options.pinned);
@@ -196,19 +221,21 @@ impl Client {
             seeds,
             window: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             watchers: Arc::default(),
+            beginnings: Arc::default(),
         }
     }
 
     /// Uses another certificate from the next connection on. A program that runs for longer than
     /// its certificate is valid calls this with the renewed one; requests in flight are not
-    /// affected.
+    /// affected. A client that was made from files reads them no more.
     ///
     /// The certificate must have the same owner, because the session belongs to the owner.
     pub fn use_credentials(&self, credentials: Credentials) {
         self.dial.use_credentials(credentials);
     }
 
-    /// A client for the cluster of a context, as `kvctl --context NAME` uses it.
+    /// A client for the cluster of a context, as `kvctl --context NAME` uses it. It takes up
+    /// renewed certificates, as [`Client::with_certificate_files`] does.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -224,12 +251,14 @@ impl Client {
         let file = contexts::default_file().ok_or(ContextError::NoPlace)?;
         let known = contexts::read_known(&file)?.contexts.remove(name);
         let known = known.ok_or_else(|| ContextError::Unknown { name: name.into() })?;
-        let Context { ca, cert, key, .. } = &known.context;
+        let seeds = Seeds::new(known.addresses());
+        let Context { ca, cert, key, .. } = known.context;
+        let files = CertificateFiles { ca, cert, key };
         let options = ClientOptions {
-            credentials: Some(Credentials::load_files(ca, cert, key)?),
+            credentials: Some(files.load()?),
             ..ClientOptions::default()
         };
-        Ok(Client::with_seeds(options, Seeds::new(known.addresses())))
+        Ok(Client::with_certificate_files(options, seeds, files))
     }
 
     /// Connects if necessary, and returns the greeting of the node.
@@ -275,13 +304,15 @@ impl Client {
     /// submitted before. Waits while [`IN_FLIGHT_MAX`] writes are unanswered.
     ///
     /// # Errors
-    /// The client was closed, or the command is too large for a request.
+    /// The client was closed, or the command is too large for a request. The first write after
+    /// [`Client::watch`] reads where the watch begins, and can fail as [`Client::read`] does.
     pub async fn submit(&self, command: Command) -> Result<PendingWrite, ClientError> {
         let command = command.encode();
         self.submit_call(Call::Write { command }).await
     }
 
     async fn submit_call(&self, call: Call) -> Result<PendingWrite, ClientError> {
+        self.beginnings.settle(self).await?;
         let permit = self.window.clone().acquire_owned().await;
         let window = permit.map_err(|_| ClientError::Closed)?;
         Ok(PendingWrite {

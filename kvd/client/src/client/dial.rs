@@ -15,6 +15,7 @@ use raft_net::{ConnectError, Credentials, FrameReceiver, FrameSender, connect_cl
 use tokio::net::{UdpSocket, UnixStream};
 use tokio::task::JoinSet;
 
+use super::certificate_files::CertificateFiles;
 use super::error::{Reachability, TOO_MANY_CONNECTIONS};
 use super::link::Link;
 
@@ -72,15 +73,42 @@ pub struct Greeting {
 
 /// The transport over QUIC and admin sockets.
 pub(crate) struct Network {
-    pub(crate) credentials: Mutex<Option<Credentials>>,
-    pub(crate) options: raft_net::ClientOptions,
+    certificate: Mutex<Certificate>,
+    options: raft_net::ClientOptions,
+}
+
+/// What the client presents to a node.
+struct Certificate {
+    credentials: Option<Credentials>,
+    /// Where a renewed one is looked for.
+    files: Option<CertificateFiles>,
 }
 
 impl Network {
-    fn credentials(&self) -> MutexGuard<'_, Option<Credentials>> {
-        // The value is only replaced as a whole, so a panic elsewhere cannot leave it inconsistent.
-        let locked = self.credentials.lock();
+    pub(crate) fn new(
+        credentials: Option<Credentials>,
+        files: Option<CertificateFiles>,
+    ) -> Network {
+        Network {
+            certificate: Mutex::new(Certificate { credentials, files }),
+            options: raft_net::ClientOptions::default(),
+        }
+    }
+
+    fn certificate(&self) -> MutexGuard<'_, Certificate> {
+        // Each change is one assignment, so a panic elsewhere cannot leave the value inconsistent.
+        let locked = self.certificate.lock();
         locked.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The credentials for a new connection.
+    fn newest_credentials(&self) -> Option<Credentials> {
+        let Certificate { credentials, files } = &mut *self.certificate();
+        let present = credentials.as_mut()?;
+        if let Some(renewed) = files.as_ref().and_then(|files| files.renewal_of(present)) {
+            *present = renewed;
+        }
+        Some(present.clone())
     }
 }
 
@@ -90,8 +118,7 @@ impl Dial for Network {
         if let Some(path) = target.address.strip_prefix(SOCKET_PREFIX) {
             return Box::pin(dial_socket(PathBuf::from(path), options.frame_bytes_max));
         }
-        let credentials = self.credentials().clone();
-        match credentials {
+        match self.newest_credentials() {
             Some(credentials) => Box::pin(dial_quic(target, credentials, options)),
             None => Box::pin(async {
                 Err(Reachability::NotTrusted(
@@ -110,7 +137,10 @@ impl Dial for Network {
     }
 
     fn use_credentials(&self, credentials: Credentials) {
-        *self.credentials() = Some(credentials);
+        *self.certificate() = Certificate {
+            credentials: Some(credentials),
+            files: None,
+        };
     }
 }
 

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvd_api::command::HISTORY_VERSION;
 use kvd_api::protocol::{
     HISTORY_PROTOCOL, MemberAddress, Refusal, Request, RequestFrame, Response, ResponseFrame,
 };
@@ -20,6 +21,7 @@ use super::dial::{Dial, Greeting, Target, reach};
 use super::dial_attempts::{DialAttempts, STAGGER};
 use super::error::{Finding, Reachability};
 use super::link::Link;
+use super::pulse::Pulse;
 use super::requests::{Call, CallError, Requests, Step, Ticket};
 use super::seeds::Seeds;
 
@@ -70,6 +72,8 @@ pub(crate) enum EngineRequest {
         timeout: Duration,
         reply: GreetingReply,
     },
+    /// Leave this node: it has given the watches of the client no sign of life.
+    Leave(Target),
     /// Close the link and end the task.
     Close(oneshot::Sender<()>),
 }
@@ -84,6 +88,8 @@ pub(crate) struct EngineOptions {
     pub(crate) cluster: Option<u32>,
     /// Records which nodes answered and who the members are.
     pub(crate) seeds: Seeds,
+    /// The main engine of the client, if this one carries its watches.
+    pub(crate) watches_for: Option<mpsc::WeakUnboundedSender<EngineRequest>>,
 }
 
 struct Connected {
@@ -131,6 +137,8 @@ pub(crate) struct Engine {
     replies: HashMap<Ticket, oneshot::Sender<Reply>>,
     greetings: Vec<(Instant, GreetingReply)>,
     connected: Option<Connected>,
+    /// Only an engine that carries watches has one.
+    pulse: Option<Pulse>,
     tasks: JoinSet<Report>,
     attempts: DialAttempts,
     /// Nothing is sent or dialled before this time.
@@ -155,6 +163,7 @@ impl Engine {
             inbox,
             addresses,
             requests: Requests::new(options.session_name, options.retry_overloaded),
+            pulse: options.watches_for.is_some().then(Pulse::new),
             options,
             replies: HashMap::new(),
             greetings: Vec::new(),
@@ -179,6 +188,7 @@ impl Engine {
             let turn = Instant::now();
             self.expire();
             self.leave_if_time();
+            self.take_pulse();
             self.send();
             self.dial_if_needed();
             let wake = self.next_wake(turn);
@@ -223,6 +233,12 @@ impl Engine {
                 Some(connected) => drop(reply.send(Ok(connected.greeting.clone()))),
                 None => self.greetings.push((Instant::now() + timeout, reply)),
             },
+            EngineRequest::Leave(target) => {
+                let at = self.connected.as_ref().map(|it| &it.target.address);
+                if at == Some(&target.address) {
+                    self.lose_link(Reachability::TimedOut);
+                }
+            }
             EngineRequest::Close(done) => self.closing = Some(done),
         }
     }
@@ -274,7 +290,7 @@ impl Engine {
         connected.patient_until = connected.patient_until.max(now + longest + SILENCE_MAX);
         let mut unknown = Vec::new();
         for frame in frames {
-            // An older node would close the stream.
+            // An older node would close the stream, or call the request malformed.
             match knows(connected.link.protocol, &frame.body) {
                 true => connected.link.send(frame.encode()),
                 false => unknown.push(frame.id),
@@ -301,6 +317,9 @@ impl Engine {
         if let Some(connected) = &mut self.connected {
             connected.last_heard = Instant::now();
             connected.probed = false;
+        }
+        if let Some(pulse) = &mut self.pulse {
+            pulse.note_answer(Instant::now());
         }
         for frame in frames {
             match ResponseFrame::decode(&frame) {
@@ -408,7 +427,41 @@ impl Engine {
         }
     }
 
+    /// Asks a silent node that has watches for a sign of life, and leaves it if there is none.
+    fn take_pulse(&mut self) {
+        let (Some(pulse), Some(connected)) = (&mut self.pulse, &mut self.connected) else {
+            return;
+        };
+        let now = Instant::now();
+        if self.requests.in_flight() == 0 || now < pulse.due(connected.last_heard) {
+            return;
+        }
+        if pulse.asked().is_none() {
+            pulse.note_question(now);
+            return connected.ask_members();
+        }
+        pulse.note_silence();
+        let main = self.options.watches_for.as_ref();
+        if let Some(main) = main.and_then(mpsc::WeakUnboundedSender::upgrade) {
+            // The main engine may have ended.
+            let _ = main.send(EngineRequest::Leave(connected.target.clone()));
+        }
+        self.lose_link(Reachability::TimedOut);
+    }
+
+    /// When to check the port of the node. The silence of a node that has watches means nothing
+    /// until it was asked for a sign of life.
+    fn probe_due(&self) -> Option<Instant> {
+        let connected = self.connected.as_ref().filter(|it| !it.probed)?;
+        let silent_since = match &self.pulse {
+            Some(pulse) => pulse.asked()?,
+            None => connected.last_heard,
+        };
+        Some(silent_since + PROBE_AFTER)
+    }
+
     fn leave_if_time(&mut self) {
+        let probe_due = self.probe_due();
         let Some(connected) = &mut self.connected else {
             return;
         };
@@ -425,7 +478,7 @@ impl Engine {
         let now = Instant::now();
         if now >= connected.patient_until && now >= connected.last_heard + SILENCE_MAX {
             self.lose_link(Reachability::TimedOut);
-        } else if !connected.probed && now >= connected.last_heard + PROBE_AFTER {
+        } else if probe_due.is_some_and(|due| now >= due) {
             connected.probed = true;
             let target = connected.target.clone();
             let refused = self.dial.refused(target.clone());
@@ -533,6 +586,9 @@ impl Engine {
         if self.options.prefer_leader && !leads {
             self.hop_to_leader(&greeting);
         }
+        if let Some(pulse) = &mut self.pulse {
+            pulse.note_new_link();
+        }
         self.connected = Some(Connected {
             link,
             target,
@@ -596,8 +652,9 @@ impl Engine {
                 .patient_until
                 .max(connected.last_heard + SILENCE_MAX);
             wake = wake.min(silent);
-            if !connected.probed {
-                wake = wake.min(connected.last_heard + PROBE_AFTER);
+            let pulse_due = self.pulse.as_ref().map(|it| it.due(connected.last_heard));
+            for due in [self.probe_due(), pulse_due].into_iter().flatten() {
+                wake = wake.min(due);
             }
         }
         wake
@@ -633,6 +690,9 @@ fn knows(protocol: u16, request: &Request) -> bool {
             | Request::KeepLease { .. }
             | Request::Leases { .. }
     );
+    // A command begins with its version.
+    let needs_history = needs_history
+        || matches!(request, Request::Write { command, .. } if command.first() >= Some(&HISTORY_VERSION));
     !needs_history || protocol >= HISTORY_PROTOCOL
 }
 

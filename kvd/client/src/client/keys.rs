@@ -103,6 +103,19 @@ impl Client {
         self.write_checked(Command::strict(transaction)).await
     }
 
+    /// Like [`run_transaction`](Client::run_transaction), but in a session of this name. See
+    /// [`Client::write_named`].
+    ///
+    /// # Errors
+    /// As for [`TransactionBuilder::run`].
+    pub async fn run_named_transaction(
+        &self,
+        transaction: Transaction,
+        name: u128,
+    ) -> Result<CommandResult, ClientError> {
+        checked(self.write_named(transaction.into(), name).await?)
+    }
+
     /// Changes how much history the cluster keeps.
     ///
     /// # Errors
@@ -118,11 +131,14 @@ impl Client {
         &self,
         command: Command,
     ) -> Result<CommandResult, ClientError> {
-        let result = self.write(command).await?;
-        match result.refusal() {
-            Some(refusal) => Err(ClientError::Refused(refusal)),
-            None => Ok(result),
-        }
+        checked(self.write(command).await?)
+    }
+}
+
+fn checked(result: CommandResult) -> Result<CommandResult, ClientError> {
+    match result.refusal() {
+        Some(refusal) => Err(ClientError::Refused(refusal)),
+        None => Ok(result),
     }
 }
 

@@ -7,6 +7,7 @@
 //! ([`if_held`](super::TransactionBuilder::if_held)).
 
 mod keeper;
+mod pause;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -16,13 +17,11 @@ use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::lease::LEASE_TTL_MS_MIN;
 use kvd_api::lock::Participant;
 use kvd_api::protocol::{Consistency, Refusal};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use self::keeper::Keeper;
+use self::pause::Pause;
 use super::{Client, ClientError};
-
-/// Pause before a request is repeated that has failed.
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// How long a participant that gives up waits for the cluster to remove it.
 const LEAVE_MAX: Duration = Duration::from_secs(2);
@@ -103,8 +102,23 @@ impl Client {
         value: impl Into<Bytes>,
         ttl: Duration,
     ) -> Result<Option<Lock>, ClientError> {
-        self.acquire(name, value.into(), ttl, false, std::future::pending())
+        self.try_lock_unless(name, value, ttl, std::future::pending())
             .await
+    }
+
+    /// Like [`try_lock`](Client::try_lock), but gives up as [`lock_unless`](Client::lock_unless)
+    /// does.
+    ///
+    /// # Errors
+    /// As for [`Client::lock`].
+    pub async fn try_lock_unless(
+        &self,
+        name: &str,
+        value: impl Into<Bytes>,
+        ttl: Duration,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<Option<Lock>, ClientError> {
+        self.acquire(name, value.into(), ttl, false, give_up).await
     }
 
     async fn acquire(
@@ -124,7 +138,7 @@ impl Client {
                 queued = &mut queuing => queued?,
                 () = &mut give_up => {
                     // The key may be on its way.
-                    if let Ok(Ok(Some(lock))) = tokio::time::timeout(LEAVE_MAX, queuing).await {
+                    if let Ok(Ok(Some(lock))) = timeout(LEAVE_MAX, queuing).await {
                         lock.leave().await;
                     }
                     return Ok(None);
@@ -148,13 +162,18 @@ impl Client {
 
     /// The key that holds a lock, if anybody does. Its value is the one given to [`Client::lock`].
     ///
+    /// Only a write can tell the lease of a key. While the cluster has no space for one, a key
+    /// counts if it is named after a lease that has keys.
+    ///
     /// # Errors
     /// As for [`Client::read`].
     pub async fn lock_holder(&self, name: &str) -> Result<Option<KeyValue>, ClientError> {
         let (candidates, _) = self.candidates(&format!("{name}/")).await?;
         for (candidate, item) in candidates {
-            if self.takes_part(&candidate).await? {
-                return Ok(Some(item));
+            match self.takes_part(&candidate).await {
+                Ok(true) | Err(ClientError::Refused(Refusal::NoSpace)) => return Ok(Some(item)),
+                Ok(false) => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(None)
@@ -240,6 +259,14 @@ fn is_final(error: &ClientError) -> bool {
 }
 
 impl Lock {
+    /// The lease that a key of the form `NAME/HEX` is named after. Such a key holds a lock, or
+    /// waits for it, if it belongs to this lease.
+    #[must_use]
+    pub fn lease_named_by(key: &[u8]) -> Option<u64> {
+        let slash = key.iter().rposition(|byte| *byte == b'/')?;
+        lease_named(&key[slash + 1..])
+    }
+
     /// The fencing number. Each later holder has a higher one.
     #[must_use]
     pub fn fence(&self) -> u64 {
@@ -270,9 +297,13 @@ impl Lock {
         self.keeper.ends_within(time).await;
     }
 
-    /// Gives up the place. If the cluster does not answer soon, the lease ends by itself.
-    async fn leave(self) {
-        let _ = tokio::time::timeout(LEAVE_MAX, self.release()).await;
+    /// Like [`release`](Lock::release), but waits at most two seconds, for a program that must end.
+    /// Returns whether the lease has ended. Otherwise it ends after its time to live.
+    pub async fn leave(self) -> bool {
+        matches!(
+            timeout(LEAVE_MAX, self.release()).await,
+            Ok(Ok(()) | Err(ClientError::Refused(Refusal::NoSuchLease { .. })))
+        )
     }
 
     /// Releases the lock.
@@ -291,13 +322,18 @@ impl Lock {
         ttl: Duration,
         waits: bool,
     ) -> Result<Place, ClientError> {
+        let mut pause = Pause::new();
         loop {
             let waited = match self.look(prefix).await {
-                // After an outage, the lease is not certain before the next renewal.
-                Ok(Place::First) if self.keeper.lasts_for(ttl / 2).await => {
-                    return Ok(Place::First);
+                Ok(Place::First) => {
+                    self.keeper.hold();
+                    // After an outage, the lease is not certain before the next renewal.
+                    return Ok(match self.keeper.lasts_for(ttl / 2).await {
+                        true => Place::First,
+                        false => Place::Gone,
+                    });
                 }
-                Ok(Place::First | Place::Gone) => return Ok(Place::Gone),
+                Ok(Place::Gone) => return Ok(Place::Gone),
                 looked if !waits => return looked,
                 Ok(Place::Behind(key, revision)) => {
                     let mut watch = self
@@ -312,9 +348,9 @@ impl Lock {
                 Err(error) => Err(error),
             };
             match waited {
-                Ok(()) => {}
+                Ok(()) => pause = Pause::new(),
                 Err(error) if is_final(&error) => return Err(error),
-                Err(_) => sleep(PAUSE).await,
+                Err(_) => pause.wait().await,
             }
         }
     }

@@ -16,8 +16,10 @@ use super::link::Link;
 use super::*;
 
 mod fallbacks;
+mod locks;
 mod nodes;
 mod seeds;
+mod watches;
 
 use nodes::*;
 

@@ -4,6 +4,8 @@
 //! are some. The position belongs to the client, so the next node continues where the last one
 //! stopped: without a gap, and without a repetition.
 
+mod beginnings;
+
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -16,8 +18,11 @@ use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, KeyChange, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Response};
 
+use self::beginnings::Beginning;
 use super::requests::Call;
 use super::{Client, ClientError, ClientOptions, unexpected};
+
+pub(super) use self::beginnings::Beginnings;
 
 /// How long a node may wait for changes before it answers without any.
 const POLL: Duration = Duration::from_secs(30);
@@ -48,8 +53,8 @@ pub struct Revision {
 pub struct Watch {
     client: Client,
     query: WatchQuery,
-    /// The position is known: it was given, or a node has said which revision is the present one.
-    has_begun: bool,
+    /// `None` once the position is known: it was given, or a node has named the present revision.
+    beginning: Option<Beginning>,
     /// Changes that were received. The last revision may be incomplete.
     received: VecDeque<Revision>,
     /// The question that no node has answered yet. Nothing is lost when it is dropped.
@@ -78,6 +83,11 @@ impl std::fmt::Debug for Watch {
 impl Client {
     /// Watches keys: returns every later change in order, all changes of one revision together.
     ///
+    /// The watch sees every write that this client or a clone of it begins after the call. It sees
+    /// the writes of others from the first such write on, or once the first call of
+    /// [`next`](Watch::next) has reached a node. [`from_revision`](Watch::from_revision) gives it
+    /// an exact beginning.
+    ///
     /// ```no_run
     /// # async fn example(client: kvd_client::Client) -> Result<(), kvd_client::ClientError> {
     /// use kvd_client::api::command::KeyRange;
@@ -94,7 +104,7 @@ impl Client {
         Watch {
             client: self.clone(),
             query: WatchQuery::new(range, Position::at(0)),
-            has_begun: false,
+            beginning: Some(self.beginnings.add()),
             received: VecDeque::new(),
             asked: None,
             has_ended: false,
@@ -156,8 +166,9 @@ impl Connections {
             timeout: POLL + owner.options.timeout,
             ..(*owner.options).clone()
         };
+        let (dial, seeds) = (owner.dial.clone(), owner.seeds.clone());
         let new = Connection {
-            client: Client::over(owner.dial.clone(), options, owner.seeds.clone()),
+            client: Client::start(dial, options, seeds, Some(owner.engine.downgrade())),
             counted: Arc::default(),
         };
         all.push(new.clone());
@@ -174,7 +185,7 @@ impl Watch {
     /// Begins with the changes of this revision, which may be in the past.
     pub fn from_revision(mut self, revision: u64) -> Watch {
         self.query.from = Position::at(revision);
-        self.has_begun = true;
+        self.beginning = None;
         self
     }
 
@@ -211,7 +222,7 @@ impl Watch {
             if first.is_some_and(|first| first.revision < position) {
                 return Poll::Ready(Ok(self.received.pop_front()));
             }
-            if self.has_begun && until.is_some_and(|until| position > until) {
+            if self.beginning.is_none() && until.is_some_and(|until| position > until) {
                 return Poll::Ready(Ok(None));
             }
             let asked = match self.asked.take() {
@@ -231,8 +242,8 @@ impl Watch {
     fn ask(&self, until: Option<u64>) -> Answer {
         let client = self.client.clone();
         let query = self.query.clone();
-        if !self.has_begun {
-            return Box::pin(present(client));
+        if let Some(beginning) = &self.beginning {
+            return Box::pin(present(client, beginning.clone()));
         }
         let wait = until.map_or(POLL, |_| PAST_POLL);
         Box::pin(async move {
@@ -251,7 +262,7 @@ impl Watch {
     }
 
     fn take(&mut self, changes: Changes) {
-        self.has_begun = true;
+        self.beginning = None;
         self.query.from = changes.next;
         for change in changes.changes {
             match self.received.back_mut() {
@@ -267,8 +278,13 @@ impl Watch {
 
 /// Where a watch begins that was given no revision. Writes that were acknowledged before are not
 /// changes.
-async fn present(client: Client) -> Result<Changes, ClientError> {
-    let revision = client.newest_revision().await?;
+async fn present(client: Client, beginning: Beginning) -> Result<Changes, ClientError> {
+    let known = match beginning.get() {
+        Some(revision) => *revision,
+        None => client.newest_revision().await?,
+    };
+    // A write may have settled it during the read.
+    let revision = *beginning.get_or_init(|| known);
     Ok(Changes {
         changes: Vec::new(),
         next: Position::at(revision + 1),

@@ -44,6 +44,10 @@ pub fn parse(text: &[u8]) -> Result<Transaction, ParseError> {
                 continue;
             };
             last = number;
+            let takes_prefix = verb.is("get") || verb.is("del");
+            if !takes_prefix && part.iter().any(|word| word.is_quoted_prefix) {
+                return Err(at("only get and del take a prefix".to_owned()));
+            }
             if verb.is("if") {
                 if is_otherwise || !transaction.then.is_empty() {
                     return Err(at("conditions come before the steps".to_owned()));
@@ -126,9 +130,10 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
         value: bytes(value),
         want_previous: false,
     };
+    let is_put = verb.is("put") || verb.is("set");
     let op = match words {
-        [key, value] if verb.is("put") => put(key, value),
-        [key, value, lease] if verb.is("put") => {
+        [key, value] if is_put => put(key, value),
+        [key, value, lease] if is_put => {
             return Ok(Step::PutLeased {
                 key: bytes(key),
                 value: bytes(value),
@@ -137,7 +142,7 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
             });
         }
         // An unset variable in `del $PREFIX*` must not empty the store.
-        [key] if verb.is("del") && key.is("*") => {
+        [key] if verb.is("del") && key.prefix().is_some_and(<[u8]>::is_empty) => {
             return Err("the prefix is empty; del-all deletes all keys".to_owned());
         }
         [] if verb.is("del-all") => Op::Delete {
@@ -166,7 +171,7 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
 }
 
 fn range(key: &Word) -> KeyRange {
-    match key.bytes.strip_suffix(b"*").filter(|_| !key.is_quoted) {
+    match key.prefix() {
         Some(prefix) => KeyRange::Prefix(Bytes::copy_from_slice(prefix)),
         None => KeyRange::Key(bytes(key)),
     }
@@ -229,7 +234,8 @@ fn step_line(step: &Step) -> String {
         KeyRange::Prefix(prefix) if prefix.is_empty() => "*".to_owned(),
         KeyRange::Prefix(prefix) => format!("{}*", words::join(prefix)),
         KeyRange::Key(key) => words::join(key),
-        KeyRange::Between { .. } | KeyRange::All => format!("{range:?}"),
+        KeyRange::All => "*".to_owned(),
+        KeyRange::Between { .. } => format!("{range:?}"),
     };
     let text = match step {
         Step::Op(op) => match op {
@@ -316,6 +322,8 @@ fn step_json(result: &OpResult) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     const TEXT: &str = "if value stock/1 = free\nif held 17\nput stock/1 \"sold out\"\nput s v 7\nincr n -2\ndel tmp/*\nelse\nget stock/1";
@@ -346,11 +354,11 @@ mod tests {
 
     #[test]
     fn a_semicolon_between_spaces_ends_a_line() {
-        let text = "if exists a ; put a \";\" ; else ; get a;";
+        let text = "if exists a ; put a \";\" ; else ; get 'a;'";
         let transaction = parse(text.as_bytes()).unwrap();
         assert_eq!(
             explain(&transaction),
-            "if exists a\nput a \";\"\nelse\nget a;"
+            "if exists a\nput a \";\"\nelse\nget \"a;\""
         );
     }
 
@@ -365,10 +373,29 @@ mod tests {
             ("if size a = 1\nput a 1", 1),
             ("if exists a", 1),
             ("frob a", 1),
+            ("put a 1;", 1),
+            ("del ''*", 1),
+            ("put 'a'* 1", 1),
             ("put a 1\nelse\nelse", 3),
         ] {
             let error = parse(text.as_bytes()).unwrap_err();
             assert_eq!(error.line, line, "{text:?}: {}", error.why);
+        }
+    }
+
+    #[test]
+    fn set_is_another_word_for_put() {
+        assert_eq!(parse(b"set b 2 ; set c 3 7"), parse(b"put b 2 ; put c 3 7"));
+    }
+
+    proptest! {
+        #[test]
+        fn explained_keys_and_prefixes_read_back(key in "[a *;#'\"\\\\\n\u{e4}]{1,4}") {
+            let key = Bytes::from(key);
+            let get = |range| Step::Op(Op::Range(RangeQuery::new(range)));
+            let steps = vec![get(KeyRange::Key(key.clone())), get(KeyRange::Prefix(key))];
+            let transaction = Transaction::new(Vec::new(), steps, Vec::new());
+            prop_assert_eq!(parse(explain(&transaction).as_bytes()), Ok(transaction));
         }
     }
 }

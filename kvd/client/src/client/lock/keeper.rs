@@ -2,16 +2,21 @@
 
 use std::time::Duration;
 
-use kvd_api::command::KeyRange;
-use kvd_api::protocol::Refusal;
+use kvd_api::command::{KeyRange, RangeQuery};
+use kvd_api::protocol::{Consistency, Refusal};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{PAUSE, Participant, is_final};
+use super::pause::{PAUSE_MIN, Pause};
+use super::{Participant, is_final};
 use crate::client::{Client, ClientError};
 
-/// A lock is renewed this often during its time to live.
-const RENEWALS_PER_TTL: u32 = 3;
+/// A holder renews this often during the time to live. The time since its last renewal is missing
+/// from the outage that it survives.
+const HOLDER_RENEWALS_PER_TTL: u32 = 10;
+
+/// A waiter has only its place to lose, and there may be many of them.
+const WAITER_RENEWALS_PER_TTL: u32 = 3;
 
 /// Keeps a participant in place. Dropping it revokes the lease.
 #[derive(Debug)]
@@ -19,31 +24,36 @@ pub(super) struct Keeper {
     /// The lease lasts at least until then, by the clock of this client. `None`: the lease or the
     /// key is gone.
     held_until: watch::Receiver<Option<Instant>>,
-    /// Dropped with the keeper, which ends the task.
-    _owner: watch::Sender<()>,
+    /// Renewals in each time to live. It is dropped with the keeper, which ends the task.
+    renewals: watch::Sender<u32>,
 }
 
 impl Keeper {
     /// `asked`: when the grant of the lease was sent.
     pub(super) fn start(client: Client, own: Participant, ttl: Duration, asked: Instant) -> Keeper {
         let (report, held_until) = watch::channel(Some(asked + ttl));
-        let (owner, mut owned) = watch::channel(());
+        let (renewals, mut owned) = watch::channel(WAITER_RENEWALS_PER_TTL);
         tokio::spawn(async move {
             tokio::select! {
-                () = renew(&client, own.lease, ttl, asked, &report) => {}
+                () = renew(&client, own.lease, ttl, asked, owned.clone(), &report) => {}
                 () = until_gone(&client, &own) => {}
-                _ = owned.changed() => {}
+                () = until_dropped(&mut owned) => {}
             }
             report.send_replace(None);
             // The owner releases the lock itself, or drops the keeper.
-            while owned.changed().await.is_ok() {}
+            until_dropped(&mut owned).await;
             // If this fails, the lease ends by itself.
             let _ = client.revoke_lease(own.lease).await;
         });
         Keeper {
             held_until,
-            _owner: owner,
+            renewals,
         }
+    }
+
+    /// Renews as often as a holder must.
+    pub(super) fn hold(&self) {
+        self.renewals.send_replace(HOLDER_RENEWALS_PER_TTL);
     }
 
     /// Waits until the lease may end within this time, or the key is gone.
@@ -75,51 +85,74 @@ impl Keeper {
     }
 }
 
-/// Renews the lease. Returns when it has ended.
+async fn until_dropped(renewals: &mut watch::Receiver<u32>) {
+    while renewals.changed().await.is_ok() {}
+}
+
+/// Renews the lease. Returns when it has ended, or the keeper was dropped.
 async fn renew(
     client: &Client,
     lease: u64,
     ttl: Duration,
-    granted: Instant,
+    mut renewed: Instant,
+    mut renewals: watch::Receiver<u32>,
     report: &watch::Sender<Option<Instant>>,
 ) {
-    let mut next = granted + ttl / RENEWALS_PER_TTL;
     loop {
-        sleep_until(next).await;
+        let due = renewed + ttl / *renewals.borrow_and_update();
+        match timeout_at(due, renewals.changed()).await {
+            Ok(Ok(())) => continue,
+            Ok(Err(_dropped)) => return,
+            Err(_due) => {}
+        }
         // The cluster counts from a later moment, so it never frees the lock earlier.
         let asked = Instant::now();
-        next = match client.keep_lease(lease).await {
+        match client.keep_lease(lease).await {
             Ok(ttl) => {
                 report.send_replace(Some(asked + ttl));
-                asked + ttl / RENEWALS_PER_TTL
+                renewed = asked;
             }
             Err(ClientError::Refused(Refusal::NoSuchLease { .. }) | ClientError::Closed) => return,
-            Err(_) => Instant::now() + PAUSE,
-        };
+            // This pause does not grow, because the lease is running out.
+            Err(_) => sleep(PAUSE_MIN).await,
+        }
     }
 }
 
 /// Returns when the key was deleted, or was taken out of its lease.
 async fn until_gone(client: &Client, own: &Participant) {
     let mut seen = own.fence;
+    let mut pause = Pause::new();
     loop {
         let range = KeyRange::Key(own.key.clone());
         let change = client.watch(range).from_revision(seen + 1).next().await;
         match &change {
             Ok(revision) if revision.changes.iter().any(|it| it.now.is_none()) => return,
-            Ok(_) => {}
+            Ok(_) => pause = Pause::new(),
             // The history may be gone, or the node may have too many watchers.
-            Err(ClientError::Refused(_)) => sleep(PAUSE).await,
+            Err(ClientError::Refused(_)) => pause.wait().await,
             Err(_) => {
-                sleep(PAUSE).await;
+                sleep(PAUSE_MIN).await;
                 continue;
             }
         }
-        match client.confirm(own).await {
+        match check(client, own, seen).await {
             Ok(Some(revision)) => seen = revision,
             Ok(None) => return,
             Err(error) if is_final(&error) => return,
-            Err(_) => sleep(PAUSE).await,
+            Err(_) => pause.wait().await,
         }
+    }
+}
+
+/// The newest revision, if the participant still exists. It did at the revision `seen`, so a read is
+/// enough unless its key was written since.
+async fn check(client: &Client, own: &Participant, seen: u64) -> Result<Option<u64>, ClientError> {
+    let query = RangeQuery::key(own.key.clone());
+    let read = client.read(query, Consistency::Linearizable).await?.result;
+    match read.items.first() {
+        None => Ok(None),
+        Some(item) if item.mod_revision <= seen => Ok(Some(read.revision)),
+        Some(_) => client.confirm(own).await,
     }
 }

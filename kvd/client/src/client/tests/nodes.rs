@@ -21,6 +21,10 @@ pub(super) struct Seen {
     pub(super) dialled: Vec<String>,
     pub(super) writes: Vec<(String, SessionRef, u64, u64)>,
     pub(super) requests: usize,
+    /// Requests for the members.
+    pub(super) pulses: usize,
+    /// This node answers nothing.
+    pub(super) dead: Option<&'static str>,
 }
 
 /// A cluster of scripted nodes. The address of a node is its name.
@@ -29,9 +33,12 @@ pub(super) struct Nodes {
     /// The members that replaced those in the greeting.
     pub(super) later: Option<Vec<String>>,
     pub(super) leader: Option<usize>,
+    pub(super) protocol: u16,
     pub(super) unreachable: BTreeMap<String, Reachability>,
     /// The time that a connection to a node takes.
     pub(super) delays: BTreeMap<String, Duration>,
+    /// The time that a scripted answer takes. Later answers wait behind it.
+    pub(super) answer_time: Duration,
     pub(super) seen: Arc<Mutex<Seen>>,
     pub(super) script: Arc<Script>,
 }
@@ -44,8 +51,10 @@ pub(super) fn nodes(
         names: names.iter().map(|name| (*name).to_owned()).collect(),
         later: None,
         leader: Some(0),
+        protocol: 1,
         unreachable: BTreeMap::new(),
         delays: BTreeMap::new(),
+        answer_time: Duration::ZERO,
         seen: Arc::default(),
         script: Arc::new(script),
     }
@@ -54,6 +63,12 @@ pub(super) fn nodes(
 impl Nodes {
     pub(super) fn without(mut self, name: &str, found: Reachability) -> Nodes {
         self.unreachable.insert(name.to_owned(), found);
+        self
+    }
+
+    /// Lets the nodes know leases and watches.
+    pub(super) fn with_history(mut self) -> Nodes {
+        self.protocol = kvd_api::protocol::HISTORY_PROTOCOL;
         self
     }
 
@@ -86,7 +101,7 @@ impl Nodes {
 
     pub(super) fn hello(&self, name: &str) -> Response {
         Response::Hello {
-            version: 1,
+            version: self.protocol,
             node: name.to_owned(),
             node_id: self.id_of(name),
             cluster: 1,
@@ -173,13 +188,19 @@ pub(super) async fn serve(nodes: Arc<Nodes>, name: String, stream: tokio::io::Du
     let mut sender = FrameSender::new(write, FRAME_BYTES_MAX);
     while let Ok(Some(frame)) = receiver.recv().await {
         let request = RequestFrame::decode(&frame).unwrap();
-        let act = if matches!(request.body, Request::Hello { .. }) {
+        let act = if nodes.seen.lock().unwrap().dead == Some(&name) {
+            Act::Nothing
+        } else if matches!(request.body, Request::Hello { .. }) {
             Act::Answer(nodes.hello(&name))
         } else if request.body == Request::Status {
             Act::Answer(nodes.status(&name))
         } else if request.body == Request::Members {
+            nodes.seen.lock().unwrap().pulses += 1;
             Act::Answer(nodes.members())
         } else {
+            if !nodes.answer_time.is_zero() {
+                tokio::time::sleep(nodes.answer_time).await;
+            }
             play(&nodes, &name, &request)
         };
         let answers = match act {

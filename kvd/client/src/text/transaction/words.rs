@@ -5,18 +5,28 @@
 pub(super) struct Word {
     pub(super) bytes: Vec<u8>,
     pub(super) is_quoted: bool,
+    /// A star follows the closing quote, as in `"two words"*`. It is not among the bytes.
+    pub(super) is_quoted_prefix: bool,
 }
 
 impl Word {
     pub(super) fn is(&self, text: &str) -> bool {
         !self.is_quoted && self.bytes == text.as_bytes()
     }
+
+    /// The prefix that the word stands for, if it ends with a star outside of quotes.
+    pub(super) fn prefix(&self) -> Option<&[u8]> {
+        match self.is_quoted {
+            true => self.is_quoted_prefix.then_some(&self.bytes),
+            false => self.bytes.strip_suffix(b"*"),
+        }
+    }
 }
 
 /// The words of a line, up to a comment.
 ///
 /// # Errors
-/// Says what is wrong with a quoted word.
+/// Says what is wrong with a word.
 pub(super) fn split(line: &[u8]) -> Result<Vec<Word>, String> {
     let mut words = Vec::new();
     let mut rest = line;
@@ -34,11 +44,20 @@ pub(super) fn split(line: &[u8]) -> Result<Vec<Word>, String> {
             }
         };
         let is_quoted = matches!(rest[0], b'"' | b'\'');
+        // Nobody can tell whether `put a 1;` is meant to store the semicolon.
+        if !is_quoted && word.len() > 1 && word.ends_with(b";") {
+            let word = join(&word);
+            return Err(format!(
+                "write a space before a ; that ends a step, or quotes around {word}"
+            ));
+        }
+        let is_quoted_prefix = is_quoted && rest.get(used) == Some(&b'*');
         words.push(Word {
             bytes: word,
             is_quoted,
+            is_quoted_prefix,
         });
-        rest = &rest[used..];
+        rest = &rest[used + usize::from(is_quoted_prefix)..];
         if rest.first().is_some_and(|byte| !byte.is_ascii_whitespace()) {
             return Err("a space is missing after a quoted word".to_owned());
         }
@@ -100,7 +119,7 @@ fn split_at_quotes(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 pub(super) fn join(bytes: &[u8]) -> String {
     let text = crate::text::escape::escape(bytes);
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"'#*\\=<>!".contains(byte);
-    match !bytes.is_empty() && bytes != b";" && bytes.iter().all(is_plain) {
+    match !bytes.is_empty() && !bytes.ends_with(b";") && bytes.iter().all(is_plain) {
         true => text,
         false => format!("\"{}\"", text.replace('"', "\\\"")),
     }

@@ -1,0 +1,103 @@
+//! Tests what a lock asks of the nodes, and when.
+
+use kvd_api::command::KeyValue;
+use kvd_api::lease::LeaseInfo;
+use tokio::time::{sleep, timeout};
+
+use super::*;
+
+const TTL: Duration = Duration::from_secs(10);
+const LEASE: u64 = 7;
+
+/// A cluster in which the key of [`LEASE`] is the only participant of the lock `a`.
+fn held(request: &RequestFrame) -> Act {
+    let (revision, ttl_ms) = (1, 10_000);
+    Act::Answer(match &request.body {
+        Request::Write { .. } => Response::Written {
+            session: 100,
+            result: CommandResult {
+                revision,
+                succeeded: true,
+                results: vec![OpResult::LeaseGranted { id: LEASE, ttl_ms }],
+            },
+        },
+        Request::Read { .. } => Response::Range {
+            result: RangeResult {
+                items: vec![KeyValue {
+                    key: "a/7".into(),
+                    value: "me".into(),
+                    create_revision: revision,
+                    mod_revision: revision,
+                    version: 1,
+                }],
+                revision,
+                ..RangeResult::default()
+            },
+            applied: 1,
+            local: false,
+        },
+        Request::KeepLease { .. } => Response::LeaseKept { ttl_ms },
+        Request::Leases { .. } => Response::Leases {
+            leases: vec![LeaseInfo::new(LEASE, ttl_ms, ttl_ms, 1)],
+            more: false,
+        },
+        _ => return Act::Nothing,
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn holder_has_most_of_its_lease_left_whenever_an_outage_begins() {
+    for tenths in 0..40 {
+        let nodes = nodes(&["n1"], |_, request, _| held(request)).with_history();
+        let (client, seen) = nodes.client(&["n1"], |_| {});
+        let lock = client.lock("a", "me", TTL).await.unwrap();
+        sleep(Duration::from_millis(100) * tenths).await;
+        seen.lock().unwrap().dead = Some("n1");
+        assert!(
+            timeout(TTL * 8 / 10, lock.lost()).await.is_err(),
+            "{tenths}"
+        );
+        assert!(timeout(TTL * 3 / 10, lock.lost()).await.is_ok(), "{tenths}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn holder_whose_watch_is_refused_asks_seldom_and_writes_nothing() {
+    let script = |_: &str, request: &RequestFrame, _: &mut Seen| match request.body {
+        Request::Watch { .. } => refuse(Refusal::Overloaded {
+            what: "watchers".into(),
+            limit: 1,
+        }),
+        _ => held(request),
+    };
+    let nodes = nodes(&["n1"], script).with_history();
+    let (client, seen) = nodes.client(&["n1"], |_| {});
+    let lock = client.lock("a", "me", TTL).await.unwrap();
+    assert!(timeout(TTL * 6, lock.lost()).await.is_err());
+    let seen = seen.lock().unwrap();
+    assert_eq!(seen.writes.len(), 2, "the lease and the key");
+    // 60 renewals, and a watch and a read every two seconds.
+    assert!(seen.requests < 140, "{} requests", seen.requests);
+}
+
+#[tokio::test(start_paused = true)]
+async fn holder_is_found_while_the_disks_are_full() {
+    let script = |_: &str, request: &RequestFrame, _: &mut Seen| match request.body {
+        Request::Write { .. } => refuse(Refusal::NoSpace),
+        _ => held(request),
+    };
+    let nodes = nodes(&["n1"], script).with_history();
+    let (client, _) = nodes.client(&["n1"], |_| {});
+    assert_eq!(client.lock_holder("a").await.unwrap().unwrap().value, "me");
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_knows_no_leases_is_named() {
+    let (client, seen) = nodes(&["n1"], |_, request, _| done(request)).client(&["n1"], |_| {});
+    let older = "n1".to_owned();
+    let refused = ClientError::Refused(Refusal::OlderMembers { older });
+    assert_eq!(client.grant_lease(TTL).await, Err(refused));
+    client.write(put("a")).await.unwrap();
+    let seen = seen.lock().unwrap();
+    assert!(matches!(seen.writes[..], [(_, _, 2, 2)]), "no gap is left");
+}
