@@ -50,6 +50,15 @@ pub fn commands_of_examples() -> Vec<Typed> {
         .collect()
 }
 
+/// The blocks of code in this language on a page in `docs`, in order.
+#[must_use]
+pub fn code_blocks(file: &str, language: &str) -> Vec<String> {
+    let text = read(file);
+    let blocks = text.split("```").skip(1).step_by(2);
+    let blocks = blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n'));
+    blocks.map(str::to_owned).collect()
+}
+
 fn read(file: &str) -> String {
     let page = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../docs")

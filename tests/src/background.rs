@@ -1,0 +1,123 @@
+//! Runs a program in the background, and reads its output line by line.
+
+use std::io::{BufRead as _, BufReader, Read};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::wait::{PATIENCE, wait_for};
+
+/// A running program. It is killed when this is dropped.
+pub struct Background {
+    child: Child,
+    lines: Receiver<String>,
+    notes: Receiver<String>,
+}
+
+impl Background {
+    /// Starts a program with an empty standard input.
+    ///
+    /// # Panics
+    /// It cannot be started.
+    #[must_use]
+    pub fn start(command: Command) -> Background {
+        Background::with_output(command, Stdio::piped())
+    }
+
+    /// Like [`start`](Background::start), with this standard output.
+    ///
+    /// # Panics
+    /// It cannot be started.
+    #[must_use]
+    pub fn with_output(mut command: Command, output: impl Into<Stdio>) -> Background {
+        command
+            .stdin(Stdio::null())
+            .stdout(output)
+            .stderr(Stdio::piped());
+        let mut child = command.spawn().expect("the program starts");
+        Background {
+            lines: lines_of(child.stdout.take()),
+            notes: lines_of(child.stderr.take()),
+            child,
+        }
+    }
+
+    /// Waits for the next line of its standard output.
+    ///
+    /// # Panics
+    /// None comes within a minute.
+    #[track_caller]
+    #[must_use]
+    pub fn line(&self) -> String {
+        match self.lines.recv_timeout(PATIENCE) {
+            Ok(line) => line,
+            Err(error) => panic!("{error}: {:?}", Vec::from_iter(self.notes.try_iter())),
+        }
+    }
+
+    /// Waits for a line of its standard error that contains this text.
+    ///
+    /// # Panics
+    /// None comes within a minute.
+    #[track_caller]
+    pub fn wait_for_note(&self, text: &str) {
+        wait_for(text, PATIENCE, || {
+            self.notes.try_iter().find(|line| line.contains(text))
+        });
+    }
+
+    /// Sends it a signal, unless its end was seen.
+    ///
+    /// # Panics
+    /// The system refuses that.
+    pub fn send(&mut self, signal: Signal) {
+        if self.status().is_none() {
+            kill_process(Pid::from_child(&self.child), signal).expect("our child");
+        }
+    }
+
+    /// How it has ended, if it has.
+    ///
+    /// # Panics
+    /// The system does not tell.
+    pub fn status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("our child")
+    }
+
+    /// Waits for its end, and returns its exit code; `None` if a signal has ended it.
+    ///
+    /// # Panics
+    /// It does not end within a minute.
+    #[track_caller]
+    pub fn end(&mut self) -> Option<i32> {
+        wait_for("the program's end", PATIENCE, || self.status()).code()
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Whether the process with this id runs.
+///
+/// # Panics
+/// The text is no id.
+#[must_use]
+pub fn is_running(id: &str) -> bool {
+    let id: u32 = id.trim().parse().expect("the id of a process");
+    std::fs::read_to_string(format!("/proc/{id}/stat")).is_ok_and(|it| !it.contains(") Z "))
+}
+
+fn lines_of(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
+    let (tell, lines) = channel();
+    if let Some(pipe) = pipe {
+        let mut read = BufReader::new(pipe).lines().map_while(Result::ok);
+        std::thread::spawn(move || read.try_for_each(|line| tell.send(line)));
+    }
+    lines
+}
