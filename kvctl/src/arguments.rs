@@ -34,11 +34,18 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("nodes", &["member"]),
 ];
 
-/// Parses a command line, whose first word is the program's name.
-pub(crate) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
+/// Parses a command line, whose first word is the program's name. `warn` is told if the line may
+/// not do what it seems to.
+pub(crate) fn parse(
+    words: impl IntoIterator<Item = OsString>,
+    warn: impl FnOnce(&str),
+) -> Result<Cli, clap::Error> {
     let mut root = Cli::command();
     root.build();
     let sorted = sort(&root, words);
+    if let Some(warning) = &sorted.warning {
+        warn(warning);
+    }
     let matches = Cli::command()
         .try_get_matches_from(sorted.words)
         .map_err(|mut error| {
@@ -61,6 +68,7 @@ struct Sorted {
     words: Vec<OsString>,
     /// Commands to suggest for an unknown one.
     suggestions: Vec<&'static str>,
+    warning: Option<String>,
 }
 
 fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
@@ -70,7 +78,12 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
     let mut values: Vec<OsString> = Vec::new();
     let mut suggestions = Vec::new();
     let mut words = words.peekable();
+    // The values before any `--`, and the words after the second value that are no values.
+    let (mut bare_values, mut taken) = (0, Vec::new());
     while let Some(word) = words.next() {
+        if bare_values > 1 && (word == "--" || kind(&word, command) != Kind::Value) {
+            taken.push(word.display().to_string());
+        }
         if word == "--" {
             values.extend(words.by_ref());
             break;
@@ -79,6 +92,7 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
             Kind::Value => {
                 if !values.is_empty() || !command.has_subcommands() {
                     values.push(word);
+                    bare_values += 1;
                     continue;
                 }
                 if let Some(verb) = command.find_subcommand(&word) {
@@ -95,6 +109,8 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
             Kind::Option | Kind::Unknown => head.push(word),
         }
     }
+    let program = values.get(1).filter(|_| bare_values > 1);
+    let warning = program.and_then(|program| about_bare_command(command, program, &taken));
     if !values.is_empty() {
         head.push("--".into());
         head.extend(values);
@@ -102,6 +118,23 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
     Sorted {
         words: head,
         suggestions,
+        warning,
+    }
+}
+
+/// The warning about a command that `lock` or `watch` is given without `--`. `kvctl` takes these of
+/// its words for itself.
+fn about_bare_command(verb: &Command, program: &OsStr, taken: &[String]) -> Option<String> {
+    let (verb, program) = (verb.get_name(), program.display());
+    match (verb, taken) {
+        ("lock" | "watch", [_, ..]) => Some(format!(
+            "kvctl takes {} for itself, not for {program}; write -- before the command",
+            taken.join(", ")
+        )),
+        ("watch", []) => Some(format!(
+            "{program} is run as a command, not watched as a key; write -- before a command"
+        )),
+        _ => None,
     }
 }
 

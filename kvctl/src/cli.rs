@@ -336,6 +336,9 @@ pub(crate) struct DelArgs {
     /// Delete all keys that begin with KEY; asks for confirmation on a terminal.
     #[arg(long)]
     pub(crate) prefix: bool,
+    /// Delete only while the lock with this fencing number is held; see kvctl lock.
+    #[arg(long, value_name = "N")]
+    pub(crate) fence: Option<u64>,
     /// Delete nothing; print how many keys would be deleted.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -446,6 +449,9 @@ pub(crate) struct ImportArgs {
 
 /// `export`
 #[derive(Debug, Args)]
+#[command(
+    after_help = "The keys of locks and elections are left out. Other keys are printed without their leases."
+)]
 pub(crate) struct ExportArgs {
     /// Only keys with this prefix.
     pub(crate) prefix: Option<OsString>,
@@ -805,7 +811,9 @@ mod tests {
         for example in examples {
             // What follows is for the shell.
             let typed = example.split(" > ").next().unwrap_or_default();
-            let parsed = crate::arguments::parse(typed.split(' ').map(OsString::from));
+            let parsed = crate::arguments::parse(typed.split(' ').map(OsString::from), |warning| {
+                panic!("{example}: {warning}");
+            });
             assert!(parsed.is_ok(), "{example}: {parsed:?}");
         }
     }

@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::Consistency as WireConsistency;
-use kvd_client::client::{Client, ClientOptions, Seeds};
+use kvd_client::client::{CertificateFiles, Client, ClientOptions, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
 use raft_net::{CredentialError, Credentials};
 
@@ -26,6 +26,8 @@ pub(crate) struct Session {
     pub(crate) options: ClientOptions,
     /// The addresses of the context, if the cluster is reached by a context.
     seeds: Seeds,
+    /// Where the credentials of the options come from.
+    files: Option<CertificateFiles>,
     pub(crate) consistency: WireConsistency,
     pub(crate) printer: Printer,
     pub(crate) no_input: bool,
@@ -56,6 +58,7 @@ impl Session {
         let Target {
             mut options,
             seeds,
+            files,
             origin,
         } = target;
         // A local read with `--endpoints` must be answered by one of these nodes.
@@ -68,6 +71,7 @@ impl Session {
         Ok(Session {
             options,
             seeds,
+            files,
             consistency,
             printer,
             no_input: global.no_input,
@@ -81,7 +85,19 @@ impl Session {
 
     /// A client for the cluster, with other options.
     pub(crate) fn client_with(&self, options: ClientOptions) -> Client {
-        Client::with_seeds(options, self.seeds.clone())
+        self.client_at(options, self.seeds.clone())
+    }
+
+    /// A client for the cluster that knows only the endpoints of the options.
+    pub(crate) fn client_without_seeds(&self, options: ClientOptions) -> Client {
+        self.client_at(options, Seeds::default())
+    }
+
+    fn client_at(&self, options: ClientOptions, seeds: Seeds) -> Client {
+        match self.files.clone() {
+            Some(files) => Client::with_certificate_files(options, seeds, files),
+            None => Client::with_seeds(options, seeds),
+        }
     }
 
     /// A client that sends requests only to the named node, or to any node without a name.
@@ -101,7 +117,7 @@ impl Session {
             return Err(Fault::usage(format!("there is no node {name}"))
                 .with_known(format!("the members are {}", names.join(", "))));
         };
-        Ok(Client::new(ClientOptions {
+        Ok(self.client_without_seeds(ClientOptions {
             endpoints: vec![member.address.clone()],
             pinned: true,
             ..self.options.clone()
@@ -138,6 +154,7 @@ fn read_contexts() -> Result<KnownContexts, Fault> {
 struct Target {
     options: ClientOptions,
     seeds: Seeds,
+    files: Option<CertificateFiles>,
     /// The context in which the members are stored after the command.
     origin: Option<Origin>,
 }
@@ -169,6 +186,7 @@ fn target(global: &Global, socket: Option<&Path>) -> Result<Target, Fault> {
         return Ok(Target {
             options: client_options(global, endpoints, None)?,
             seeds: Seeds::default(),
+            files: None,
             origin: None,
         });
     }
@@ -184,12 +202,15 @@ fn target_at(
     seeds: Seeds,
     context: Option<NamedContext<'_>>,
 ) -> Result<Target, Fault> {
-    let credentials = credentials(global, context.map(|(_, known)| &known.context))?;
+    let files = files(global, context.map(|(_, known)| &known.context))?;
+    let credentials = files.as_ref().map(CertificateFiles::load).transpose();
+    let credentials = credentials.map_err(credential_fault)?;
     check_endpoints(&seeds.addresses(), credentials.as_ref())?;
     Ok(Target {
         options: client_options(global, endpoints.to_vec(), credentials)?,
         origin: context.and_then(|context| origin(global, context, &seeds)),
         seeds,
+        files,
     })
 }
 
@@ -255,13 +276,6 @@ pub(crate) fn check_endpoints(
     Ok(())
 }
 
-/// Paths of the user's certificate files.
-pub(crate) struct CertificateFiles {
-    pub(crate) ca: PathBuf,
-    pub(crate) cert: PathBuf,
-    pub(crate) key: PathBuf,
-}
-
 /// Certificate files from flags; files that are not given come from the context.
 fn files(global: &Global, context: Option<&Context>) -> Result<Option<CertificateFiles>, Fault> {
     let pick = |flag: &Option<PathBuf>, of_context: fn(&Context) -> &PathBuf| {
@@ -278,14 +292,6 @@ fn files(global: &Global, context: Option<&Context>) -> Result<Option<Certificat
         (None, None, None) => Ok(None),
         _ => Err(Fault::usage("--cert, --key and --ca belong together")),
     }
-}
-
-fn credentials(global: &Global, context: Option<&Context>) -> Result<Option<Credentials>, Fault> {
-    let Some(files) = files(global, context)? else {
-        return Ok(None);
-    };
-    let loaded = Credentials::load_files(&files.ca, &files.cert, &files.key);
-    loaded.map(Some).map_err(credential_fault)
 }
 
 /// The certificate files of this user.

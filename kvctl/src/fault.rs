@@ -53,6 +53,12 @@ impl Fault {
         self
     }
 
+    /// The message of a failure that the command outlasts. `next` says what it does about it.
+    pub(crate) fn as_note(&self, next: &str) -> String {
+        let known = self.known.iter().map(|line| format!("\n  {line}"));
+        format!("note: {}; {next}{}", self.what, known.collect::<String>())
+    }
+
     /// The message as it is printed.
     pub(crate) fn render(&self, colour: bool) -> String {
         let (red, cyan, off) = if colour {
@@ -190,6 +196,9 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
         }
         Refusal::Unsupported => {
             fault.with_help("kvctl and kvd are of different versions (kvctl version, kvctl status)")
+        }
+        Refusal::OlderMembers { .. } => {
+            fault.with_help("kvctl status shows the versions of all members")
         }
         Refusal::SequenceReused => {
             fault.with_help("this --request-id was used for another command; use a new one")

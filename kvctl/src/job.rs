@@ -4,28 +4,32 @@
 //! group may also hold the caller of `kvctl`, so it is never signalled as a whole. Instead `kvctl`
 //! adopts the orphans of the command, and signals its own descendants in the session.
 
+mod processes;
+mod spawn;
+pub(crate) mod tied;
+
 use std::ffi::OsString;
+use std::fmt;
 use std::io;
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpid, getppid, kill_process, set_child_subreaper,
-    set_parent_process_death_signal, wait,
+    Pid, Signal, WaitOptions, getpgid, getpgrp, getpid, kill_process, set_child_subreaper,
+    test_kill_process, wait,
 };
 use tokio::signal::unix::{self, SignalKind};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
+use self::processes::{descendants, is_zombie_of_another};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::signals::listen_for;
 
-/// The first argument with which `kvctl` starts itself in order to become the command.
-const BECOME: &str = "--become-job-of";
-
-/// How often a job that is told to end is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// The first and the longest time between two looks at a job that is ending. Each look reads all of
+/// `/proc`. The end of a child causes one at once, so these only find what changes without that.
+const LOOK_MIN: Duration = Duration::from_millis(10);
+const LOOK_MAX: Duration = Duration::from_secs(1);
 
 /// A running command.
 pub(crate) struct Job {
@@ -34,37 +38,49 @@ pub(crate) struct Job {
     /// Children from before the job, such as the `tee` of `kvctl lock ... > >(tee log)`.
     inherited: Vec<Pid>,
     child_ended: unix::Signal,
+    /// The time until the next look.
+    look_after: Duration,
 }
 
+/// Processes of a job that go on, because they belong to another user.
+pub(crate) struct Unstoppable(Vec<Pid>);
+
 impl Job {
-    pub(crate) fn start(command: &[OsString], variable: (&str, String)) -> Result<Job, Fault> {
-        let fault = |error: io::Error| {
-            Fault::new(
-                ExitCode::Internal,
-                format!("cannot start the command: {error}"),
-            )
+    /// Starts a command with additional variables. Without `input`, it reads that of `kvctl`.
+    pub(crate) fn start(
+        command: &[OsString],
+        variables: &[(&str, OsString)],
+        input: Option<OwnedFd>,
+    ) -> io::Result<Job> {
+        let child_ended = unix::signal(SignalKind::child())?;
+        set_child_subreaper(Some(getpid()))?;
+        let inherited = match reap(|_, _| {}) {
+            true => descendants(&[]),
+            false => Vec::new(),
         };
-        let child_ended = listen_for(SignalKind::child())?;
-        set_child_subreaper(Some(getpid())).map_err(|error| fault(error.into()))?;
-        let inherited = descendants(&[]);
-        // This path also works after an upgrade has replaced the program.
-        let mut own = Command::new("/proc/self/exe");
-        own.args([BECOME, &std::process::id().to_string()])
-            .args(command);
-        let child = own.env(variable.0, variable.1).spawn().map_err(fault)?;
         Ok(Job {
-            command: Pid::from_child(&child),
+            command: spawn::spawn(command, variables, input)?,
             code: None,
             inherited,
             child_ended,
+            look_after: LOOK_MIN,
         })
     }
 
-    /// Waits for the command itself, and returns its exit code as a shell shows it.
+    /// The exit code of the command as a shell shows it, if it has ended.
+    pub(crate) fn code(&mut self) -> Option<u8> {
+        reap(|process, code| {
+            if process == self.command {
+                self.code.get_or_insert(code);
+            }
+        });
+        self.code
+    }
+
+    /// Waits for the command itself, and returns its [code](Job::code).
     pub(crate) async fn wait(&mut self) -> u8 {
         loop {
-            self.reap();
-            if let Some(code) = self.code {
+            if let Some(code) = self.code() {
                 return code;
             }
             self.child_ended.recv().await;
@@ -73,131 +89,96 @@ impl Job {
 
     /// Waits until the processes that the command has left behind have ended too.
     pub(crate) async fn wait_for_all(&mut self) {
-        self.wait().await;
-        while !descendants(&self.inherited).is_empty() {
-            sleep(LOOK_EVERY).await;
-            self.reap();
+        while !self.left().is_empty() {
+            self.wait_for_next_look(LOOK_MAX).await;
+        }
+    }
+
+    /// Gives Ctrl-C to a command that the terminal does not reach: one that has made a process
+    /// group of its own, as `timeout` does.
+    pub(crate) fn pass_on_ctrl_c(&mut self) {
+        if self.code().is_none() && getpgid(Some(self.command)) != Ok(getpgrp()) {
+            send(&[self.command], Signal::INT);
         }
     }
 
     /// Sends TERM to all processes of the job, and KILL to those that are left after `grace`.
-    /// Returns when none is left.
-    pub(crate) async fn stop(&mut self, grace: Duration) {
+    /// Returns when none is left that `kvctl` may signal.
+    pub(crate) async fn stop(&mut self, grace: Duration) -> Result<(), Unstoppable> {
         let deadline = Instant::now() + grace;
-        let mut signal = Some(Signal::TERM);
-        loop {
-            self.reap();
-            let mut left = descendants(&self.inherited);
-            if self.code.is_none() && !left.contains(&self.command) {
-                left.push(self.command);
+        let mut left = self.left();
+        send(&left, Signal::TERM);
+        while !left.is_empty() && Instant::now() < deadline {
+            self.wait_for_next_look(deadline - Instant::now()).await;
+            left = self.left();
+        }
+        self.look_after = LOOK_MIN;
+        while !left.is_empty() {
+            send(&left, Signal::KILL);
+            left.retain(|process| !is_zombie_of_another(*process));
+            if !left.is_empty() && left.iter().all(|process| is_foreign(*process)) {
+                return Err(Unstoppable(left));
             }
-            if left.is_empty() {
-                return;
-            }
-            let is_late = Instant::now() >= deadline;
-            if let Some(signal) = signal.take().or(is_late.then_some(Signal::KILL)) {
-                for process in left {
-                    // It may have ended, or belong to another user: then it is waited for.
-                    let _ = kill_process(process, signal);
-                }
-            }
-            sleep(LOOK_EVERY).await;
+            self.wait_for_next_look(LOOK_MAX).await;
+            left = self.left();
+        }
+        Ok(())
+    }
+
+    fn left(&mut self) -> Vec<Pid> {
+        let has_ended = self.code().is_some();
+        let mut left = descendants(&self.inherited);
+        if !has_ended && !left.contains(&self.command) {
+            left.push(self.command);
+        }
+        left
+    }
+
+    async fn wait_for_next_look(&mut self, at_most: Duration) {
+        let time = self.look_after.min(at_most);
+        if timeout(time, self.child_ended.recv()).await.is_err() {
+            self.look_after = (self.look_after * 2).min(LOOK_MAX);
         }
     }
+}
 
-    fn reap(&mut self) {
-        while let Ok(Some((process, status))) = wait(WaitOptions::NOHANG) {
-            if process == self.command {
-                let code = status
-                    .exit_status()
-                    .or(status.terminating_signal().map(|it| 128 + it));
-                self.code = Some(code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1));
-            }
-        }
+impl fmt::Display for Unstoppable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ids: Vec<String> = self.0.iter().map(Pid::to_string).collect();
+        write!(f, "processes of another user go on: {}", ids.join(", "))
     }
 }
 
-/// If this process was started by [`Job::start`], becomes the command, which then dies with `kvctl`.
-/// A process can only ask for that itself.
-pub(crate) fn become_command_if_asked() {
-    let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let [flag, parent, program, arguments @ ..] = &words[..] else {
-        return;
-    };
-    if flag != BECOME {
-        return;
+impl From<Unstoppable> for Fault {
+    fn from(unstoppable: Unstoppable) -> Fault {
+        Fault::new(ExitCode::Internal, "the command could not be stopped").with_known(unstoppable)
     }
-    let error = match set_parent_process_death_signal(Some(Signal::KILL)) {
-        Err(error) => error.into(),
-        Ok(()) if *parent != *Pid::as_raw(getppid()).to_string() => {
-            io::Error::other("kvctl has ended")
-        }
-        Ok(()) => Command::new(program).args(arguments).exec(),
-    };
-    let fault = Fault::usage(format!("{}: {error}", program.display()));
-    crate::output::write_stderr(&fault.render(false));
-    // The codes of a shell.
-    std::process::exit(if error.kind() == io::ErrorKind::NotFound {
-        127
-    } else {
-        126
-    });
 }
 
-/// Whether a terminal sends Ctrl-C to the job too.
-pub(crate) fn is_in_foreground() -> bool {
-    Stat::read("self").is_some_and(|own| own.foreground == own.group)
-}
-
-/// The descendants of this process in its session, without these and their descendants.
-fn descendants(except: &[Pid]) -> Vec<Pid> {
-    let names = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let all: Vec<(i32, Stat)> = names
-        .filter_map(|entry| {
-            let name = entry.file_name().into_string().ok()?;
-            Some((name.parse().ok()?, Stat::read(&name)?))
-        })
-        .collect();
-    // This is 0 in a container whose session began outside.
-    let session = Stat::read("self").map(|own| own.session);
-    let mut parents = vec![getpid().as_raw_pid()];
-    let mut found = Vec::new();
-    while let Some(parent) = parents.pop() {
-        // A process that has left the session, as a daemon does, takes its children along.
-        for (id, _) in all
-            .iter()
-            .filter(|(_, it)| it.parent == parent && Some(it.session) == session)
-        {
-            if let Some(process) = Pid::from_raw(*id).filter(|it| !except.contains(it)) {
-                parents.push(*id);
-                found.push(process);
-            }
-        }
+/// Collects the children that have ended, with their exit codes. Returns whether others are left.
+fn reap(mut take: impl FnMut(Pid, u8)) -> bool {
+    loop {
+        let (process, status) = match wait(WaitOptions::NOHANG) {
+            Ok(Some(ended)) => ended,
+            Ok(None) => return true,
+            Err(_no_children) => return false,
+        };
+        let of_signal = status.terminating_signal().map(|number| 128 + number);
+        let code = status.exit_status().or(of_signal);
+        take(
+            process,
+            code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1),
+        );
     }
-    found
 }
 
-/// Parts of `/proc/PID/stat`.
-struct Stat {
-    parent: i32,
-    group: i32,
-    session: i32,
-    /// The process group in the foreground of its terminal.
-    foreground: i32,
-}
-
-impl Stat {
-    fn read(process: &str) -> Option<Stat> {
-        let bytes = std::fs::read(format!("/proc/{process}/stat")).ok()?;
-        // The name of the program stands in parentheses, and may contain anything.
-        let text = String::from_utf8_lossy(&bytes);
-        let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
-        let number = |at: usize| fields.get(at)?.parse().ok();
-        Some(Stat {
-            parent: number(1)?,
-            group: number(2)?,
-            session: number(3)?,
-            foreground: number(5)?,
-        })
+fn send(processes: &[Pid], signal: Signal) {
+    for process in processes {
+        // It may have ended, or belong to another user. The next look shows that.
+        let _ = kill_process(*process, signal);
     }
+}
+
+fn is_foreign(process: Pid) -> bool {
+    test_kill_process(process) == Err(Errno::PERM)
 }

@@ -24,9 +24,9 @@ use crate::memory::Memory;
 use crate::output::Printer;
 
 fn main() -> std::process::ExitCode {
-    job::become_command_if_asked();
+    job::tied::become_command_if_asked();
     complete::answer_shell();
-    let cli = match arguments::parse(std::env::args_os()) {
+    let cli = match arguments::parse(std::env::args_os(), warn) {
         Ok(cli) => cli,
         // This also prints help and version.
         Err(error) => error.exit(),
@@ -46,6 +46,11 @@ fn main() -> std::process::ExitCode {
     };
     memory.store(&printer);
     code.into()
+}
+
+/// `--quiet` does not suppress this: it may be the very word that the warning is about.
+fn warn(text: &str) {
+    output::write_stderr(&format!("warning: {text}\n"));
 }
 
 /// Runs the command on this thread and prints its output.

@@ -129,6 +129,19 @@ impl Printer {
         write(&self.render(view, io::stdout().is_terminal()))
     }
 
+    /// Like [`print`](Printer::print), for a command that goes on. A reader that does not read holds
+    /// up only this future, so the command still hears signals and renews its lease.
+    pub(crate) fn print_live(
+        &self,
+        view: &dyn View,
+    ) -> impl Future<Output = Result<(), Fault>> + use<> {
+        let bytes = self.render(view, io::stdout().is_terminal());
+        async move {
+            let written = tokio::task::spawn_blocking(move || write(&bytes)).await;
+            written.expect("writing does not panic")
+        }
+    }
+
     /// Prints a note to standard error, unless `--quiet` is given.
     pub(crate) fn note(&self, text: impl std::fmt::Display) {
         if !self.quiet {

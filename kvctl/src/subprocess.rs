@@ -6,8 +6,10 @@ use std::process::Command;
 
 use clap::CommandFactory as _;
 use clap::parser::ValueSource;
+use rustix::process::Signal;
 
 use crate::cli::Cli;
+use crate::job::tied;
 
 /// Global options as environment variables, so that the options of a command override them.
 #[derive(Clone, Debug, Default)]
@@ -34,10 +36,11 @@ impl Inherited {
         self
     }
 
-    /// This program, without arguments.
+    /// This program, without arguments. It gets TERM when this process ends.
     pub(crate) fn kvctl(&self) -> io::Result<Command> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.envs(self.0.iter().cloned());
+        let words = tied::command(Signal::TERM, &[std::env::current_exe()?.into()]);
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).envs(self.0.iter().cloned());
         Ok(command)
     }
 }

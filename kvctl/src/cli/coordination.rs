@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 
-use super::parse_duration;
+use super::{parse_duration, parse_request_id};
 
 /// `watch`
 #[derive(Debug, Args)]
@@ -150,23 +150,27 @@ pub(crate) struct TxnArgs {
     /// Run nothing; print how the transaction was understood.
     #[arg(long)]
     pub(crate) explain: bool,
+    /// An id for this transaction: repeating the command with the same id within a minute has no
+    /// further effect, and prints the first result.
+    #[arg(long, value_name = "ID", value_parser = parse_request_id)]
+    pub(crate) request_id: Option<u128>,
 }
 
 /// The text form of a transaction.
-pub(crate) const TXN_HELP: &str = r#"One condition or step a line; # begins a comment. The steps run if all conditions hold, those after else if
-one does not. All changes are made together, or none.
+pub(crate) const TXN_HELP: &str = r#"One condition or step a line; # begins a comment, and a ; between spaces ends a line too. The steps run if all conditions hold, those after else if one does not. All changes are made together, or none.
 
-  if value KEY = VALUE        also: version, created, modified, lease; != < >
+  if value KEY = VALUE        also != < >; all are false if KEY is absent
+  if version KEY = N          also created, modified, lease; 0 if KEY is absent
   if exists KEY               if absent KEY
   if held FENCE               the lock with this fencing number is still held
-  put KEY VALUE [LEASE]       incr KEY [BY]
+  put KEY VALUE [LEASE]       set is the same
+  incr KEY [BY]
   del KEY                     del KEY*           all keys with this prefix
   get KEY                     get KEY*
   del-all                     deletes all keys; del * is refused
   else
 
-A word with spaces or # stands in quotes: "two words". In double quotes \n \t \" \\ \xNN are escapes, in single
-quotes nothing is. To end a prefix with a star of its own, quote it: "KEY*" is one key.
+A word stands in quotes if it has spaces, begins with # or ends with ;. In double quotes \n \t \" \\ \xNN are escapes, in single quotes nothing is. "KEY*" is one key, and "two words"* is a prefix.
 
   printf 'if value stock/1 = free\nput stock/1 sold\nelse\nget stock/1\n' | kvctl txn"#;
 

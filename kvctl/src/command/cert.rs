@@ -10,13 +10,14 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
+use kvd_client::client::CertificateFiles;
 use raft_net::Identity;
 use raft_net::pki::read_certificate;
 
 use super::Answer;
 use super::authorities::Authorities;
 use crate::cli::{CertVerb, Global};
-use crate::connect::{CertificateFiles, Session};
+use crate::connect::Session;
 use crate::fault::Fault;
 use crate::memory::Memory;
 

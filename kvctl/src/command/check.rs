@@ -19,6 +19,7 @@ use crate::cli::CheckVerb;
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::{View, record};
+use crate::signals::Signals;
 
 /// All keys that a check writes begin with this. They are removed at the end.
 const PREFIX: &str = "kvctl-check/";
@@ -44,8 +45,10 @@ pub(super) async fn run(verb: CheckVerb, session: &Session) -> Result<Answer, Fa
         CheckVerb::Net => net(session).await,
         CheckVerb::Disk => disk(&client, session).await,
         CheckVerb::Data => data(&client, session).await,
-        CheckVerb::Perf(load) => perf::run(&client, &load).await,
-        CheckVerb::Linearizable(load) => linearizable::run(&client, &load, session).await,
+        CheckVerb::Perf(load) => with_cleaning(&client, perf::run(&client, &load)).await,
+        CheckVerb::Linearizable(load) => {
+            with_cleaning(&client, linearizable::run(&client, &load, session)).await
+        }
     };
     client.close().await;
     let checked = Checked(results?);
@@ -53,6 +56,21 @@ pub(super) async fn run(verb: CheckVerb, session: &Session) -> Result<Answer, Fa
         true => Answer::done(checked),
         false => Answer::no(checked),
     })
+}
+
+/// Runs a check that writes keys. They are removed also if a signal ends it.
+async fn with_cleaning(
+    client: &Client,
+    check: impl Future<Output = Result<Vec<Checking>, Fault>>,
+) -> Result<Vec<Checking>, Fault> {
+    let mut signals = Signals::listen()?;
+    match signals.interrupt(check).await {
+        Ok(checked) => checked,
+        Err(signal) => {
+            clean(client).await?;
+            Err(Fault::new(signal.exit_code(), "interrupted"))
+        }
+    }
 }
 
 /// The result for a node, or for the whole cluster.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd_api::protocol::Consistency;
+use kvd_api::transaction::{Condition, Step, Transaction};
 use kvd_client::client::Client;
 use serde_json::json;
 
@@ -34,7 +35,7 @@ pub(super) async fn run(
             let question = format!("Remove {} from cluster {cluster}?", keys_of(count));
             confirm(&question, global)?;
         }
-        remove(&client, &ranges, args.prefix, session).await
+        remove(&client, &ranges, args.prefix, args.fence, session).await
     };
     let removed = removed.await;
     client.close().await;
@@ -86,6 +87,7 @@ async fn remove(
     client: &Client,
     ranges: &[KeyRange],
     by_prefix: bool,
+    fence: Option<u64>,
     session: &Session,
 ) -> Result<Answer, Fault> {
     let what = match (by_prefix, ranges.len()) {
@@ -95,7 +97,11 @@ async fn remove(
     let cluster = name_cluster(client, &session.printer, &what).await?;
     let (mut count, mut revision) = (0, 0);
     for ranges in ranges.chunks(RANGES_PER_WRITE) {
-        let result = client.write(removal(ranges)).await?;
+        let result = client.write(removal(ranges, fence)).await?;
+        if let Some(fence) = fence.filter(|_| !result.succeeded) {
+            return Err(Fault::no(format!("the lock {fence} is not held any more"))
+                .with_known(format!("{} removed", keys_of(count))));
+        }
         revision = result.revision;
         count += result.results.iter().map(removed).sum::<u64>();
     }
@@ -105,15 +111,22 @@ async fn remove(
     }))
 }
 
-fn removal(ranges: &[KeyRange]) -> Command {
+fn removal(ranges: &[KeyRange], fence: Option<u64>) -> Command {
     let steps = ranges.iter().map(|range| Op::Delete {
         range: range.clone(),
         want_previous: false,
     });
-    Command::Txn(Txn {
-        then: steps.collect(),
-        ..Txn::default()
-    })
+    match fence {
+        Some(fence) => {
+            let steps = steps.map(Step::Op).collect();
+            Transaction::new(vec![Condition::Held { fence }], steps, Vec::new()).into()
+        }
+        // Every release knows this command.
+        None => Command::Txn(Txn {
+            then: steps.collect(),
+            ..Txn::default()
+        }),
+    }
 }
 
 fn removed(result: &OpResult) -> u64 {

@@ -12,6 +12,7 @@ use crate::cli::{EventsArgs, Format};
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::Printer;
+use crate::signals::Signals;
 
 /// Pause between two questions with `--follow`.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -24,18 +25,20 @@ pub(super) async fn run(
     let window = Window::last(args.since);
     if args.follow {
         let session = session?;
+        let mut signals = Signals::listen()?;
         let client = session.client();
-        let followed = follow(&client, &session, &args, window).await;
+        let following = follow(&client, &session, &args, window);
+        let followed = signals.interrupt(following).await.unwrap_or(Ok(()));
         client.close().await;
         return followed.map(|()| Answer::printed());
     }
     let story = collect(session, printer, &args.source, window).await?;
-    print(&story, printer)?;
+    print(&story, printer).await?;
     Ok(Answer::printed())
 }
 
-fn print(story: &Story, printer: &Printer) -> Result<(), Fault> {
-    printer.print(&Events(story))?;
+async fn print(story: &Story, printer: &Printer) -> Result<(), Fault> {
+    printer.print_live(&Events(story)).await?;
     for note in &story.notes {
         printer.note(format_args!("note: {note}"));
     }
@@ -65,7 +68,7 @@ async fn follow(
                 return Err(Fault::usage(error));
             }
         }
-        print(&news.story, &printer)?;
+        print(&news.story, &printer).await?;
         tokio::time::sleep(PAUSE).await;
         survey = client.cluster_status().await;
     }

@@ -1,11 +1,14 @@
 //! `kvctl export`: prints many keys, page by page as they arrive.
 
+mod leased;
+
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_client::client::Client;
 use serde_json::json;
 
+use self::leased::Leased;
 use super::{Answer, argument, trace_local_read, warn_mixed_pages};
 use crate::cli::{ExportArgs, FileFormat, Format};
 use crate::connect::Session;
@@ -60,12 +63,18 @@ async fn export(
     }
     let mut pages = client.pages(query, session.consistency, None);
     let mut is_first = true;
+    let mut leased = Leased::default();
     while let Some(page) = pages.next().await? {
         if std::mem::take(&mut is_first) {
             warn_mixed_pages(&pages, &session.printer);
             trace_local_read(&page, &session.printer);
+            // The leases of all keys of this state were granted by now.
+            leased = Leased::read(client, session.consistency).await?;
         }
         for item in &page.result.items {
+            if leased.is_left_out(client, &item.key).await? {
+                continue;
+            }
             if layout == Layout::Json && count > 0 {
                 put(&mut out, b",")?;
             }
@@ -77,6 +86,7 @@ async fn export(
         put(&mut out, b"]}\n")?;
     }
     out.flush().map_err(|error| output_fault(&error))?;
+    leased.tell(&session.printer);
     Ok(count)
 }
 

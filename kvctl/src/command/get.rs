@@ -21,7 +21,7 @@ pub(super) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Faul
     let query = RangeQuery {
         keys_only: args.keys,
         count_only: args.count,
-        ..RangeQuery::new(range(&key, args.prefix, args.range))
+        ..RangeQuery::new(range(&key, args.prefix, args.range)?)
     };
     let client = session.reader(args.node.as_deref()).await?;
     let answer = match args.rev {
@@ -47,14 +47,20 @@ pub(super) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Faul
     Ok(Answer::done(Items { answer, fields }))
 }
 
-pub(super) fn range(key: &Bytes, prefix: bool, end: Option<OsString>) -> KeyRange {
-    match end {
-        Some(end) => KeyRange::Between {
-            start: key.clone(),
-            end: argument(end),
-        },
-        None if prefix => KeyRange::Prefix(key.clone()),
-        None => KeyRange::Key(key.clone()),
+pub(super) fn range(key: &Bytes, prefix: bool, end: Option<OsString>) -> Result<KeyRange, Fault> {
+    let start = key.clone();
+    match end.map(argument) {
+        Some(end) if end <= start => {
+            let (start, end) = (shown(&start), shown(&end));
+            Err(
+                Fault::usage(format!("the range from '{start}' to '{end}' is empty")).with_help(
+                    "--range takes the key after the last one, which must be greater than KEY",
+                ),
+            )
+        }
+        Some(end) => Ok(KeyRange::Between { start, end }),
+        None if prefix => Ok(KeyRange::Prefix(start)),
+        None => Ok(KeyRange::Key(start)),
     }
 }
 

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use kvd_api::lease::LeaseInfo;
+use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError};
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::status::table;
 use super::{Answer, name_cluster};
@@ -12,18 +14,24 @@ use crate::cli::LeaseVerb;
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::{Sentence, View, record};
+use crate::signals::Signals;
 
 /// A lease is renewed this often during its time to live.
 const RENEWALS_PER_TTL: u32 = 3;
+
+/// Pause before a renewal is repeated that has failed.
+const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(verb: LeaseVerb, session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
     let answer = match verb {
         LeaseVerb::Grant { ttl } => grant(&client, ttl).await,
-        LeaseVerb::KeepAlive { id, once } => tokio::select! {
-            kept = keep_alive(&client, id, once, session) => kept,
-            _ = tokio::signal::ctrl_c() => Ok(Answer::printed()),
-        },
+        LeaseVerb::KeepAlive { id, once: true } => keep_once(&client, id, session).await,
+        LeaseVerb::KeepAlive { id, .. } => {
+            let mut signals = Signals::listen()?;
+            let failed = signals.interrupt(keep_alive(&client, id, session)).await;
+            failed.map_or(Ok(Answer::printed()), Err)
+        }
         LeaseVerb::Revoke { id, dry_run: true } => preview_revoke(&client, id).await,
         LeaseVerb::Revoke { id, .. } => revoke(&client, id, session).await,
         LeaseVerb::List => list(&client).await,
@@ -43,34 +51,42 @@ async fn grant(client: &Client, ttl: Duration) -> Result<Answer, Fault> {
     }))
 }
 
-async fn keep_alive(
-    client: &Client,
-    id: u64,
-    once: bool,
-    session: &Session,
-) -> Result<Answer, Fault> {
+async fn keep_once(client: &Client, id: u64, session: &Session) -> Result<Answer, Fault> {
+    let ttl = client.keep_lease(id).await?;
+    let text = format!("lease {id} lasts {} more", humantime::format_duration(ttl));
+    let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    let facts = json!({ "id": id, "ttl_ms": ttl_ms });
+    Ok(Answer::confirmed(
+        Sentence { text, facts },
+        &session.printer,
+    ))
+}
+
+/// Renews a lease until that cannot succeed any more.
+async fn keep_alive(client: &Client, id: u64, session: &Session) -> Fault {
+    let mut is_told = false;
     loop {
-        let ttl = match client.keep_lease(id).await {
-            Ok(ttl) => ttl,
-            Err(error @ (ClientError::NoQuorum { .. } | ClientError::Unreachable(_))) if !once => {
-                // The lease does not end while the cluster has no leader.
-                session
-                    .printer
-                    .note(format_args!("note: {error}; trying again"));
-                continue;
+        let asked = Instant::now();
+        match client.keep_lease(id).await {
+            Ok(ttl) => {
+                is_told = false;
+                sleep_until(asked + ttl / RENEWALS_PER_TTL).await;
             }
-            Err(error) => return Err(error.into()),
-        };
-        if once {
-            let text = format!("lease {id} lasts {} more", humantime::format_duration(ttl));
-            let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-            let facts = json!({ "id": id, "ttl_ms": ttl_ms });
-            return Ok(Answer::confirmed(
-                Sentence { text, facts },
-                &session.printer,
-            ));
+            // The lease does not end while the cluster can accept no renewal.
+            Err(
+                error @ (ClientError::NoQuorum { .. }
+                | ClientError::Unreachable(_)
+                | ClientError::Refused(Refusal::NoSpace | Refusal::Overloaded { .. })),
+            ) => {
+                if !std::mem::replace(&mut is_told, true) {
+                    session
+                        .printer
+                        .note(Fault::from(error).as_note("trying again"));
+                }
+                sleep(PAUSE).await;
+            }
+            Err(error) => return error.into(),
         }
-        tokio::time::sleep(ttl / RENEWALS_PER_TTL).await;
     }
 }
 
@@ -93,13 +109,17 @@ async fn preview_revoke(client: &Client, id: u64) -> Result<Answer, Fault> {
 }
 
 async fn list(client: &Client) -> Result<Answer, Fault> {
+    Ok(Answer::done(Leases(all_leases(client).await?)))
+}
+
+pub(super) async fn all_leases(client: &Client) -> Result<Vec<LeaseInfo>, ClientError> {
     let mut all: Vec<LeaseInfo> = Vec::new();
     loop {
         let after = all.last().map_or(0, |lease| lease.id);
         let (leases, more) = client.leases(after, 0).await?;
         all.extend(leases);
         if !more {
-            return Ok(Answer::done(Leases(all)));
+            return Ok(all);
         }
     }
 }

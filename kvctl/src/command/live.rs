@@ -8,56 +8,37 @@ mod picture;
 mod rate;
 mod screen;
 
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use super::Answer;
 use crate::cli::TopArgs;
 use crate::connect::Session;
-use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::output_fault;
+use crate::signals::Signals;
 use look::{Look, Watcher};
 use picture::Picture;
 use screen::{Input, Screen};
 
 pub(super) async fn run(args: TopArgs, session: &Session) -> Result<Answer, Fault> {
+    let mut signals = Signals::listen()?;
     let is_screen = session.printer.is_screen();
     let mut watcher = Watcher::new(session, args, is_screen);
     let (looks, mut arrived) = mpsc::channel(1);
     let task = tokio::spawn(async move { watcher.run(&looks).await });
-    let shown = tokio::select! {
-        shown = async {
-            match is_screen {
-                true => on_screen(session, &mut arrived).await,
-                false => in_blocks(session, &mut arrived).await,
-            }
-        } => shown,
-        ended = end() => ended,
+    let shown = match is_screen {
+        true => signals.interrupt(on_screen(session, &mut arrived)).await,
+        false => signals.interrupt(in_blocks(session, &mut arrived)).await,
     };
     task.abort();
-    shown.map(|()| Answer::printed())
-}
-
-/// Returns when the user or the system ends this program with a signal.
-async fn end() -> Result<(), Fault> {
-    let open = |kind| signal(kind).map_err(|error| Fault::new(ExitCode::Internal, error));
-    let mut interrupt = open(SignalKind::interrupt())?;
-    let mut terminate = open(SignalKind::terminate())?;
-    let mut hangup = open(SignalKind::hangup())?;
-    tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
-        _ = hangup.recv() => {}
-    }
-    Ok(())
+    shown.unwrap_or(Ok(())).map(|()| Answer::printed())
 }
 
 type Looks = mpsc::Receiver<Result<Look, Fault>>;
 
 async fn in_blocks(session: &Session, looks: &mut Looks) -> Result<(), Fault> {
     while let Some(look) = looks.recv().await {
-        session.printer.print(&look?)?;
+        session.printer.print_live(&look?).await?;
     }
     Ok(())
 }

@@ -7,21 +7,21 @@ use kvd_api::lease::LEASE_TTL_MS_MIN;
 use kvd_client::client::{Client, ClientError, Lock};
 use rustix::process::Signal;
 use serde_json::json;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Answer, argument, shown};
 use crate::cli::{ElectArgs, LockArgs};
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::job::{Job, is_in_foreground};
+use crate::job::{Job, Unstoppable, tied};
 use crate::output::Sentence;
 use crate::signals::Signals;
 
-/// Time for killed processes to end before the lease can.
-const KILL_TIME: Duration = Duration::from_millis(100);
-/// How long a release may take. After that the lock is free after its time to live.
-const RELEASE_MAX: Duration = Duration::from_secs(2);
+/// Killed processes get this time to end before the lease can, or this part of the time to live if
+/// that is more.
+const KILL_TIME_MIN: Duration = Duration::from_millis(100);
+const KILL_TIMES_PER_TTL: u32 = 20;
 /// Pause before the cluster is asked again after an outage.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -37,9 +37,13 @@ pub(super) async fn lock(
     ran
 }
 
-/// Renewals come after a third of the time to live, and need time themselves.
+fn ttl(args: &LockArgs) -> Duration {
+    args.ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN))
+}
+
+/// A new holder is certain of half of the time to live. The grace and the time to kill must fit in.
 fn grace(args: &LockArgs) -> Result<Duration, Fault> {
-    let ttl = args.ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN));
+    let ttl = ttl(args);
     let most = ttl * 2 / 5;
     match args.grace {
         Some(grace) if grace > most => {
@@ -61,38 +65,44 @@ async fn lock_and_run(
     session: &Session,
 ) -> Result<Answer, Fault> {
     let mut signals = Signals::listen()?;
+    let deadline = Instant::now() + session.options.timeout;
+    match signals.interrupt(client.connect()).await {
+        Ok(reached) => drop(reached?),
+        Err(signal) => return Ok(ended(signal.exit_code())),
+    }
     let mut signal = None;
-    let (name, holder) = (&args.name, Bytes::from(this_process()));
-    let lock = if args.no_wait {
+    let give_up = async {
         tokio::select! {
-            biased;
-            next = signals.next() => {
-                signal = Some(next);
-                None
-            }
-            lock = client.try_lock(name, holder, args.ttl) => lock?,
+            next = signals.next() => signal = Some(next),
+            () = sleep_until(deadline), if has_timeout && !args.no_wait => {}
         }
-    } else {
-        let give_up = async {
-            tokio::select! {
-                next = signals.next() => signal = Some(next),
-                () = sleep(session.options.timeout), if has_timeout => {}
-            }
-        };
-        wait(client, name, holder, args.ttl, give_up, session).await?
+    };
+    let (name, holder) = (&args.name, Bytes::from(this_process()));
+    let lock = match args.no_wait {
+        true => {
+            client
+                .try_lock_unless(name, holder, args.ttl, give_up)
+                .await?
+        }
+        false => wait(client, name, holder, args.ttl, give_up, session).await?,
     };
     let Some(lock) = lock else {
-        return match signal {
-            Some(signal) => Ok(ended(u8::try_from(128 + signal.as_raw()).unwrap_or(1))),
-            None => Err(not_free(client, args, session).await),
+        let why = match signal {
+            Some(signal) => Err(signal),
+            None => signals.interrupt(not_free(client, args, session)).await,
+        };
+        return match why {
+            Ok(fault) => Err(fault),
+            Err(signal) => Ok(ended(signal.exit_code())),
         };
     };
-    let ran = run_locked(&lock, args, grace, &mut signals).await;
-    release(lock, session).await;
+    let ran = run_locked(&lock, args, grace, &mut signals, session).await;
+    leave(lock, session).await;
     ran
 }
 
-/// Waits for a lock, also through outages, until `give_up` completes.
+/// Waits for a lock, also through outages, until `give_up` completes. The caller has reached the
+/// cluster before, because a wrong address would look like an endless outage.
 async fn wait(
     client: &Client,
     name: &str,
@@ -116,7 +126,7 @@ async fn wait(
                 if !std::mem::replace(&mut is_told, true) {
                     session
                         .printer
-                        .note(format_args!("note: {error}; trying again"));
+                        .note(Fault::from(error).as_note("trying again"));
                 }
             }
             ended => return ended,
@@ -128,11 +138,10 @@ async fn wait(
 }
 
 /// Lets others go on at once.
-async fn release(lock: Lock, session: &Session) {
-    match timeout(RELEASE_MAX, lock.release()).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => session.printer.trace(format_args!("not released: {error}")),
-        Err(_) => session.printer.trace("not released: no answer in time"),
+async fn leave(lock: Lock, session: &Session) {
+    if !lock.leave().await {
+        let note = "note: the cluster has not confirmed the release; the lock is free after --ttl";
+        session.printer.note(note);
     }
 }
 
@@ -158,14 +167,25 @@ async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault 
     .with_help(help)
 }
 
-/// Runs the command until it ends or must stop. All its processes have ended when this returns.
+/// Runs the command until it ends or must stop. All its processes that `kvctl` may signal have
+/// ended when this returns.
 async fn run_locked(
     lock: &Lock,
     args: &LockArgs,
     grace: Duration,
     signals: &mut Signals,
+    session: &Session,
 ) -> Result<Answer, Fault> {
-    let mut job = Job::start(&args.command, ("KVD_LOCK_FENCE", lock.fence().to_string()))?;
+    // A command that ends with `kvctl` must not get the time to do any more work.
+    let command = tied::command(Signal::KILL, &args.command);
+    let fence = ("KVD_LOCK_FENCE", lock.fence().to_string().into());
+    let mut job = Job::start(&command, &[fence], None).map_err(|error| {
+        Fault::new(
+            ExitCode::Internal,
+            format!("cannot start the command: {error}"),
+        )
+    })?;
+    let notice = grace + KILL_TIME_MIN.max(ttl(args) / KILL_TIMES_PER_TTL);
     let is_lost = loop {
         tokio::select! {
             biased;
@@ -173,35 +193,46 @@ async fn run_locked(
                 // Output may still be on its way, as in `pg_dump > >(gzip >file)`.
                 tokio::select! {
                     _ = timeout(grace, job.wait_for_all()) => {}
-                    () = lock.lost_within(grace + KILL_TIME) => {}
+                    () = lock.lost_within(notice) => {}
+                    _ = signals.next() => {}
                 }
                 break false;
             }
-            () = lock.lost_within(grace + KILL_TIME) => break true,
-            signal = signals.next() => {
-                // A terminal sends Ctrl-C to the command too, which decides when to end.
-                if signal != Signal::INT || !is_in_foreground() {
-                    break false;
-                }
+            () = lock.lost_within(notice) => break true,
+            signal = signals.next() => match signal.is_ctrl_c {
+                // The command decides when to end.
+                true => job.pass_on_ctrl_c(),
+                false => break false,
             }
         }
     };
-    job.stop(grace).await;
+    let stopped = job.stop(grace).await;
     if is_lost {
-        return Err(Fault::new(
-            ExitCode::Unknown,
-            "the lock was lost, and the command was stopped",
-        )
-        .with_known("the cluster did not confirm the lock in time, or somebody deleted it"));
+        return Err(lost(stopped));
     }
-    Ok(ended(job.wait().await))
+    if let Err(unstoppable) = stopped {
+        if job.code().is_none() {
+            return Err(unstoppable.into());
+        }
+        session.printer.note(format_args!("note: {unstoppable}"));
+    }
+    Ok(ended(ExitCode::Command(job.wait().await)))
 }
 
-fn ended(code: u8) -> Answer {
-    Answer {
-        view: None,
-        code: ExitCode::Command(code),
-    }
+fn lost(stopped: Result<(), Unstoppable>) -> Fault {
+    let command = match stopped {
+        Ok(()) => "the command was stopped".to_owned(),
+        Err(unstoppable) => unstoppable.to_string(),
+    };
+    Fault::new(
+        ExitCode::Unknown,
+        format!("the lock was lost, and {command}"),
+    )
+    .with_known("the cluster did not confirm the lock in time, or somebody deleted it")
+}
+
+fn ended(code: ExitCode) -> Answer {
+    Answer { view: None, code }
 }
 
 /// Who holds the lock, for others to read.
@@ -242,21 +273,32 @@ async fn lead(
     session: &Session,
 ) -> Result<(), Fault> {
     let mut signals = Signals::listen()?;
+    match signals.interrupt(client.connect()).await {
+        Ok(reached) => drop(reached?),
+        Err(_signal) => return Ok(()),
+    }
     let give_up = async { _ = signals.next().await };
     let Some(lock) = wait(client, name, value, ttl, give_up, session).await? else {
         return Ok(());
     };
-    session.printer.print(&Sentence {
+    let announced = session.printer.print_live(&Sentence {
         text: format!("leads {name}, fencing number {}", lock.fence()),
         facts: json!({ "leads": name, "fence": lock.fence() }),
-    })?;
-    tokio::select! {
-        () = lock.lost() => {}
-        _ = signals.next() => return Ok(lock.release().await?),
-    }
-    Err(Fault::new(
+    });
+    let left = tokio::select! {
+        // The end of this program tells its caller, so nothing may delay it.
+        () = lock.lost() => return Err(leads_no_more(name)),
+        Err(fault) = announced => Err(fault),
+        _ = signals.next() => Ok(()),
+    };
+    leave(lock, session).await;
+    left
+}
+
+fn leads_no_more(name: &str) -> Fault {
+    Fault::new(
         ExitCode::Unknown,
         format!("this client leads {name} no more"),
     )
-    .with_known("the cluster did not confirm it in time, or somebody deleted the key"))
+    .with_known("the cluster did not confirm it in time, or somebody deleted the key")
 }

@@ -49,8 +49,9 @@ pub(super) async fn measure(
             timeout: session.options.timeout.min(ANSWER_TIME_MAX),
             ..session.options.clone()
         };
+        let client = session.client_without_seeds(options);
         tasks.spawn(async move {
-            let found = ping(&report, options, count).await;
+            let found = ping(&report, client, count).await;
             Node {
                 name,
                 report,
@@ -63,11 +64,10 @@ pub(super) async fn measure(
     Ok(nodes)
 }
 
-async fn ping(report: &NodeReport, options: ClientOptions, count: u32) -> Result<Times, String> {
+async fn ping(report: &NodeReport, client: Client, count: u32) -> Result<Times, String> {
     if let Err(found) = &report.status {
         return Err(found.to_string());
     }
-    let client = Client::new(options);
     let mut times = Times::default();
     let connected = client.connect().await.map_err(|error| error.to_string());
     if connected.is_ok() {

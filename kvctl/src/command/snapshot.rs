@@ -15,6 +15,7 @@ use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::output::{View, record};
+use crate::signals::Signals;
 
 pub(super) async fn save(
     file: PathBuf,
@@ -22,22 +23,22 @@ pub(super) async fn save(
     force: bool,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    let client = session.reader(node).await?;
+    let mut signals = Signals::listen()?;
+    let interrupted =
+        |_| Fault::new(ExitCode::Cancelled, "interrupted").with_known(NOTHING_WRITTEN);
+    let reached = signals.interrupt(session.reader(node)).await;
+    let client = reached.map_err(interrupted)??;
     let bar = progress_bar(session.printer.quiet);
     let tell = |progress: Progress| {
         bar.set_length(progress.keys_total);
         bar.set_position(progress.keys);
         bar.set_message(format!("{}", indicatif::BinaryBytes(progress.bytes)));
     };
-    let saved = tokio::select! {
-        saved = backup::save(&client, session.consistency, &file, force, tell) => Some(saved),
-        // Dropping the future removes the partial file.
-        _ = tokio::signal::ctrl_c() => None,
-    };
+    let saving = backup::save(&client, session.consistency, &file, force, tell);
+    // Dropping the future removes the partial file.
+    let saved = signals.interrupt(saving).await;
     bar.finish_and_clear();
-    let Some(saved) = saved else {
-        return Err(Fault::new(ExitCode::Cancelled, "interrupted").with_known(NOTHING_WRITTEN));
-    };
+    let saved = saved.map_err(interrupted)?;
     client.close().await;
     let summary = saved?;
     let saved = Saved { file, summary };

@@ -31,7 +31,10 @@ pub(super) fn explain(args: &TxnArgs, printer: &Printer) -> Result<Answer, Fault
 pub(super) async fn run(args: TxnArgs, session: &Session) -> Result<Answer, Fault> {
     let parsed = read(args.file.as_deref())?;
     let client = session.client();
-    let result = client.run_transaction(parsed).await;
+    let result = match args.request_id {
+        Some(id) => client.run_named_transaction(parsed, id).await,
+        None => client.run_transaction(parsed).await,
+    };
     client.close().await;
     let result = result?;
     let is_cut = |step: &OpResult| matches!(step, OpResult::Range(read) if read.more);

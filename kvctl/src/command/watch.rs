@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
-use std::process::Stdio;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
@@ -11,6 +11,7 @@ use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
+use tokio::net::unix::pipe::pipe;
 
 use super::get::range;
 use super::{Answer, argument, read_all, shown};
@@ -18,35 +19,42 @@ use crate::cli::WatchArgs;
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+use crate::job::Job;
 use crate::json::{change_event, change_json};
 use crate::output::{Printer, View, record};
+use crate::signals::Signals;
+
+/// Time between TERM and KILL for a command that runs when the watch is told to end.
+const GRACE: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(args: WatchArgs, session: &Session) -> Result<Answer, Fault> {
     let key = argument(args.key);
-    let range = range(&key, args.prefix, args.range);
-    let task = Task {
+    let range = range(&key, args.prefix, args.range)?;
+    if matches!(range, KeyRange::Key(_)) && key.is_empty() {
+        return Err(Fault::usage("the key is empty").with_help("watch all keys with --prefix ''"));
+    }
+    let mut task = Task {
         command: args.command,
         count: args.count,
         shows_previous: args.prev,
+        running: None,
     };
+    let mut signals = Signals::listen()?;
     let client = session.client();
-    let from = match args.rev {
-        Some(revision) => Some(check_revision(&client, revision).await?),
-        None => None,
-    };
-    let watched = tokio::select! {
-        watched = task.watch(&client, range, from, args.initial, session) => watched,
-        _ = tokio::signal::ctrl_c() => Ok(()),
-    };
+    let watching = task.watch(&client, range, args.rev, args.initial, session);
+    let watched = signals.interrupt(watching).await.unwrap_or(Ok(()));
     client.close().await;
+    if let Some(mut job) = task.running {
+        job.stop(GRACE).await?;
+    }
     watched.map(|()| Answer::printed())
 }
 
 /// A node would wait for a future revision without a word.
-async fn check_revision(client: &Client, revision: u64) -> Result<u64, Fault> {
+async fn check_revision(client: &Client, revision: u64) -> Result<(), Fault> {
     let newest = client.newest_revision().await?;
     if revision <= newest + 1 {
-        return Ok(revision);
+        return Ok(());
     }
     Err(
         Fault::usage(format!("revision {revision} does not exist yet"))
@@ -59,17 +67,22 @@ struct Task {
     command: Vec<OsString>,
     count: Option<u64>,
     shows_previous: bool,
+    /// The command while it runs.
+    running: Option<Job>,
 }
 
 impl Task {
     async fn watch(
-        mut self,
+        &mut self,
         client: &Client,
         range: KeyRange,
         mut from: Option<u64>,
         initial: bool,
         session: &Session,
     ) -> Result<(), Fault> {
+        if let Some(revision) = from {
+            check_revision(client, revision).await?;
+        }
         if initial {
             let query = RangeQuery::new(range.clone());
             let present = read_all(session, client, query, None).await?.result;
@@ -105,10 +118,8 @@ impl Task {
                 ) => return Err(refused(error)),
                 Err(error) => {
                     if !std::mem::replace(&mut is_lost, true) {
-                        let printer = &session.printer;
-                        printer.note(format_args!(
-                            "note: {error}; the watch continues when the cluster answers"
-                        ));
+                        let next = "the watch continues when the cluster answers";
+                        session.printer.note(Fault::from(error).as_note(next));
                     }
                 }
             }
@@ -118,7 +129,7 @@ impl Task {
     /// Prints a change, or runs the command. Returns whether it was the last one.
     async fn take(&mut self, change: &KeyChange, printer: &Printer) -> Result<bool, Fault> {
         match self.command.is_empty() {
-            true => self.print(change, printer)?,
+            true => self.print(change, printer).await?,
             false => self.run_command(change, printer).await?,
         }
         if let Some(count) = &mut self.count {
@@ -129,38 +140,36 @@ impl Task {
 
     /// Each change is an object of its own, because there is no end at which a list could be
     /// complete.
-    fn print(&self, change: &KeyChange, printer: &Printer) -> Result<(), Fault> {
+    async fn print(&self, change: &KeyChange, printer: &Printer) -> Result<(), Fault> {
         let shows_previous = self.shows_previous;
-        printer.print(&Shown {
+        let shown = Shown {
             change,
             shows_previous,
-        })
+        };
+        printer.print_live(&shown).await
     }
 
-    async fn run_command(&self, change: &KeyChange, printer: &Printer) -> Result<(), Fault> {
-        let (program, arguments) = self.command.split_first().expect("there is a command");
-        let fault = |error| {
-            let program = program.to_string_lossy();
-            Fault::usage(format!("{program}: {error}"))
-        };
-        let mut child = tokio::process::Command::new(program)
-            .args(arguments)
-            .env("KVD_EVENT", change_event(change))
-            .env("KVD_KEY", OsString::from_vec(without_zero(&change.key)))
-            .env("KVD_REVISION", change.revision.to_string())
-            .stdin(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(fault)?;
-        let value = change.now.as_ref().map(|item| item.value.clone());
-        if let Some(mut stdin) = child.stdin.take() {
+    async fn run_command(&mut self, change: &KeyChange, printer: &Printer) -> Result<(), Fault> {
+        let fault = |error| Fault::usage(format!("{}: {error}", self.command[0].display()));
+        let variables = [
+            ("KVD_EVENT", change_event(change).into()),
+            ("KVD_KEY", OsString::from_vec(without_zero(&change.key))),
+            ("KVD_REVISION", change.revision.to_string().into()),
+        ];
+        let (mut feed, input) = pipe().map_err(fault)?;
+        let input = input.into_blocking_fd().map_err(fault)?;
+        let job = Job::start(&self.command, &variables, Some(input)).map_err(fault)?;
+        let job = self.running.insert(job);
+        if let Some(item) = &change.now {
             // A command need not read its input.
-            let _ = stdin.write_all(&value.unwrap_or_default()).await;
+            let _ = feed.write_all(&item.value).await;
         }
-        let status = child.wait().await.map_err(fault)?;
-        if !status.success() {
+        drop(feed);
+        let code = job.wait().await;
+        self.running = None;
+        if code != 0 {
             printer.note(format_args!(
-                "note: the command ended with {status} for {}",
+                "note: the command ended with exit code {code} for {}",
                 shown(&change.key)
             ));
         }

@@ -1,9 +1,10 @@
 //! Replaces the authority of a running cluster.
 
 use std::fs;
+use std::process::Command;
 
 use kvd::client::Client;
-use kvd_tests::{Cluster, PATIENCE, client_options, open_runtime};
+use kvd_tests::{Background, Cluster, PATIENCE, client_options, open_runtime};
 use raft_net::pem_blocks;
 
 /// The exit codes of a request of a client to each node.
@@ -108,4 +109,61 @@ fn interrupted_replacement_is_completed_by_the_same_command() {
     cluster.kvctl_line("cert retire").ok();
     assert_eq!(trusted_by_nodes(&cluster), [&*cluster.secret("ca.pem"); 3]);
     assert_eq!(pem_blocks(&cluster.secret("ca.pem")).len(), 1);
+}
+
+fn replace_authority(cluster: &Cluster) {
+    cluster.kvctl_line("cert renew --authority").ok();
+    cluster.kvctl_line("cert retire").ok();
+}
+
+#[test]
+fn running_commands_take_up_a_new_authority() {
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set color red").ok();
+    let start = |words: &[&str]| Background::start(cluster.kvctl_command(words));
+    let watch = start(&["watch", "color", "--initial"]);
+    assert!(watch.line().ends_with("red"));
+    let script = "echo holds; until [ -e done ]; do sleep 0.05; done";
+    let mut holder = start(&["lock", "job", "--ttl", "1h", "--", "sh", "-c", script]);
+    assert_eq!(holder.line(), "holds");
+    let waiter = start(&["elect", "job", "--ttl", "1h"]);
+    kvd_tests::eventually("the waiter's key", || {
+        cluster.kvctl_line("get job/ --prefix --count").ok() == "2\n"
+    });
+
+    replace_authority(&cluster);
+    cluster.kvctl_line("set color blue").ok();
+    assert!(watch.line().ends_with("blue"));
+    fs::write(cluster.home().join("done"), "").expect("a file");
+    assert_eq!(holder.end(), Some(0));
+    assert!(waiter.line().starts_with("leads job"));
+}
+
+/// The contexts are found by a variable, so the client runs in a second process.
+#[test]
+fn client_of_a_context_takes_up_a_new_authority() {
+    const KVCTL: &str = "KVD_TEST_KVCTL";
+    const CONTEXT: &str = "test";
+    let Some(kvctl) = std::env::var_os(KVCTL) else {
+        let cluster = Cluster::builder().nodes(1).build();
+        let mut again = Command::new("env");
+        again.env(KVCTL, &cluster.programs.kvctl);
+        again.env("KVCTL_CONFIG", cluster.home().join("kvctl-config"));
+        return test_tier::run_again(&mut again);
+    };
+    let run = |words: &[&str]| {
+        let mut command = Command::new(&kvctl);
+        command.args(["--context", CONTEXT]).args(words);
+        kvd_tests::run_command(command, b"").ok();
+    };
+    open_runtime().block_on(async {
+        let client = Client::from_context(CONTEXT).expect("the context of the cluster");
+        client.put("color", "red").await.expect("written");
+        run(&["cert", "renew", "--authority"]);
+        run(&["cert", "retire"]);
+        client
+            .put("color", "blue")
+            .await
+            .expect("it connects with the new files");
+    });
 }

@@ -6,10 +6,7 @@ use std::time::Duration;
 
 use kvd::client::Client;
 use kvd::kv::command::{Command, KeyRange, Op};
-use kvd_tests::{
-    Cluster, binaries, client_options, commands_of_page, eventually, long, open_runtime,
-    run_command,
-};
+use kvd_tests::{Cluster, client_options, eventually, long, open_runtime};
 
 /// The key that is watched.
 const COUNTER: &str = "counter";
@@ -211,28 +208,6 @@ fn past_revisions_leases_and_transactions_from_the_command_line() {
         "{}",
         future.stderr
     );
-}
-
-/// The commands on the pages about all this succeed in their order.
-#[test]
-fn commands_on_the_pages_succeed() {
-    for page in ["watches.md", "locks.md", "transactions.md"] {
-        let cluster = Cluster::start();
-        let programs = binaries().kvctl.parent().expect("a directory");
-        let path = std::env::var("PATH").expect("a path");
-        let path = format!("{}:{path}", programs.display());
-        // A second run of `watches.md` would ask for revisions that its last command has dropped.
-        let runs = if page == "watches.md" { 1 } else { 2 };
-        for typed in (0..runs).flat_map(|_| commands_of_page(page)) {
-            let mut shell = std::process::Command::new("sh");
-            let environment = cluster.kvctl_command(&[]);
-            let variables = environment.get_envs();
-            shell.envs(variables.filter_map(|(name, value)| Some((name, value?))));
-            shell.env("PATH", &path).args(["-c", &typed.line]);
-            let ran = run_command(shell, b"");
-            println!("$ {}\n{}", typed.line, ran.expect_code(0).text());
-        }
-    }
 }
 
 /// A node reads at most 4096 unanswered requests of one connection.

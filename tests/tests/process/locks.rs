@@ -1,10 +1,11 @@
 //! Tests who takes part in a lock or an election, and that there is only one holder.
 
 use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use kvd_tests::{Cluster, PATIENCE, eventually, wait_for};
+use kvd_tests::{Background, Cluster, PATIENCE, eventually, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// A running `kvctl elect e VALUE`. Dropping it kills the process.
@@ -262,4 +263,70 @@ fn last_work_of_a_command_may_finish_and_other_groups_are_stopped() {
     send(&kvctl, Signal::TERM);
     kvctl.wait().expect("it ends");
     assert!(!runs());
+}
+
+#[test]
+fn wrong_address_ends_the_wait_and_is_named() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    cluster.nodes[0].kill();
+    let address = cluster.nodes[0].address.to_string();
+    for line in ["lock job -- true", "elect e --timeout 1s"] {
+        let ran = cluster.kvctl_line(line).expect_code(3);
+        assert!(ran.stderr.contains(&address), "{ran:?}");
+    }
+}
+
+#[test]
+fn signal_ends_the_wait_for_the_last_work_of_a_command() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let words = [
+        "lock",
+        "job",
+        "--ttl",
+        "1h",
+        "--",
+        "sh",
+        "-c",
+        "sleep 90 & echo $$",
+    ];
+    let mut kvctl = Background::start(cluster.kvctl_command(&words));
+    let command = format!("/proc/{}", kvctl.line());
+    eventually("the end of the command", || !Path::new(&command).exists());
+    kvctl.send(Signal::TERM);
+    assert_eq!(kvctl.end(), Some(0));
+}
+
+#[test]
+fn export_leaves_out_the_keys_of_locks_and_nothing_else() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let leader = Candidate::start(&cluster, "leader", "1h");
+    let alike = leader.key.replacen("e/", "data/", 1);
+    cluster.kvctl(&["set", &alike, "x"]).ok();
+    let ran = cluster.kvctl_line("export").expect_code(0);
+    assert_eq!(ran.text(), format!("{alike}\tx\n"));
+    assert_eq!(ran.stderr, "note: keys of locks that were left out: 1\n");
+
+    let lease = cluster.kvctl_line("lease grant --ttl 1h").ok();
+    cluster
+        .kvctl(&["set", "here", "y", "--lease", lease.trim()])
+        .ok();
+    let ran = cluster.kvctl_line("export here").expect_code(0);
+    assert_eq!(ran.text(), "here\ty\n");
+    assert!(ran.stderr.contains("permanent"), "{ran:?}");
+}
+
+#[test]
+fn delete_with_a_fence_needs_the_lock() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let mut leader = Background::start(cluster.kvctl_command(&["elect", "e", "--ttl", "1h"]));
+    let line = leader.line();
+    let fence = line.rsplit(' ').next().expect("a number");
+    cluster.kvctl_with(&["txn"], b"put a 1\nput b 2").ok();
+    assert_eq!(cluster.kvctl(&["del", "a", "--fence", fence]).ok(), "1\n");
+    leader.send(Signal::TERM);
+    assert_eq!(leader.end(), Some(0));
+    cluster
+        .kvctl(&["del", "b", "--fence", fence])
+        .expect_code(1);
+    assert_eq!(cluster.kvctl_line("get b").ok(), "2");
 }

@@ -84,3 +84,26 @@ fn empty_prefix_deletes_nothing_and_all_keys_must_be_named() {
         "get\tk\tv\ndel\t1\n"
     );
 }
+
+#[test]
+fn transaction_with_a_request_id_runs_once() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let run = |id, text: &str| cluster.kvctl_with(&["txn", "--request-id", id], text.as_bytes());
+    for _ in 0..2 {
+        assert_eq!(run("first", "incr n").ok(), "incr\t1\n");
+    }
+    run("first", "incr m").expect_code(7);
+    run("second", "put k v 999").expect_code(7);
+    assert_eq!(run("third", "incr n").ok(), "incr\t2\n");
+}
+
+#[test]
+fn explained_text_runs_and_a_doubtful_semicolon_is_refused() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let text = b"set 'a b/1' '1;' ; get 'a b/'*";
+    let explained = cluster.kvctl_with(&["txn", "--explain"], text).ok();
+    let ran = cluster.kvctl_with(&["txn"], explained.as_bytes());
+    assert_eq!(ran.ok(), "put\t1\nget\ta b/1\t1;\n");
+    let refused = cluster.kvctl_with(&["txn"], b"put a 1;").expect_code(2);
+    assert!(refused.stderr.contains("a space before"), "{refused:?}");
+}

@@ -12,6 +12,7 @@ mod expiry;
 mod full_disk;
 mod install;
 mod keys;
+mod locks;
 mod machines;
 mod model;
 mod namespaces;

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use kvd_client::client::{Client, NodeError, NodeReport};
+use kvd_client::client::{CertificateFiles, Client, NodeError, NodeReport};
 use kvd_client::durable_file;
 use raft_net::pki::{Authority, Validity, plain_key, read_certificate};
 use raft_net::{CertificateDer, Identity};
@@ -17,7 +17,7 @@ use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
 use crate::command::authorities::Authorities;
 use crate::command::nodes::check_answered;
-use crate::connect::{CertificateFiles, Session, certificate_files};
+use crate::connect::{Session, certificate_files};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};

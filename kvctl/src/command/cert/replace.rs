@@ -5,7 +5,7 @@
 //! trust each other wherever a command is interrupted. See `docs/design/016`.
 
 use kvd_api::control::TrustChange;
-use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
+use kvd_client::client::{CertificateFiles, Client, ClusterStatus, NodeError, NodeReport};
 use raft_net::Credentials;
 use raft_net::pki::{Authority, CertificateFacts, read_certificate};
 use serde_json::json;
@@ -16,7 +16,7 @@ use crate::cli::{Global, RetireArgs};
 use crate::command::authorities::Authorities;
 use crate::command::nodes::{check_answered, chosen, fault_of};
 use crate::command::{Answer, context, name_cluster};
-use crate::connect::{CertificateFiles, Session, certificate_files, credential_fault};
+use crate::connect::{Session, certificate_files, credential_fault};
 use crate::fault::Fault;
 use crate::output::Sentence;
 

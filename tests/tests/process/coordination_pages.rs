@@ -1,0 +1,104 @@
+//! Runs every example on the pages about watches, leases, locks and transactions twice.
+
+use std::process::Command;
+use std::time::Duration;
+
+use kvd::client::{Client, ClientError};
+use kvd::kv::command::KeyRange;
+use kvd_tests::{
+    Cluster, PATIENCE, client_options, code_blocks, commands_of_page, http_request, open_runtime,
+    run_command,
+};
+
+const PAGES: [&str; 3] = ["watches.md", "locks.md", "transactions.md"];
+
+/// One shell runs all commands of a page, because some of them set variables.
+#[test]
+fn commands_succeed_twice() {
+    for page in PAGES {
+        let cluster = Cluster::start();
+        let programs = cluster.programs.kvctl.parent().expect("a directory");
+        let path = std::env::var("PATH").expect("a path");
+        let lines = commands_of_page(page).into_iter().map(|it| it.line + "\n");
+        let mut shell = Command::new("sh");
+        let environment = cluster.kvctl_command(&[]);
+        let variables = environment.get_envs();
+        shell.envs(variables.filter_map(|(name, value)| Some((name, value?))));
+        shell.env("PATH", format!("{}:{path}", programs.display()));
+        shell.args(["-exc", &lines.collect::<String>().repeat(2)]);
+        println!("{}", run_command(shell, b"").ok());
+    }
+}
+
+#[test]
+fn transaction_over_http_takes_each_branch_once() {
+    let blocks = code_blocks("transactions.md", "text");
+    let bodies = blocks
+        .iter()
+        .filter_map(|it| it.strip_prefix("curl ")?.split('\'').nth(1));
+    let [body] = bodies.collect::<Vec<_>>()[..] else {
+        panic!("the page has one request: {blocks:?}");
+    };
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set stock/1 free").ok();
+    for code in [200, 409] {
+        let answer = http_request(cluster.nodes[0].http, "POST", "/txn", &[], body.as_bytes());
+        assert_eq!(answer.expect("it runs").code, code);
+    }
+}
+
+async fn lock_example(client: &Client) -> Result<(), ClientError> {
+    let lock = client
+        .lock("jobs/backup", "host7", Duration::from_secs(10))
+        .await?;
+    client
+        .txn()
+        .if_held(lock.fence())
+        .put("backup/last", "today")
+        .run()
+        .await?;
+    lock.release().await?;
+    Ok(())
+}
+
+async fn transaction_example(client: &Client) -> Result<bool, ClientError> {
+    let moved = client
+        .txn()
+        .if_value("stock/1", "free")
+        .put("stock/1", "sold")
+        .put("orders/7", "stock/1")
+        .run()
+        .await?;
+    Ok(moved.succeeded)
+}
+
+async fn watch_example(client: &Client) -> Result<(), ClientError> {
+    let mut watch = client.watch(KeyRange::Prefix("jobs/".into()));
+    client.put("jobs/1", "new").await?;
+    for change in watch.next().await?.changes {
+        println!("{}: {:?}", change.key.escape_ascii(), change.now);
+    }
+    Ok(())
+}
+
+#[test]
+fn programs_succeed_twice() {
+    let without_spaces = |text: &str| text.split_whitespace().collect::<String>();
+    let own = without_spaces(include_str!("coordination_pages.rs"));
+    for block in PAGES.iter().flat_map(|page| code_blocks(page, "rust")) {
+        assert!(own.contains(&without_spaces(&block)), "not run: {block}");
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set stock/1 free").ok();
+    open_runtime().block_on(async {
+        let client = Client::new(client_options(&cluster, PATIENCE));
+        for is_first in [true, false] {
+            let run = async {
+                lock_example(&client).await?;
+                watch_example(&client).await?;
+                transaction_example(&client).await
+            };
+            assert_eq!(tokio::time::timeout(PATIENCE, run).await, Ok(Ok(is_first)));
+        }
+    });
+}
