@@ -12,7 +12,7 @@ use super::{Answer, name_cluster};
 use crate::cli::CompactArgs;
 use crate::connect::Session;
 use crate::fault::Fault;
-use crate::output::Sentence;
+use crate::output::{Printer, Sentence};
 
 pub(super) async fn run(args: &CompactArgs, session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
@@ -26,6 +26,7 @@ async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Resu
         (None, None) => plan_compaction(args.revision, client).await?,
         _ => plan_limits(args),
     };
+    warn_of_default(args, &session.printer);
     said.facts["dry_run"] = args.dry_run.into();
     if args.dry_run {
         said.text.push_str(" would be dropped");
@@ -35,6 +36,18 @@ async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Resu
     client.change_history(change).await?;
     said.text.push_str(" are dropped");
     Ok(Answer::confirmed(said, &session.printer))
+}
+
+/// The command of the cluster sets both limits, and no request tells the present ones.
+fn warn_of_default(args: &CompactArgs, printer: &Printer) {
+    let missing = match (args.max_age, args.max_bytes) {
+        (None, Some(_)) => "--max-age",
+        (Some(_), None) => "--max-bytes",
+        _ => return,
+    };
+    printer.note(format_args!(
+        "note: without {missing}, that limit returns to its default"
+    ));
 }
 
 /// The change, and which revisions it drops.

@@ -252,3 +252,12 @@ fn dry_runs_count_and_destroy_nothing() {
     assert_eq!(cluster.kvctl_line("get color --rev 1").ok(), "red");
     assert_eq!(cluster.kvctl_line("get color").ok(), "blue");
 }
+
+#[test]
+fn compact_says_which_limit_returns_to_its_default() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let notes = |line: &str| cluster.kvctl_line(line).expect_code(0).stderr;
+    assert!(notes("compact --max-bytes 1GiB").contains("without --max-age"));
+    assert!(notes("compact --max-age 2h").contains("without --max-bytes"));
+    assert!(!notes("compact --max-age 2h --max-bytes 1GiB").contains("default"));
+}
