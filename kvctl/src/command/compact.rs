@@ -24,9 +24,8 @@ pub(super) async fn run(args: &CompactArgs, session: &Session) -> Result<Answer,
 async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Result<Answer, Fault> {
     let (change, mut said) = match (args.max_age, args.max_bytes) {
         (None, None) => plan_compaction(args.revision, client).await?,
-        _ => plan_limits(args),
+        _ => plan_limits(args, present_limits(args, client, &session.printer).await?),
     };
-    warn_of_default(args, &session.printer);
     said.facts["dry_run"] = args.dry_run.into();
     if args.dry_run {
         said.text.push_str(" would be dropped");
@@ -38,16 +37,25 @@ async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Resu
     Ok(Answer::confirmed(said, &session.printer))
 }
 
-/// The command of the cluster sets both limits, and no request tells the present ones.
-fn warn_of_default(args: &CompactArgs, printer: &Printer) {
+/// The limits that stay where none is given: the command of the cluster sets both.
+async fn present_limits(
+    args: &CompactArgs,
+    client: &Client,
+    printer: &Printer,
+) -> Result<HistoryLimits, ClientError> {
     let missing = match (args.max_age, args.max_bytes) {
-        (None, Some(_)) => "--max-age",
-        (Some(_), None) => "--max-bytes",
-        _ => return,
+        (Some(_), Some(_)) => return Ok(HistoryLimits::default()),
+        (None, _) => "--max-age",
+        (_, None) => "--max-bytes",
     };
-    printer.note(format_args!(
-        "note: without {missing}, that limit returns to its default"
-    ));
+    let limits = client.history_limits().await;
+    if let Err(ClientError::Refused(Refusal::OlderMembers { older })) = &limits {
+        printer.note(format_args!(
+            "note: {older} is older; without {missing}, that limit returns to its default"
+        ));
+        return Ok(HistoryLimits::default());
+    }
+    limits
 }
 
 /// The change, and which revisions it drops.
@@ -76,18 +84,18 @@ async fn plan_compaction(
 }
 
 /// The change, and which revisions it drops from then on.
-fn plan_limits(args: &CompactArgs) -> (HistoryChange, Sentence) {
-    let default = HistoryLimits::default();
+fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (HistoryChange, Sentence) {
     let age = args
         .max_age
-        .unwrap_or(Duration::from_millis(default.max_age_ms));
+        .unwrap_or(Duration::from_millis(present.max_age_ms));
     let limits = HistoryLimits {
         max_age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
-        max_bytes: args.max_bytes.unwrap_or(default.max_bytes),
+        max_bytes: args.max_bytes.unwrap_or(present.max_bytes),
     };
-    let size = args
-        .max_bytes
-        .map_or("the default size".to_owned(), format_bytes);
+    let size = match limits.max_bytes {
+        0 => "the default size".to_owned(),
+        bytes => format_bytes(bytes),
+    };
     let dropped = Sentence {
         text: format!(
             "revisions older than {} or beyond {size}",

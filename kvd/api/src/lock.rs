@@ -80,7 +80,8 @@ impl Participant {
 }
 
 /// The lease that the end of a key names, in the one way in which participants write it.
-fn lease_named(hex: &[u8]) -> Option<u64> {
+#[must_use]
+pub fn lease_named(hex: &[u8]) -> Option<u64> {
     let hex = std::str::from_utf8(hex).ok()?;
     let lease = u64::from_str_radix(hex, 16).ok()?;
     (lease != 0 && format!("{lease:x}") == hex).then_some(lease)

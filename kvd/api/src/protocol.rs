@@ -16,7 +16,7 @@ use crate::command::{
 };
 use crate::control::{NodeOrder, Reloaded, TrustChange};
 use crate::envelope::SessionRef;
-use crate::history::{Changes, WatchQuery};
+use crate::history::{Changes, HistoryLimits, WatchQuery};
 use crate::lease::LeaseInfo;
 use crate::limits::LimitError;
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
@@ -31,10 +31,10 @@ pub(crate) mod tests;
 pub const CLIENT_VERSION: u8 = 1;
 
 /// The protocol that a node announces in its `Hello`. Protocol 2 added [`Request::Concerns`],
-/// [`Request::Scan`] and later requests, protocol 3 those from [`Request::ReadAt`] on, and protocol
-/// 4 those from [`Request::Control`] on. An older node closes the stream when it receives a request
-/// that it does not know.
-pub const CLIENT_PROTOCOL: u16 = 4;
+/// [`Request::Scan`] and later requests, protocol 3 those from [`Request::ReadAt`] on, protocol 4
+/// those from [`Request::Control`] on, and protocol 5 [`Request::HistoryLimits`]. An older node
+/// closes the stream when it receives a request that it does not know.
+pub const CLIENT_PROTOCOL: u16 = 5;
 
 /// The first protocol with [`Request::Concerns`] and [`Request::Scan`].
 pub const SCAN_PROTOCOL: u16 = 2;
@@ -54,6 +54,8 @@ pub const HISTORY_PROTOCOL: u16 = 3;
 pub const DENY_PROTOCOL: u16 = 3;
 /// The first protocol with [`Request::Control`], [`Request::Trust`] and [`Request::DenyList`].
 pub const CONTROL_PROTOCOL: u16 = 4;
+/// The first protocol with [`Request::HistoryLimits`].
+pub const HISTORY_LIMITS_PROTOCOL: u16 = 5;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -301,6 +303,12 @@ pub enum Request {
     Trust(TrustChange),
     /// Reads the deny list of this node. Response: [`Response::DenyList`].
     DenyList,
+    /// Reads how much history the cluster keeps, linearizably. Response:
+    /// [`Response::HistoryLimits`].
+    HistoryLimits {
+        /// How long the node may wait for a quorum.
+        timeout_ms: u32,
+    },
 }
 
 impl Request {
@@ -326,6 +334,7 @@ impl Request {
             | Request::ScanOn { .. }
             | Request::Certificate
             | Request::DenyList
+            | Request::HistoryLimits { .. }
             | Request::Backup { .. }
             | Request::BackupOn
             | Request::FindMembers { .. }
@@ -601,6 +610,8 @@ pub enum Response {
         /// One name or serial number per line.
         lines: String,
     },
+    /// To [`Request::HistoryLimits`].
+    HistoryLimits(HistoryLimits),
 }
 
 /// A problem with a member, or a note about it.

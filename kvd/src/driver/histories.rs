@@ -86,6 +86,7 @@ impl Replica {
             | Request::Watch { .. }
             | Request::KeepLease { .. }
             | Request::Leases { .. }
+            | Request::HistoryLimits { .. }
             | Request::Scan { .. }
             | Request::Backup { .. }
             | Request::Ask { .. }

@@ -30,6 +30,7 @@ pub(super) enum Wanted {
     NextPage(RangeQuery),
     /// The reply of a state machine.
     Reply(Custom),
+    HistoryLimits,
     /// A backup.
     Everything,
     /// Keys as they were at a revision.
@@ -58,6 +59,7 @@ impl Wanted {
             Wanted::FirstPage(_)
             | Wanted::NextPage(_)
             | Wanted::Reply(_)
+            | Wanted::HistoryLimits
             | Wanted::Everything
             | Wanted::Leases { .. } => Ok(()),
         }
@@ -257,6 +259,7 @@ impl Reads {
                 },
                 Err(refusal) => Response::Refused(refusal.into()),
             },
+            Wanted::HistoryLimits => Response::HistoryLimits(replica.store.history_limits()),
             Wanted::Everything => return self.begin_backup(client, id, replica),
             Wanted::Past(revision, query) => past(*revision, query, replica),
             Wanted::Leases { after, limit } => leases::list(*after, *limit, replica),

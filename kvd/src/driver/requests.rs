@@ -138,6 +138,11 @@ impl Driver {
                 self.reads
                     .take(client, id, consistency, wanted, timeout_ms, replica);
             }
+            Request::HistoryLimits { timeout_ms } => {
+                let (wanted, consistency) = (Wanted::HistoryLimits, Consistency::Linearizable);
+                self.reads
+                    .take(client, id, consistency, wanted, timeout_ms, replica);
+            }
             Request::Status => {
                 let status = Box::new(self.status());
                 self.replica.answer(client, id, Response::Status(status));
@@ -289,6 +294,7 @@ fn operation_of(request: &Request) -> Operation {
         | Request::ReadAt { .. }
         | Request::Watch { .. }
         | Request::Leases { .. }
+        | Request::HistoryLimits { .. }
         | Request::Ask { .. }
         | Request::Scan { .. }
         | Request::ScanOn { .. } => Operation::Read,

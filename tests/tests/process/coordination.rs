@@ -254,10 +254,16 @@ fn dry_runs_count_and_destroy_nothing() {
 }
 
 #[test]
-fn compact_says_which_limit_returns_to_its_default() {
+fn compact_keeps_the_limit_that_is_not_given() {
     let cluster = Cluster::builder().nodes(1).build();
-    let notes = |line: &str| cluster.kvctl_line(line).expect_code(0).stderr;
-    assert!(notes("compact --max-bytes 1GiB").contains("without --max-age"));
-    assert!(notes("compact --max-age 2h").contains("without --max-bytes"));
-    assert!(!notes("compact --max-age 2h --max-bytes 1GiB").contains("default"));
+    let limits = |flag: &str| {
+        let set = cluster
+            .kvctl_line(&format!("compact {flag} -o json"))
+            .json();
+        (set["max_age_ms"].as_u64(), set["max_bytes"].as_u64())
+    };
+    assert_eq!(limits("--max-age 2h"), (Some(7_200_000), Some(0)));
+    assert_eq!(limits("--max-bytes 1GiB"), (Some(7_200_000), Some(1 << 30)));
+    assert_eq!(limits("--max-age 1s"), (Some(1_000), Some(1 << 30)));
+    assert_eq!(limits("--max-bytes 0"), (Some(1_000), Some(0)));
 }

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use kvd_api::command::HISTORY_VERSION;
 use kvd_api::protocol::{
-    HISTORY_PROTOCOL, MemberAddress, Refusal, Request, RequestFrame, Response, ResponseFrame,
+    HISTORY_LIMITS_PROTOCOL, HISTORY_PROTOCOL, MemberAddress, Refusal, Request, RequestFrame,
+    Response, ResponseFrame,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -683,6 +684,9 @@ impl Engine {
 
 /// Whether a node with this protocol knows a request.
 fn knows(protocol: u16, request: &Request) -> bool {
+    if let Request::HistoryLimits { .. } = request {
+        return protocol >= HISTORY_LIMITS_PROTOCOL;
+    }
     let needs_history = matches!(
         request,
         Request::ReadAt { .. }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use kvd_api::command::{
     CmpOp, Command, CommandResult, Compare, KeyRange, KeyValue, Op, OpResult, RangeQuery, Test,
 };
-use kvd_api::history::HistoryChange;
-use kvd_api::protocol::{Consistency, Response};
+use kvd_api::history::{HistoryChange, HistoryLimits};
+use kvd_api::protocol::{Consistency, Request, Response};
 use kvd_api::transaction::{Condition, Step, Transaction};
 
 use super::requests::Call;
@@ -113,7 +113,21 @@ impl Client {
         transaction: Transaction,
         name: u128,
     ) -> Result<CommandResult, ClientError> {
-        checked(self.write_named(transaction.into(), name).await?)
+        checked(self.write_named(Command::strict(transaction), name).await?)
+    }
+
+    /// How much history the cluster keeps.
+    ///
+    /// # Errors
+    /// As for [`Client::read`]. A node of release 0.1.0 does not tell: it is refused with
+    /// `OlderMembers`.
+    pub async fn history_limits(&self) -> Result<HistoryLimits, ClientError> {
+        // The client repeats the request until its own timeout.
+        let request = Request::HistoryLimits { timeout_ms: 1_000 };
+        let Response::HistoryLimits(limits) = self.request(Call::Other(request)).await? else {
+            return Err(unexpected());
+        };
+        Ok(limits)
     }
 
     /// Changes how much history the cluster keeps.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::lease::LEASE_TTL_MS_MIN;
-use kvd_api::lock::Participant;
+use kvd_api::lock::{Participant, lease_named};
 use kvd_api::protocol::{Consistency, Refusal};
 use tokio::time::{Instant, timeout};
 

@@ -1,7 +1,7 @@
 //! Commands that change leases or the history.
 
 use kvd_api::command::{CommandResult, OpResult};
-use kvd_api::history::HistoryChange;
+use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::lease::{LEASE_TTL_MS_MIN, LEASES_MAX, LeaseChange};
 
 use super::Store;
@@ -140,6 +140,13 @@ impl Store {
     /// [`kvd_api::transaction`] can be used. A cluster starts this when all its members know them.
     pub fn has_history(&self) -> bool {
         self.history.is_some()
+    }
+
+    /// The limits of the history, or those with which it will begin.
+    pub fn history_limits(&self) -> HistoryLimits {
+        self.history
+            .as_ref()
+            .map_or_else(HistoryLimits::default, |it| it.limits)
     }
 
     /// The leases.

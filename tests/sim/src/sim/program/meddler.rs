@@ -2,7 +2,7 @@
 //! revokes the leases of others, and stores data below the name of the lock.
 
 use bytes::Bytes;
-use kvd::kv::command::{KeyRange, KeyValue, Op};
+use kvd::kv::command::{Compare, KeyRange, KeyValue, Op, Test};
 use kvd::kv::lease::LeaseInfo;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd::wire::client::Response;
@@ -75,12 +75,21 @@ fn against_lease(lease: &LeaseInfo, rng: &mut StdRng) -> Ask {
         // Data that is named after a lease, but does not belong to it.
         0 => put(format!("{LOCK}{:x}", lease.id).into()),
         // Data that belongs to a lease, but is named after another one.
-        1 => write(Step::PutLeased {
-            key: format!("{LOCK}{:x}", lease.id + 1).into(),
-            value: "data".into(),
-            lease: lease.id,
-            want_previous: false,
-        }),
+        // It is a new key: one of a holder would keep its fence valid, as `docs/locks.md` says.
+        1 => {
+            let key = Bytes::from(format!("{LOCK}{:x}", lease.id + 1));
+            let is_new = Compare {
+                key: key.clone(),
+                test: Test::Absent,
+            };
+            let step = Step::PutLeased {
+                key,
+                value: "data".into(),
+                lease: lease.id,
+                want_previous: false,
+            };
+            Ask::Write(Transaction::new(vec![is_new.into()], vec![step], vec![]).into())
+        }
         _ => Ask::revoke(lease.id),
     }
 }
