@@ -1,4 +1,5 @@
-//! The signals that tell a long-running command to leave: TERM, INT and HUP.
+//! The signals that tell a long-running command to leave: TERM, INT, HUP, and the others that
+//! would end it before its children.
 //!
 //! They are blocked and read from a `signalfd`. Unlike a handler, that tells who has sent a signal,
 //! and a signal that `kvctl` was told to ignore stays ignored for the commands that it starts.
@@ -13,6 +14,15 @@ use tokio::sync::mpsc;
 
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+
+const OTHERS: [Signal; 6] = [
+    Signal::SIGHUP,
+    Signal::SIGQUIT,
+    Signal::SIGUSR1,
+    Signal::SIGUSR2,
+    Signal::SIGALRM,
+    Signal::SIGXCPU,
+];
 
 /// Receives these signals from its creation on. They stay blocked until the program ends.
 pub(crate) struct Signals {
@@ -36,10 +46,8 @@ impl Signals {
 
     fn open() -> io::Result<Signals> {
         let mut set = SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT]);
-        // `nohup` ignores it.
-        if !is_ignored(Signal::SIGHUP) {
-            set.add(Signal::SIGHUP);
-        }
+        // `nohup` ignores HUP, and a shell ignores QUIT for a command with `&`.
+        set.extend(OTHERS.into_iter().filter(|signal| !is_ignored(*signal)));
         set.thread_block()?;
         let source = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC)?;
         let (tell, arrived) = mpsc::channel(1);
@@ -89,7 +97,7 @@ fn pass_on(source: &SignalFd, tell: &mpsc::Sender<Received>) {
         if is_ctrl_c && ignores_ctrl_c {
             continue;
         }
-        let number = u8::try_from(info.ssi_signo).expect("one of three small numbers");
+        let number = u8::try_from(info.ssi_signo).expect("one of a few small numbers");
         if tell.blocking_send(Received { number, is_ctrl_c }).is_err() {
             return;
         }

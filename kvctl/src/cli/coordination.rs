@@ -42,7 +42,7 @@ pub(crate) struct WatchArgs {
 /// `compact`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Without a limit that is given, the cluster keeps one hour, and at most a quarter of the size of the live data\nbut at least 64 MiB."
+    after_help = "A limit that is not given stays as it is. A new cluster keeps one hour, and at most a quarter of the size of the\nlive data but at least 64 MiB."
 )]
 pub(crate) struct CompactArgs {
     /// Drop everything before this revision; by default all past revisions.

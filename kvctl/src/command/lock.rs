@@ -22,6 +22,8 @@ use crate::signals::Signals;
 /// that is more.
 const KILL_TIME_MIN: Duration = Duration::from_millis(100);
 const KILL_TIMES_PER_TTL: u32 = 20;
+/// How long the name of the holder may take, however long `--timeout` is.
+const HOLDER_PATIENCE: Duration = Duration::from_secs(10);
 /// Pause before the cluster is asked again after an outage.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -80,9 +82,12 @@ async fn lock_and_run(
     let (name, holder) = (&args.name, Bytes::from(this_process()));
     let lock = match args.no_wait {
         true => {
-            client
-                .try_lock_unless(name, holder, args.ttl, give_up)
-                .await?
+            let tried = client.try_lock_unless(name, holder, args.ttl, give_up);
+            match tried.await {
+                // The code for an unknown outcome would say that the command has run.
+                Err(ClientError::Unknown { .. }) => return Err(no_answer(args)),
+                tried => tried?,
+            }
         }
         false => wait(client, name, holder, args.ttl, give_up, session).await?,
     };
@@ -145,11 +150,22 @@ async fn leave(lock: Lock, session: &Session) {
     }
 }
 
+fn no_answer(args: &LockArgs) -> Fault {
+    let what = format!(
+        "the lock {} was not taken: no quorum has answered",
+        args.name
+    );
+    Fault::new(ExitCode::NoQuorum, what)
+        .with_known("the command has not run")
+        .with_help("kvctl status shows which members answer")
+}
+
 /// Says who holds the lock, or why the cluster cannot tell.
 async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault {
-    let holder = match client.lock_holder(&args.name).await {
-        Ok(holder) => holder,
-        Err(error) => return error.into(),
+    let holder = match timeout(HOLDER_PATIENCE, client.lock_holder(&args.name)).await {
+        Ok(Ok(holder)) => holder,
+        Ok(Err(ClientError::Unknown { .. })) | Err(_) => return no_answer(args),
+        Ok(Err(error)) => return error.into(),
     };
     let waited = humantime::format_duration(session.options.timeout);
     let (when, help) = match args.no_wait {

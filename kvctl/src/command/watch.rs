@@ -42,12 +42,20 @@ pub(super) async fn run(args: WatchArgs, session: &Session) -> Result<Answer, Fa
     let mut signals = Signals::listen()?;
     let client = session.client();
     let watching = task.watch(&client, range, args.rev, args.initial, session);
-    let watched = signals.interrupt(watching).await.unwrap_or(Ok(()));
+    let watched = signals.interrupt(watching).await;
     client.close().await;
     if let Some(mut job) = task.running {
         job.stop(GRACE).await?;
     }
-    watched.map(|()| Answer::printed())
+    match watched {
+        // A script must not go on as if the changes had come.
+        Err(signal) if args.count.is_some() => Ok(Answer {
+            view: None,
+            code: signal.exit_code(),
+        }),
+        Err(_) => Ok(Answer::printed()),
+        Ok(watched) => watched.map(|()| Answer::printed()),
+    }
 }
 
 /// A node would wait for a future revision without a word.

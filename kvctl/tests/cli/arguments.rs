@@ -89,7 +89,7 @@ fn numbers_and_texts_stay_values_and_so_does_everything_behind_two_dashes() {
             &["incr", "a", "-5"],
             &["get", "a", "--default", "-"],
             &["get", "a", "--default", ""],
-            &["get", "a", "--range", "-b", "-o", "json"],
+            &["get", "+", "--range", "-b", "-o", "json"],
             &["get", "a", "-ojson"],
         ],
     );

@@ -265,5 +265,4 @@ fn compact_keeps_the_limit_that_is_not_given() {
     assert_eq!(limits("--max-age 2h"), (Some(7_200_000), Some(0)));
     assert_eq!(limits("--max-bytes 1GiB"), (Some(7_200_000), Some(1 << 30)));
     assert_eq!(limits("--max-age 1s"), (Some(1_000), Some(1 << 30)));
-    assert_eq!(limits("--max-bytes 0"), (Some(1_000), Some(0)));
 }

@@ -35,6 +35,10 @@ fn position_is_sent_at_the_start_and_while_the_key_is_quiet() {
     assert_eq!((missed.name, missed.id.as_deref()), (None, Some("4")));
 
     named(connect(&cluster, "/watch/config", Some("1")).next(), "gone");
+    named(
+        connect(&cluster, "/watch/config", Some("99")).next(),
+        "gone",
+    );
     let future = http_events(
         cluster.nodes[0].http,
         "/watch/config",

@@ -125,7 +125,7 @@ fn request_bytes(cluster: &Cluster, limit: usize) -> String {
             .len()
     };
     let send = |bytes: usize| {
-        let mut sizes = [bytes / 64 - 8; 64];
+        let mut sizes = [bytes / 64 - 16; 64];
         for at in 0..bytes - encoded(&sizes) {
             sizes[at % 64] += 1;
         }

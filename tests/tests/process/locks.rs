@@ -330,3 +330,15 @@ fn delete_with_a_fence_needs_the_lock() {
         .expect_code(1);
     assert_eq!(cluster.kvctl_line("get b").ok(), "2");
 }
+
+/// The leader proposes the lease before it notices that it is alone.
+#[test]
+fn single_try_without_a_quorum_does_not_say_that_the_command_has_run() {
+    let mut cluster = Cluster::builder().nodes(2).build();
+    let leader = cluster.leader();
+    cluster.nodes[1 - leader].kill();
+    let words = ["lock", "job", "--no-wait", "--timeout=2s", "--", "true"];
+    let flags = cluster.endpoint_flags(leader);
+    let words: Vec<&str> = flags.iter().map(String::as_str).chain(words).collect();
+    cluster.kvctl(&words).expect_code(4);
+}

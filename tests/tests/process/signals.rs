@@ -128,3 +128,24 @@ fn command_of_a_shell_ends_with_the_shell() {
     shell.wait().expect("it ends");
     eventually("its resignation", || !is_led());
 }
+
+#[test]
+fn watch_that_has_not_reached_its_count_does_not_succeed() {
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set color red").ok();
+    let kvctl = start(&cluster, "watch color --initial --count 2");
+    println!("{}", kvctl.line());
+    assert_leaves(kvctl, Signal::TERM, 143);
+}
+
+#[test]
+fn other_signals_end_the_children_of_a_locked_command_too() {
+    let cluster = Cluster::builder().nodes(1).build();
+    for signal in [Signal::USR1, Signal::ALARM] {
+        let words = ["lock", "job", "--", "sh", "-c", "sleep 90 & echo $!; wait"];
+        let kvctl = Background::start(cluster.kvctl_command(&words));
+        let child = kvctl.line();
+        assert_leaves(kvctl, signal, 143);
+        assert!(!is_running(&child));
+    }
+}

@@ -107,3 +107,22 @@ fn explained_text_runs_and_a_doubtful_semicolon_is_refused() {
     let refused = cluster.kvctl_with(&["txn"], b"put a 1;").expect_code(2);
     assert!(refused.stderr.contains("a space before"), "{refused:?}");
 }
+
+/// The leader cannot know whether the absent member is older.
+#[test]
+fn reads_are_not_cut_while_a_member_is_away() {
+    let mut cluster = Cluster::start();
+    let pairs: String = (0..1025).map(|key| format!("q/{key}\tx\n")).collect();
+    cluster.kvctl_with(&["import", "-"], pairs.as_bytes()).ok();
+    cluster.wait_converged();
+    cluster.nodes.iter_mut().for_each(|node| node.stop());
+    cluster.nodes[..2].iter_mut().for_each(|node| node.start());
+    let run = |steps: &[u8]| cluster.kvctl_with(&["txn", "--timeout=60s"], steps);
+    assert_eq!(run(b"get q/1").ok(), "get\tq/1\tx\n");
+    let refused = run(b"get q/*\ndel q/*").expect_code(7);
+    assert!(
+        refused.stderr.contains("nothing was changed"),
+        "{refused:?}"
+    );
+    assert_eq!(cluster.kvctl_line("get q/ --prefix --count").ok(), "1025\n");
+}

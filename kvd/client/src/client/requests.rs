@@ -40,6 +40,9 @@ const ATTEMPT_DOUBLINGS_MAX: u32 = 6;
 /// response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 
+/// A watch that a node has no room for tries other nodes, up to this many attempts in all.
+const WATCH_ATTEMPTS: u32 = 4;
+
 /// The most payload in a frame. The rest of the frame has less than 128 bytes: numbers and the
 /// lengths of texts.
 const FRAME_PAYLOAD_BYTES_MAX: usize = raft_net::limits::CLIENT_FRAME_BYTES_MAX - 128;
@@ -509,6 +512,8 @@ impl Requests {
         if request.is_bare && open {
             return self.give_up(ticket, open, refusal);
         }
+        let may_move =
+            matches!(request.call, Call::Watch { .. }) && request.attempts < WATCH_ATTEMPTS;
         if refusal.is_for_version() && request.call.make_lenient()
             || refusal.is_sessions_full() && !open && self.make_bare(ticket)
         {
@@ -521,6 +526,7 @@ impl Requests {
             | Refusal::Stopping
             | Refusal::OutcomeUnknown { .. } => Step::Elsewhere,
             Refusal::SequenceGap | Refusal::CommandCorrupt => Step::Later,
+            Refusal::Overloaded { .. } if may_move => Step::Elsewhere,
             Refusal::Overloaded { .. } if self.retry_overloaded => Step::Later,
             Refusal::SessionExpired if !open => self.begin_session(ticket, fresh_name),
             Refusal::Overloaded { .. }

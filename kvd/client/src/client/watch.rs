@@ -30,6 +30,9 @@ const POLL: Duration = Duration::from_secs(30);
 /// The same while past changes are read: only a node that lags behind has to wait.
 const PAST_POLL: Duration = Duration::from_millis(50);
 
+/// How long a watch waits while no node has room for it.
+const FULL_PAUSE: Duration = Duration::from_secs(1);
+
 /// Requests that wait on one connection. A node stops reading a connection at 4096 unanswered ones.
 const WAITING_MAX: usize = 4000;
 
@@ -57,6 +60,8 @@ pub struct Watch {
     beginning: Option<Beginning>,
     /// Changes that were received. The last revision may be incomplete.
     received: VecDeque<Revision>,
+    /// A node has answered a request for changes.
+    has_begun: bool,
     /// The question that no node has answered yet. Nothing is lost when it is dropped.
     asked: Option<Asked>,
     /// The stream has ended.
@@ -106,6 +111,7 @@ impl Client {
             query: WatchQuery::new(range, Position::at(0)),
             beginning: Some(self.beginnings.add()),
             received: VecDeque::new(),
+            has_begun: false,
             asked: None,
             has_ended: false,
         }
@@ -246,23 +252,22 @@ impl Watch {
             return Box::pin(present(client, beginning.clone()));
         }
         let wait = until.map_or(POLL, |_| PAST_POLL);
+        let has_begun = self.has_begun;
         Box::pin(async move {
-            let Connection { client, counted } = client.watchers.with_room(&client);
-            let call = Call::Watch {
-                query,
-                wait,
-                counted,
-            };
-            let answer = client.request(call).await?;
-            let Response::Changes(changes) = answer else {
-                return Err(unexpected());
-            };
-            Ok(changes)
+            loop {
+                match poll_node(&client, query.clone(), wait).await {
+                    // Each request competes for its place anew, and newcomers must not end a watch.
+                    Err(ClientError::Refused(Refusal::Overloaded { .. })) if has_begun => {
+                        tokio::time::sleep(FULL_PAUSE).await;
+                    }
+                    answer => return answer,
+                }
+            }
         })
     }
 
     fn take(&mut self, changes: Changes) {
-        self.beginning = None;
+        self.has_begun |= self.beginning.take().is_none();
         self.query.from = changes.next;
         for change in changes.changes {
             match self.received.back_mut() {
@@ -274,6 +279,23 @@ impl Watch {
             }
         }
     }
+}
+
+async fn poll_node(
+    client: &Client,
+    query: WatchQuery,
+    wait: Duration,
+) -> Result<Changes, ClientError> {
+    let Connection { client, counted } = client.watchers.with_room(client);
+    let call = Call::Watch {
+        query,
+        wait,
+        counted,
+    };
+    let Response::Changes(changes) = client.request(call).await? else {
+        return Err(unexpected());
+    };
+    Ok(changes)
 }
 
 /// Where a watch begins that was given no revision. Writes that were acknowledged before are not

@@ -1,11 +1,13 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
-use kvd_api::command::{Command, STRICT_VERSION, command_crc};
+use kvd_api::command::{Command, OpResult, STRICT_VERSION, command_crc};
 use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
+use kvd_store::store::Applied;
+use raft_core::NodeId;
 
-use super::{TicketId, Writes};
+use super::{Ticket, TicketId, Writes};
 use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
 use crate::wire::peer::ForwardedWrite;
@@ -71,11 +73,32 @@ impl Writes {
         }
         let is_newer = |id: &TicketId| self.tickets[id].write.command[0] >= STRICT_VERSION;
         let newer: Vec<TicketId> = self.waiting.iter().copied().filter(is_newer).collect();
+        let members = replica.node.configuration().members();
+        let is_met_and_older = |id: &NodeId| {
+            replica.protocols.contains_key(id) && !replica.knows_command(*id, STRICT_VERSION)
+        };
+        let may_all_be_new = !members.iter().any(is_met_and_older);
         for id in newer {
-            let refusal = older_members(&replica.older_than(STRICT_VERSION));
+            let cut = may_all_be_new.then(|| cut_read(&self.tickets[&id], replica));
+            let refusal = cut
+                .flatten()
+                .unwrap_or_else(|| older_members(&replica.older_than(STRICT_VERSION)));
             self.finish(id, Response::Refused(refusal), replica);
         }
     }
+}
+
+/// The refusal of a strict transaction whose reads do not fit at this moment. While a member is
+/// merely away, this keeps the client from sending the older form, which would cut them and run.
+fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
+    // A clone shares its contents with the store.
+    let mut trial = replica.store.clone();
+    let payload = ticket.payload(replica.log_time_ms());
+    let Applied::Done { result, .. } = trial.apply(trial.applied_index() + 1, &payload) else {
+        return None;
+    };
+    let is_cut = matches!(result.results[..], [OpResult::AnswerTooLarge { .. }]);
+    result.refusal().filter(|_| is_cut)
 }
 
 pub(super) fn is_grant(command: &Command) -> bool {

@@ -85,6 +85,12 @@ pub(super) async fn watch(
     }
     let from = match first_revision(&endpoint, &options).await {
         Ok(from) => from,
+        // Its position belongs to another history, as after a restore.
+        Err(Response::Refused(Refusal::BadRequest { why }))
+            if is_event_source && options.last.is_some() =>
+        {
+            return event_stream(Events::gone(&why));
+        }
         Err(response) => return not_begun(response, &events),
     };
     let mut query = WatchQuery::new(range, Position::at(from));

@@ -15,7 +15,9 @@ async fn transaction_is_sent_in_its_older_form_to_older_members() {
             }
             _ => done(request),
         };
-        let (client, seen) = nodes(&["n1"], script).client(&["n1"], |_| {});
+        let (client, seen) = nodes(&["n1"], script)
+            .with_history()
+            .client(&["n1"], |_| {});
         assert!(client.txn().get("k").run().await.unwrap().succeeded);
         let seen = seen.lock().unwrap();
         assert_eq!(seen.writes.len(), 2);

@@ -66,3 +66,43 @@ async fn slow_answer_gets_through_in_the_end() {
         .unwrap()
         .unwrap();
 }
+
+fn full() -> Act {
+    refuse(Refusal::Overloaded {
+        what: "watchers".into(),
+        limit: 5,
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_watch_tries_other_nodes_and_is_refused_only_by_all() {
+    for (free, is_taken) in [("n3", true), ("none", false)] {
+        let script = move |name: &str, _: &RequestFrame, _: &mut Seen| match name == free {
+            true => change(),
+            false => full(),
+        };
+        let nodes = nodes(&["n1", "n2", "n3"], script).with_history();
+        let (client, _) = nodes.client(&["n1"], |_| {});
+        let next = timeout(Duration::from_secs(2), watch(&client).next()).await;
+        assert_eq!(next.unwrap().is_ok(), is_taken);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_that_has_begun_waits_for_a_place() {
+    let began = Instant::now();
+    let script = move |_: &str, request: &RequestFrame, _: &mut Seen| match &request.body {
+        Request::Watch { query, .. } if query.from.revision == 1 || began.elapsed() > MINUTE => {
+            change()
+        }
+        Request::Watch { .. } => full(),
+        _ => done(request),
+    };
+    let (client, _) = nodes(&["n1"], script)
+        .with_history()
+        .client(&["n1"], |_| {});
+    let mut watch = watch(&client);
+    watch.next().await.unwrap();
+    watch.next().await.unwrap();
+    assert!(began.elapsed() > MINUTE);
+}

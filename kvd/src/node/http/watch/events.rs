@@ -70,9 +70,14 @@ impl Events {
         let why = refusal.to_string();
         let is_gone = matches!(refusal, Refusal::NoSuchRevision { .. });
         if is_gone && self.is_event_source && self.open.is_none() {
-            return format!("event: gone\ndata: {why}\nretry: {RETRY_GONE_MS}\n\n");
+            return Events::gone(&why);
         }
         self.end(&why)
+    }
+
+    /// The event for an `EventSource` whose position is not in the history.
+    pub(super) fn gone(why: &str) -> String {
+        format!("event: gone\ndata: {why}\nretry: {RETRY_GONE_MS}\n\n")
     }
 
     /// Returns the `end` event, or nothing while a revision is half sent: the empty line of `end`
