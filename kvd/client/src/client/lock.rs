@@ -9,12 +9,13 @@
 mod keeper;
 mod pause;
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
-use kvd_api::lease::LEASE_TTL_MS_MIN;
+use kvd_api::lease::{LEASE_TTL_MS_MIN, LeaseInfo};
 use kvd_api::lock::{Participant, lease_named};
 use kvd_api::protocol::{Consistency, Refusal};
 use tokio::time::{Instant, timeout};
@@ -169,10 +170,15 @@ impl Client {
     /// As for [`Client::read`].
     pub async fn lock_holder(&self, name: &str) -> Result<Option<KeyValue>, ClientError> {
         let (candidates, _) = self.candidates(&format!("{name}/")).await?;
+        let named = candidates.iter().map(|(it, _)| it.lease).collect();
+        let used = self.leases_in_use(named).await?;
         for (candidate, item) in candidates {
-            match self.takes_part(&candidate).await {
-                Ok(true) | Err(ClientError::Refused(Refusal::NoSpace)) => return Ok(Some(item)),
-                Ok(false) => {}
+            if !used.contains(&candidate.lease) {
+                continue;
+            }
+            match self.confirm(&candidate).await {
+                Ok(Some(_)) | Err(ClientError::Refused(Refusal::NoSpace)) => return Ok(Some(item)),
+                Ok(None) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -227,17 +233,23 @@ impl Client {
         Ok((all, revision))
     }
 
-    /// Whether a key belongs to the lease that it is named after.
-    async fn takes_part(&self, candidate: &Participant) -> Result<bool, ClientError> {
-        // This read spares most data keys the entry in the log.
-        let (leases, _) = self.leases(candidate.lease - 1, 1).await?;
-        let has_keys = leases
-            .iter()
-            .any(|it| it.id == candidate.lease && it.keys > 0);
-        match has_keys {
-            true => self.confirm(candidate).await.map(|it| it.is_some()),
-            false => Ok(false),
+    /// Which of these leases exist and have keys. Keys that are named after other leases are data,
+    /// and need no entry in the log. Numbered data looks like participants, so each answer must
+    /// settle many.
+    async fn leases_in_use(&self, mut open: BTreeSet<u64>) -> Result<BTreeSet<u64>, ClientError> {
+        let mut used = BTreeSet::new();
+        while let Some(first) = open.pop_first() {
+            let limit = u32::try_from(open.len() + 1).unwrap_or(u32::MAX);
+            let (leases, more) = self.leases(first - 1, limit).await?;
+            let is_used =
+                |it: &&LeaseInfo| it.keys > 0 && (it.id == first || open.contains(&it.id));
+            used.extend(leases.iter().filter(is_used).map(|it| it.id));
+            match leases.last().filter(|_| more) {
+                Some(last) => open.retain(|id| *id > last.id),
+                None => break,
+            }
         }
+        Ok(used)
     }
 
     /// The newest revision, if the participant still exists. Reads do not tell the lease of a key,
@@ -360,8 +372,10 @@ impl Lock {
         let Some(standing) = self.own.standing(&candidates) else {
             return Ok(Place::Gone);
         };
+        let named = standing.earlier.iter().map(|it| it.lease).collect();
+        let used = self.client.leases_in_use(named).await?;
         for earlier in &standing.earlier {
-            if self.client.takes_part(earlier).await? {
+            if used.contains(&earlier.lease) && self.client.confirm(earlier).await?.is_some() {
                 return Ok(Place::Behind(earlier.key.clone(), revision));
             }
         }

@@ -76,8 +76,8 @@ async fn holder_whose_watch_is_refused_asks_seldom_and_writes_nothing() {
     assert!(timeout(TTL * 6, lock.lost()).await.is_err());
     let seen = seen.lock().unwrap();
     assert_eq!(seen.writes.len(), 2, "the lease and the key");
-    // 60 renewals, and a watch and a read every two seconds.
-    assert!(seen.requests < 140, "{} requests", seen.requests);
+    // 60 renewals, and a read and four attempts of a watch every two seconds.
+    assert!(seen.requests < 240, "{} requests", seen.requests);
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,4 +100,48 @@ async fn node_that_knows_no_leases_is_named() {
     client.write(put("a")).await.unwrap();
     let seen = seen.lock().unwrap();
     assert!(matches!(seen.writes[..], [(_, _, 2, 2)]), "no gap is left");
+}
+
+/// Every decimal number is also a hexadecimal one. Leases 1 to 2,000 exist, and only the last has a
+/// key.
+#[tokio::test(start_paused = true)]
+async fn numbered_data_below_a_name_costs_few_requests() {
+    let script =
+        |_: &str, request: &RequestFrame, _: &mut Seen| match (&request.body, held(request)) {
+            (
+                Request::Read { .. },
+                Act::Answer(Response::Range {
+                    mut result,
+                    applied,
+                    local,
+                }),
+            ) => {
+                let item = |number: u64| KeyValue {
+                    key: format!("a/{number:x}").into(),
+                    ..result.items[0].clone()
+                };
+                result.items = (1..=1_000).map(|number| item(2 * number)).collect();
+                Act::Answer(Response::Range {
+                    result,
+                    applied,
+                    local,
+                })
+            }
+            (Request::Leases { after, limit, .. }, _) => {
+                let last = 2_000.min(after + u64::from(*limit));
+                let info = |id| LeaseInfo::new(id, 1, 1, u64::from(id == 2_000));
+                let leases = (after + 1..=last).map(info).collect();
+                Act::Answer(Response::Leases {
+                    leases,
+                    more: last < 2_000,
+                })
+            }
+            (_, usual) => usual,
+        };
+    let (client, seen) = nodes(&["n1"], script)
+        .with_history()
+        .client(&["n1"], |_| {});
+    assert_eq!(client.lock_holder("a").await.unwrap().unwrap().key, "a/7d0");
+    let requests = seen.lock().unwrap().requests;
+    assert!(requests < 20, "{requests} requests");
 }
