@@ -1,6 +1,7 @@
 //! Passes datagrams between clients and nodes on loopback, so that a test can cut clients off.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -77,10 +78,10 @@ async fn forward(port: Arc<UdpSocket>, node: SocketAddr, is_cut: Arc<AtomicBool>
             continue;
         }
         ways.retain(|_, (_, back)| !back.is_finished());
-        if !ways.contains_key(&client) {
+        if let Entry::Vacant(place) = ways.entry(client) {
             let way = open_port().await;
             let back = tokio::spawn(send_back(way.clone(), port.clone(), client, is_cut.clone()));
-            ways.insert(client, (way, back));
+            place.insert((way, back));
         }
         let (way, _) = &ways[&client];
         way.send_to(&bytes[..length], node)

@@ -9,7 +9,7 @@ use kvd::wire::client::{Refusal, Request, Response};
 use crate::driver::full_disk::{fill, free};
 use crate::driver::history::cluster;
 use crate::driver::make::present_peer_up;
-use crate::driver::world::{World, Write, put};
+use crate::driver::world::{ET, World, Write, put};
 
 const TTL_MS: u64 = 2_000;
 
@@ -218,4 +218,21 @@ fn renewal_on_full_disks_is_refused_for_want_of_space() {
         assert!(refusal.to_string().contains("no space left"), "{refusal}");
         assert_ne!(refusal, &Refusal::NoSpace, "the owner would give up");
     }
+}
+
+/// The core refuses the entry in each turn of the transfer.
+#[test]
+fn refused_entries_take_no_room_in_the_log() {
+    let mut world = cluster();
+    world.node_mut(1).disk.prepared_bytes = 4_096;
+    let id = lease(&mut world);
+    world.silence(1, 2);
+    let to = Some("n2".into());
+    world.ask(1, Request::TransferLeader { to });
+    let timeout_ms = 1_000;
+    let renewal = world.ask(1, Request::KeepLease { id, timeout_ms });
+    (0..100).for_each(|_| world.turn(1));
+    world.run(3 * ET);
+    let kept = Response::LeaseKept { ttl_ms: TTL_MS };
+    assert_eq!(world.answer(renewal), Some(&kept));
 }
