@@ -373,9 +373,11 @@ fn propose_configuration(
     configuration: &Configuration,
     replica: &mut Replica,
 ) -> Result<(), Refusal> {
-    let proposal = replica.sealed(configuration.encode().into());
-    let proposed = replica.node.propose_configuration(proposal);
-    proposed
+    replica
+        .propose_with(
+            configuration.encode().into(),
+            raft_core::Node::propose_configuration,
+        )
         .map(|entry| tracing::info!(%entry, %configuration, "change of members proposed"))
         .map_err(|error| refusal_of(&error, replica))
 }

@@ -316,16 +316,21 @@ impl Replica {
             command: &command,
         }
         .encode();
-        let proposal = self.sealed(payload);
-        self.node.propose(vec![proposal])
+        self.propose_with(payload, |node, proposal| node.propose(vec![proposal]))
     }
 
-    /// A payload with its checksum; its bytes count as proposed.
-    pub(super) fn sealed(&mut self, payload: bytes::Bytes) -> Proposal {
-        self.space
-            .propose(payload.len() as u64 + ENTRY_OVERHEAD_BYTES);
+    /// Gives a payload with its checksum to the core. Its bytes count as proposed only if the core
+    /// takes it: nothing would ever give back the room of a refused one.
+    pub(super) fn propose_with<E>(
+        &mut self,
+        payload: bytes::Bytes,
+        propose: impl FnOnce(&mut Node<LogCache>, Proposal) -> Result<EntryId, E>,
+    ) -> Result<EntryId, E> {
+        let bytes = payload.len() as u64 + ENTRY_OVERHEAD_BYTES;
         let checksum = raft_log::record::payload_checksum(self.options.cluster, &payload);
-        Proposal { payload, checksum }
+        let entry = propose(&mut self.node, Proposal { payload, checksum })?;
+        self.space.propose(bytes);
+        Ok(entry)
     }
 
     /// Whether the log has room for a small entry that no client waits for.

@@ -1,6 +1,7 @@
 //! Leases, and the clock that ends them.
 
 use kvd::driver::TICK_MS;
+use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, OpResult};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
@@ -228,10 +229,12 @@ fn refused_entries_take_no_room_in_the_log() {
     let id = lease(&mut world);
     world.silence(1, 2);
     let to = Some("n2".into());
-    world.ask(1, Request::TransferLeader { to });
+    let admin = Principal::new(Role::Admin, "root");
+    let transfer = world.ask_as(1, admin, Request::TransferLeader { to });
     let timeout_ms = 1_000;
     let renewal = world.ask(1, Request::KeepLease { id, timeout_ms });
     (0..100).for_each(|_| world.turn(1));
+    assert_eq!(world.answer(transfer), Some(&Response::Done));
     world.run(3 * ET);
     let kept = Response::LeaseKept { ttl_ms: TTL_MS };
     assert_eq!(world.answer(renewal), Some(&kept));
