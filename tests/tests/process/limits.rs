@@ -11,7 +11,7 @@ use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd_tests::{
     Cluster, HttpAnswer, PATIENCE, RawClient, client_options, eventually, http_events,
-    http_request, open_runtime,
+    http_request, open_runtime, wait_for,
 };
 use raft_net::Credentials;
 use serde_json::json;
@@ -260,28 +260,27 @@ fn watchers(cluster: &Cluster, limit: usize) -> String {
     watch(1).refusal().expect("a refusal")
 }
 
+fn leader(cluster: &Cluster) -> usize {
+    wait_for("a leader", PATIENCE, || cluster.agreed_leader())
+}
+
+/// At the leader: a follower may count a grant twice between its entry and its answer.
 fn leases(cluster: &Cluster, limit: usize) -> String {
     let grant = Command::Lease(LeaseChange::Grant {
         id: 0,
         ttl_ms: 3_600_000,
     });
-    let mut client = RawClient::connect(&cluster.nodes[0]);
+    let mut client = RawClient::connect(&cluster.nodes[leader(cluster)]);
     for first in (0..limit).step_by(PER_CONNECTION) {
         let grants = first..limit.min(first + PER_CONNECTION);
         let sent = grants.map(|_| client.write(grant.clone())).count();
         (0..sent).for_each(|_| assert_eq!(client.refusal(), None));
     }
-    eventually("all leases on the node", || {
-        cluster
-            .view(0)
-            .is_some_and(|it| it.last_applied == it.last_index)
-    });
     // Grants that arrive together must not get past the limit either.
     client.write(Command::Lease(LeaseChange::Revoke {
         id: last_lease(cluster),
     }));
     assert_eq!(client.refusal(), None);
-    cluster.wait_converged();
     let sent = (0..3).map(|_| client.write(grant.clone())).count();
     let refusals: Vec<String> = (0..sent).filter_map(|_| client.refusal()).collect();
     assert_eq!(refusals.len(), 2, "{refusals:?}");
@@ -295,20 +294,21 @@ fn last_lease(cluster: &Cluster) -> u64 {
     last["id"].as_u64().expect("an id")
 }
 
-/// Nothing is committed while one of the two nodes is paused.
+/// Nothing is committed while the follower is paused.
 fn uncommitted_bytes(cluster: &Cluster, limit: usize) -> String {
     // A write counts with 256 bytes for its record, and the command has at most 8 around the value.
     let value = (limit / 16).saturating_sub(256 + 8).max(1);
     let fitting = limit.div_ceil(256 + Command::from(put("k", value)).encode().len());
-    let mut client = RawClient::connect(&cluster.nodes[0]);
-    cluster.nodes[1].pause();
+    let leader = leader(cluster);
+    let mut client = RawClient::connect(&cluster.nodes[leader]);
+    cluster.nodes[1 - leader].pause();
     for _ in 0..fitting {
         client.write(put("k", value));
     }
     client.assert_all_wait();
     client.write(put("k", value));
     let refusal = client.refusal().expect("a refusal");
-    cluster.nodes[1].resume();
+    cluster.nodes[1 - leader].resume();
     cluster.kvctl_line("health --wait 60s").ok();
     refusal
 }
