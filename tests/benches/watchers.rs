@@ -14,7 +14,7 @@ use kvd_tests::{Cluster, RawClient, bench_arguments, machine_facts};
 const TRIALS: usize = 3;
 const KEYS: usize = 100_000;
 const WATCHERS: usize = 1_000;
-/// So many that no connection has enough unread answers to hold its watchers back.
+/// A node pauses a connection with many unread answers. Ten watchers on each stay below that limit.
 const CONNECTIONS: usize = 100;
 const UNREAD_WATCHES: usize = 4_000;
 

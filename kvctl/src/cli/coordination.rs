@@ -151,7 +151,7 @@ pub(crate) struct TxnArgs {
     #[arg(long)]
     pub(crate) explain: bool,
     /// An id for this transaction: repeating the command with the same id within a minute has no
-    /// further effect, and prints the first result.
+    /// further effect. It prints the first result, unless the cluster has dropped a large one.
     #[arg(long, value_name = "ID", value_parser = parse_request_id)]
     pub(crate) request_id: Option<u128>,
 }

@@ -12,7 +12,7 @@ use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_s
 use nix::sys::signal::{SigSet, Signal};
 use rustix::process::Pid;
 
-/// The arguments are those of [`Job::start`](super::Job::start).
+/// Starts a command with additional variables. Without `input`, it inherits standard input.
 pub(super) fn spawn(
     command: &[OsString],
     variables: &[(&str, OsString)],

@@ -162,7 +162,7 @@ impl Quarantine {
             | Request::Watch { .. }
             | Request::KeepLease { .. }
             | Request::Leases { .. }
-| Request::HistoryLimits { .. }
+            | Request::HistoryLimits { .. }
             | Request::Scan { .. }
             | Request::Backup { .. }
             | Request::Ask { .. }

@@ -30,6 +30,7 @@ pub(super) enum Wanted {
     NextPage(RangeQuery),
     /// The reply of a state machine.
     Reply(Custom),
+    /// How much history the cluster keeps.
     HistoryLimits,
     /// A backup.
     Everything,
@@ -180,18 +181,7 @@ impl Reads {
             return replica.refuse(client, id, refusal);
         }
         match consistency {
-            Consistency::Local => {
-                let is_local = true;
-                self.answer_or_queue(
-                    Due {
-                        client,
-                        id,
-                        wanted,
-                        is_local,
-                    },
-                    replica,
-                );
-            }
+            Consistency::Local => self.answer_or_queue(client, id, wanted, true, replica),
             Consistency::Linearizable => {
                 self.take_linearizable(client, id, wanted, timeout_ms, replica)
             }
@@ -233,8 +223,21 @@ impl Reads {
         });
     }
 
-    fn answer_or_queue(&mut self, read: Due, replica: &mut Replica) {
-        if let Some(read) = self.due.admit(read.client, read, &replica.slow_clients) {
+    fn answer_or_queue(
+        &mut self,
+        client: ClientId,
+        id: u64,
+        wanted: Wanted,
+        is_local: bool,
+        replica: &mut Replica,
+    ) {
+        let read = Due {
+            client,
+            id,
+            wanted,
+            is_local,
+        };
+        if let Some(read) = self.due.admit(client, read, &replica.slow_clients) {
             self.answer_from_store(&read, replica);
         }
     }
@@ -310,21 +313,9 @@ impl Reads {
         while let Some(first) = self.confirmed.first_entry()
             && *first.key() <= applied
         {
-            for Read {
-                client, id, wanted, ..
-            } in first.remove()
-            {
+            for read in first.remove() {
                 self.count -= 1;
-                let is_local = false;
-                self.answer_or_queue(
-                    Due {
-                        client,
-                        id,
-                        wanted,
-                        is_local,
-                    },
-                    replica,
-                );
+                self.answer_or_queue(read.client, read.id, read.wanted, false, replica);
             }
         }
         self.due.begin_portion();

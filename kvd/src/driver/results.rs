@@ -12,7 +12,8 @@ use raft_core::{EntryId, LogIndex};
 
 use super::replica::Replica;
 
-/// Smaller results are never dropped. Those of a full table take a quarter of the limit.
+/// A session with fewer bytes of results keeps them. A full table of such sessions takes at most a
+/// quarter of the limit.
 const LARGE_BYTES: u64 = 1 << 10;
 
 /// The most entries of one round.

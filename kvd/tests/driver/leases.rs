@@ -6,6 +6,7 @@ use kvd::kv::command::{Command, OpResult};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd::wire::client::{Refusal, Request, Response};
+use raft_core::LogIndex;
 
 use crate::driver::full_disk::{fill, free};
 use crate::driver::history::cluster;
@@ -38,6 +39,16 @@ fn lease(world: &mut World) -> u64 {
     id
 }
 
+/// Checks that all renewals were acknowledged, and that the log has one entry after `before`.
+#[track_caller]
+fn assert_kept_by_one_entry(world: &World, renewals: &[u64], before: LogIndex) {
+    for renewal in renewals {
+        let kept = Response::LeaseKept { ttl_ms: TTL_MS };
+        assert_eq!(world.answer(*renewal), Some(&kept));
+    }
+    assert_eq!(world.node(1).driver.last_index(), before.next());
+}
+
 #[test]
 fn renewals_of_many_clients_share_an_entry_and_other_leases_end() {
     let mut world = cluster();
@@ -50,11 +61,7 @@ fn renewals_of_many_clients_share_an_entry_and_other_leases_end() {
     };
     let renewals = [0, 1].map(|at| world.ask(1, keep(leases[at])));
     world.run(1);
-    for renewal in renewals {
-        let kept = Response::LeaseKept { ttl_ms: TTL_MS };
-        assert_eq!(world.answer(renewal), Some(&kept));
-    }
-    assert_eq!(world.node(1).driver.last_index(), before.next());
+    assert_kept_by_one_entry(&world, &renewals, before);
     world.run(TTL_MS / TICK_MS * 3 / 4);
     let value = |world: &World, at: usize| world.value(2, &format!("of/{}", leases[at]));
     assert!(value(&world, 0).is_some() && value(&world, 1).is_some());
@@ -138,11 +145,7 @@ fn followers_forward_renewals() {
     world.turn(3);
     world.deliver(|_| true);
     world.run(1);
-    for renewal in renewals {
-        let kept = Response::LeaseKept { ttl_ms: TTL_MS };
-        assert_eq!(world.answer(renewal), Some(&kept));
-    }
-    assert_eq!(world.node(1).driver.last_index(), before.next());
+    assert_kept_by_one_entry(&world, &renewals, before);
     world.run(TTL_MS / TICK_MS * 3 / 4);
     assert!(world.value(2, &format!("of/{id}")).is_some());
 }

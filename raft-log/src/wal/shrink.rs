@@ -63,8 +63,8 @@ impl<F: Fs> Wal<F> {
         copies.map(|(_, it)| it.bytes.end - it.bytes.start).sum()
     }
 
-    /// Moves the copies that stay into a new file, and removes those of entries that were cut off.
-    /// Otherwise one could be taken for the copy of a later entry with the same index.
+    /// Writes the copies of the remaining entries into a new file, and removes the old files. The
+    /// copy of a truncated entry could otherwise be taken for a later entry with the same index.
     fn move_copies_to(&mut self, spare: Spare<F>) -> Result<(), WalError> {
         let kept: Vec<_> = self.shared.view().repaired.values().cloned().collect();
         let (cluster, generation) = (self.binding.cluster, self.control.slot().generation);

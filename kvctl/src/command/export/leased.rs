@@ -12,8 +12,8 @@ use kvd_client::client::{Client, ClientError, Lock};
 use crate::command::lease::all_leases;
 use crate::output::Printer;
 
-/// Only a write tells the lease of a key. After this many keys that only look like those of locks,
-/// the remaining ones are exported unchecked.
+/// The most checks that may find a data key instead of a lock. Each check costs a write, so later
+/// keys are exported unchecked.
 const MISSES_MAX: u32 = 1_000;
 
 /// The leases of a cluster. A key is left out only if it is certain to belong to a lock.

@@ -428,7 +428,7 @@ impl Engine {
         }
     }
 
-    /// Asks a silent node that has watches for a sign of life, and leaves it if there is none.
+    /// Pings the node if it is silent while watches wait. Leaves the node if it does not answer.
     fn take_pulse(&mut self) {
         let (Some(pulse), Some(connected)) = (&mut self.pulse, &mut self.connected) else {
             return;

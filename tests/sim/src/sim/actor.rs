@@ -1,5 +1,5 @@
-//! Simulated programs that coordinate: watchers of keys, holders of a lock, and those of
-//! [`program`](super::program).
+//! Simulated programs that coordinate: watchers of keys and holders of a lock.
+//! [`program`](super::program) defines further kinds.
 //!
 //! Each has one request in flight, sends it again through another node if no answer comes, and
 //! records what it was told. `verdict` compares that with the log.
