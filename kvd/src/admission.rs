@@ -16,11 +16,16 @@
 //!  consensus  <------------------>  consensus
 //! ```
 //!
+//! Before that, a start that may be a copy beside its original waits for up to a second without a
+//! link: see [`Admission::knock`].
+//!
 //! This module is pure: it uses no file, socket or clock. The node and the simulator run the same
 //! code.
 
+mod door;
 mod founding;
 mod learning;
+pub(crate) mod meeting;
 #[cfg(test)]
 mod tests;
 
@@ -28,9 +33,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_net::Refusal;
 
+pub use self::door::Knock;
+
+use self::door::Door;
 use crate::lineage::{Incarnation, Lacks, Lineage, Outsiders, Refused, Starts, objection};
 use crate::wire::lineage::{LineageBody, LineageMessage, Statement};
-use crate::wire::peer::LINEAGE_PROTOCOL;
+use crate::wire::peer::{CALL_PROTOCOL, LINEAGE_PROTOCOL};
 
 /// Ticks after which changed held indexes are stored, unless something else is stored earlier.
 const HELD_STORE_TICKS: u64 = 60_000 / crate::driver::TICK_MS;
@@ -122,8 +130,14 @@ struct Link {
     /// Whether this node has sent its statement. It is the first message, and contains everything
     /// that was learned before.
     stated: bool,
+    /// The last index in this node's statement, if it had one.
+    stated_last: Option<u64>,
     /// The starts in the peer's statement.
     starts: Option<Starts>,
+    /// The last index in the peer's statement, if it had one.
+    last: Option<u64>,
+    /// Whether the peer lacks something that is known of it, or has said that it ends.
+    is_refused: bool,
     /// The creation of all founding members' directories, as the peer has stored them.
     births: BTreeMap<u64, Incarnation>,
     /// Whether its starts fit what is known here. Its incarnation is stored or about to be.
@@ -140,6 +154,10 @@ struct Link {
 impl Link {
     fn has_lineage(&self) -> bool {
         self.protocol >= LINEAGE_PROTOCOL
+    }
+
+    fn answers_calls(&self) -> bool {
+        self.protocol >= CALL_PROTOCOL
     }
 
     /// Whether the peer has proven that its directory has been through this incarnation.
@@ -166,6 +184,9 @@ pub struct Admission {
     /// Tick since which held indexes differ from the stored ones.
     held_since: Option<u64>,
     now: u64,
+    /// The last index of this node's log, once it was reported.
+    last: Option<u64>,
+    door: Door,
     links: BTreeMap<u64, Link>,
     links_made: u64,
     messages: u64,
@@ -196,6 +217,8 @@ impl Admission {
             stored: 0,
             held_since: None,
             now: 0,
+            last: None,
+            door: Door::default(),
             links: BTreeMap::new(),
             links_made: 0,
             messages: 0,
@@ -264,6 +287,12 @@ impl Admission {
         }
     }
 
+    /// Reports the last index of this node's log, for its statements. To be called before
+    /// [`link_up`](Admission::link_up).
+    pub fn note_last(&mut self, last: u64) {
+        self.last = Some(last);
+    }
+
     /// Reports a new link to a peer. `present` and `protocol` come from the handshake.
     pub fn link_up(&mut self, peer: u64, present: Incarnation, protocol: u16) {
         self.link_down(peer);
@@ -274,7 +303,10 @@ impl Admission {
             protocol,
             last_received: 0,
             stated: false,
+            stated_last: None,
             starts: None,
+            last: None,
+            is_refused: false,
             births: BTreeMap::new(),
             admitted: false,
             opened: [false; 2],
@@ -304,6 +336,7 @@ impl Admission {
 
     /// Handles a message from a peer. `last` is the last index of this node's log.
     pub fn receive(&mut self, from: u64, message: LineageMessage, last: u64) {
+        self.note_last(last);
         let Some(link) = self.links.get_mut(&from) else {
             return;
         };
@@ -314,11 +347,20 @@ impl Admission {
         link.last_received = message.number;
         match message.body {
             LineageBody::Statement(statement) => self.handle_statement(from, statement, last),
+            LineageBody::StatementWithLog {
+                statement,
+                last: stated,
+            } => {
+                link.last = Some(stated);
+                self.handle_statement(from, statement, last);
+            }
             LineageBody::News(known) => {
-                if self.lineage.founded && !self.ends_for(from, &known, last) {
+                if link.admitted && !self.ends_for(from, &known, last) {
                     self.learn(from, known);
                 }
             }
+            LineageBody::Call(call) => self.handle_call(from, call),
+            LineageBody::Here { call, start } => self.handle_here(from, call, start),
             LineageBody::Open => {
                 link.opened[1] = true;
                 self.maybe_up(from);
@@ -346,6 +388,7 @@ impl Admission {
         for peer in behind {
             self.repeat(peer);
         }
+        self.tick_door();
         let is_due = |since: u64| since + HELD_STORE_TICKS <= self.now;
         if self.held_since.is_some_and(is_due) {
             self.change();
@@ -362,6 +405,7 @@ impl Admission {
         known.held.retain(|member, _| !removed.contains(member));
         self.refused.retain(|member, _| !removed.contains(member));
         self.doubled.retain(|member| !removed.contains(member));
+        self.door.forget(removed);
         if self.lineage.known.met.len() < before {
             self.change();
         }
@@ -371,6 +415,11 @@ impl Admission {
     /// of this node.
     pub fn refused_by_older(&mut self, by: u64, seen: Incarnation) {
         self.end(by, Lacks::incarnation(seen));
+    }
+
+    /// Ends the node because a recovery has left it behind, as it has learned from `by`.
+    pub(crate) fn leave_behind(&mut self, by: u64) {
+        self.end(by, Lacks::Start(Incarnation::LEFT_BEHIND));
     }
 
     /// Notes a lineage change that must be stored. Changed held indexes are stored with it.
@@ -453,10 +502,16 @@ impl Admission {
             starts: self.lineage.starts.clone(),
             known: self.lineage.known.clone(),
         };
-        if let Some(link) = self.links.get_mut(&to) {
-            link.stated = true;
-        }
-        self.send(to, LineageBody::Statement(statement));
+        let Some(link) = self.links.get_mut(&to) else {
+            return;
+        };
+        link.stated = true;
+        link.stated_last = self.last.filter(|_| link.answers_calls());
+        let body = match link.stated_last {
+            Some(last) => LineageBody::StatementWithLog { statement, last },
+            None => LineageBody::Statement(statement),
+        };
+        self.send(to, body);
     }
 
     /// Sends a peer the starts of this node and what it knows, once all of it is stored.
@@ -527,6 +582,7 @@ impl Admission {
             return;
         };
         link.admitted = false;
+        link.is_refused = true;
         link.opened[0] = false;
         if std::mem::take(&mut link.is_up) {
             self.actions.push(Action::Down { peer });

@@ -61,7 +61,67 @@ pub enum Verb {
     Version,
 }
 
-/// `kvd recover`
+/// The commands of `kvd recover`. A directory is the data directory of a node, or one made by
+/// `kvd join --dir`. Its node must not run.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum RecoverCommand {
+    /// Ask the members, compare the surviving directories, and report what may be missing; changes
+    /// nothing: kvd recover plan /var/lib/kvd
+    #[non_exhaustive]
+    Plan {
+        /// Data directories of nodes that are stopped.
+        #[arg(value_name = "DIR", required = true)]
+        dirs: Vec<PathBuf>,
+        /// Format of the plan.
+        #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = PlanFormat::Text)]
+        output: PlanFormat,
+        /// Where the key is.
+        #[command(flatten)]
+        key: AskingKey,
+    },
+    /// Continue with the newest directory alone, and exclude all other members: kvd recover apply
+    /// /var/lib/kvd
+    #[non_exhaustive]
+    Apply {
+        /// Data directories of nodes that are stopped.
+        #[arg(value_name = "DIR", required = true)]
+        dirs: Vec<PathBuf>,
+        /// Name of the cluster, for scripts; without it the program asks.
+        #[arg(long, value_name = "NAME")]
+        confirm: Option<String>,
+        /// Give up these members although they answer or could not be asked; what only they have
+        /// is lost.
+        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+        abandon: Vec<String>,
+        /// Where the key is.
+        #[command(flatten)]
+        key: AskingKey,
+    },
+    /// Let a node start again that a mistaken recovery has excluded: kvd recover readmit
+    /// /var/lib/kvd
+    #[non_exhaustive]
+    Readmit {
+        /// The data directory of the node.
+        #[arg(value_name = "DIR")]
+        dir: PathBuf,
+        /// Where the key is.
+        #[command(flatten)]
+        key: AskingKey,
+    },
+}
+
+/// The key with which `kvd recover` asks the members.
+#[derive(Debug, Default, clap::Args)]
+#[non_exhaustive]
+pub struct AskingKey {
+    /// Configuration of a node, whose key is used to ask the members [default: kvd.toml beside DIR,
+    /// or /etc/kvd/kvd.toml].
+    #[arg(short, long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+}
+
+/// The arguments of `kvd recover` in release `b645346`.
 #[derive(Debug, clap::Args)]
 pub struct RecoverArgs {
     /// The command.
@@ -69,12 +129,10 @@ pub struct RecoverArgs {
     pub verb: RecoverVerb,
 }
 
-/// The commands of `kvd recover`. A directory is the data directory of a node, or one made by
-/// `kvd join --dir`. Its node must not run.
+/// The commands of `kvd recover` in release `b645346`.
 #[derive(Debug, Subcommand)]
 pub enum RecoverVerb {
-    /// Compare the surviving directories, and report what may be missing; changes nothing:
-    /// kvd recover plan /var/lib/kvd
+    /// Compare the surviving directories.
     Plan {
         /// Data directories of nodes that are stopped.
         #[arg(value_name = "DIR", required = true)]
@@ -83,8 +141,7 @@ pub enum RecoverVerb {
         #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = PlanFormat::Text)]
         output: PlanFormat,
     },
-    /// Continue with the newest directory alone, and exclude all other members for good:
-    /// kvd recover apply /var/lib/kvd
+    /// Continue with the newest directory alone.
     Apply {
         /// Data directories of nodes that are stopped.
         #[arg(value_name = "DIR", required = true)]
@@ -93,6 +150,21 @@ pub enum RecoverVerb {
         #[arg(long, value_name = "NAME")]
         confirm: Option<String>,
     },
+}
+
+impl From<RecoverVerb> for RecoverCommand {
+    fn from(verb: RecoverVerb) -> RecoverCommand {
+        let key = AskingKey::default();
+        match verb {
+            RecoverVerb::Plan { dirs, output } => RecoverCommand::Plan { dirs, output, key },
+            RecoverVerb::Apply { dirs, confirm } => RecoverCommand::Apply {
+                dirs,
+                confirm,
+                abandon: Vec::new(),
+                key,
+            },
+        }
+    }
 }
 
 /// The format of a recovery plan.

@@ -663,7 +663,11 @@ impl Driver {
                 request,
                 principal,
                 write,
-            } => match self.quarantine.text(replica) {
+            } => match self
+                .quarantine
+                .text(replica)
+                .or(replica.second_history.clone())
+            {
                 None if self.leases.take_forwarded(from, request, &write, replica) => {}
                 None => self
                     .writes

@@ -271,6 +271,10 @@ pub(crate) fn create_recovered<F: Fs>(
 ) -> Result<(), IdentityError> {
     let mut lineage = Lineage::joined(fs.random_u64());
     lineage.founded = true;
+    // The identity of this recovery: it sets the new line apart from every other one.
+    lineage
+        .known
+        .meet(fs.random_u64(), Incarnation::LEFT_BEHIND);
     let earlier = before.lineage.known.left_behind();
     for member in left_behind.union(&earlier) {
         lineage.known.meet(*member, Incarnation::LEFT_BEHIND);
@@ -456,8 +460,8 @@ impl<F: Fs> NodeIdentity<F> {
         &self.record.cluster_name
     }
 
-    /// The epoch of the cluster. A forced recovery increments it, which fences the members that
-    /// were left behind.
+    /// One more than the number of recoveries that were made from this directory. Members that
+    /// join later begin at 1 again, so it does not identify a line.
     #[must_use]
     pub fn epoch(&self) -> u32 {
         self.record.epoch

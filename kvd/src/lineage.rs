@@ -16,12 +16,16 @@
 //! `docs/design/012` has the reasons and the limits. [`admission`](crate::admission) applies the
 //! rules to links.
 
+mod line;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use kvd_api::bounded::vec_at_most;
+
+pub(crate) use self::line::Line;
 
 /// Starts of its own that a node keeps.
 pub const STARTS_KEPT: usize = 256;
@@ -51,6 +55,13 @@ impl Incarnation {
     pub const LEFT_BEHIND: Incarnation = Incarnation {
         counter: u64::MAX,
         id: 0,
+    };
+
+    /// Stands in the stored refusal of a directory that was started while another one of the same
+    /// member ran. Every release can read a refusal in this form.
+    pub const SECOND_DIRECTORY: Incarnation = Incarnation {
+        counter: u64::MAX,
+        id: 1,
     };
 }
 
@@ -228,7 +239,7 @@ impl Known {
         is_higher
     }
 
-    /// Members that a forced recovery has left behind.
+    /// Members that a forced recovery has left behind, and the identity of each recovery.
     #[must_use]
     pub fn left_behind(&self) -> BTreeSet<u64> {
         let met = self.met.iter();
@@ -316,6 +327,10 @@ impl fmt::Display for Lacks {
             ),
             Lacks::Start(Incarnation::LEFT_BEHIND) => f.write_str(
                 "its majority was lost, and the cluster was recovered without this node",
+            ),
+            Lacks::Start(Incarnation::SECOND_DIRECTORY) => f.write_str(
+                "this data directory is a copy: the node was running with another one when it \
+                 started",
             ),
             Lacks::Start(start) => write!(
                 f,

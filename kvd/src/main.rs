@@ -82,7 +82,7 @@ fn run(program: Program, logging: &Logging) -> Result<Ended, Failure> {
 fn run_later(verb: LaterVerb) -> Result<(), Failure> {
     match verb {
         LaterVerb::Restore(args) => print(&kvd::restore::run(&args)?),
-        LaterVerb::Recover(args) => kvd::lost_quorum::run(args, print),
+        LaterVerb::Recover(command) => kvd::lost_quorum::run_command(command, print),
         LaterVerb::Install => print(&install::run()?),
         LaterVerb::Completions { shell } => print(&manual::completions(shell)),
         LaterVerb::Man { dir } => print(&manual::man(&dir)?),

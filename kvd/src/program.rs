@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand};
-use kvd::cli::{Cli, LogFormat, RecoverArgs, RestoreArgs, Verb};
+use kvd::cli::{Cli, LogFormat, RecoverCommand, RestoreArgs, Verb};
 use kvd::demo::DemoConditions;
 
 /// The parsed command line.
@@ -46,7 +46,8 @@ pub(crate) enum LaterVerb {
     /// n1=10.0.0.1:7400
     Restore(RestoreArgs),
     /// Continue after a majority of the nodes was lost for good: kvd recover plan /var/lib/kvd
-    Recover(RecoverArgs),
+    #[command(subcommand)]
+    Recover(RecoverCommand),
     /// Copy the programs to /usr/local/bin and set up the systemd service: kvd install
     Install,
     /// Print a script that completes commands in a shell: kvd completions bash

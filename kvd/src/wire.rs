@@ -11,6 +11,8 @@ pub mod lineage;
 pub mod peer;
 #[cfg(feature = "server")]
 pub mod report;
+#[cfg(feature = "server")]
+pub(crate) mod standing;
 
 pub use kvd_api::{DecodeError, status};
 

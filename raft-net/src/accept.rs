@@ -17,7 +17,8 @@ use crate::identity::Identity;
 use crate::limits::LINGER;
 use crate::link;
 use crate::peer::close;
-use crate::tls::{CLIENT_ALPN, PEER_ALPN, PeerError, negotiated_alpn};
+use crate::question;
+use crate::tls::{CLIENT_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN, negotiated_alpn};
 
 /// Accepts connections until the endpoint closes.
 pub(crate) async fn accept_all(shared: Arc<Shared>) {
@@ -80,6 +81,7 @@ async fn admit(shared: Arc<Shared>, incoming: quinn::Incoming, place: Gauge) {
     match negotiated_alpn(&connection).as_deref() {
         Some(PEER_ALPN) => accept_peer(shared, connection, (sequence, begun), place).await,
         Some(CLIENT_ALPN) => accept_client(shared, connection, place).await,
+        Some(QUESTION_ALPN) => accept_question(shared, connection, place).await,
         // rustls has refused every other protocol.
         Some(_) | None => close(&connection, close_code::PROTOCOL, "unknown protocol"),
     }
@@ -131,13 +133,25 @@ async fn accept_peer(
             link::serve(&shared, &peer, &link).await;
             peer.attention.notify_one();
         }
-        Err(error) => {
-            link::close_failed(&connection, &error);
-            if error.is_ours() {
-                let reason = describe(&shared, &connection, &error.to_string());
-                refused(&shared, canonical(connection.remote_address()), reason);
-            }
-        }
+        Err(error) => fail(&shared, &connection, &error),
+    }
+}
+
+/// Keeps its place among the handshakes to the end, which bounds the number of open questions.
+async fn accept_question(shared: Arc<Shared>, connection: quinn::Connection, _place: Gauge) {
+    let answered = question::answer(&shared, &connection);
+    let answered = tokio::time::timeout(shared.options.handshake_timeout, answered).await;
+    if let Err(error) = answered.unwrap_or(Err(HandshakeError::TimedOut)) {
+        fail(&shared, &connection, &error);
+    }
+}
+
+/// Closes a connection of a node, and reports it if this side has refused.
+fn fail(shared: &Shared, connection: &quinn::Connection, error: &HandshakeError) {
+    link::close_failed(connection, error);
+    if error.is_ours() {
+        let reason = describe(shared, connection, &error.to_string());
+        refused(shared, canonical(connection.remote_address()), reason);
     }
 }
 

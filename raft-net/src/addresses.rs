@@ -54,6 +54,38 @@ where
     }
 }
 
+/// Whether the machine at `address` answers a datagram with "port unreachable". QUIC ignores this
+/// answer and would wait for its timeout. If a name has several addresses, all of them must answer:
+/// a silent one may belong to a node that is about to respond.
+pub async fn is_port_closed(address: &str) -> bool {
+    let Ok(found) = tokio::net::lookup_host(address).await else {
+        return false;
+    };
+    let mut probes: JoinSet<bool> = found.map(refuses).collect();
+    let mut is_refused = false;
+    while let Some(refuses) = probes.join_next().await {
+        is_refused |= refuses.expect("a datagram does not panic");
+    }
+    is_refused
+}
+
+async fn refuses(remote: SocketAddr) -> bool {
+    let local = if remote.is_ipv4() {
+        "0.0.0.0:0"
+    } else {
+        "[::]:0"
+    };
+    let Ok(socket) = tokio::net::UdpSocket::bind(local).await else {
+        return false;
+    };
+    // The datagram is too short for a QUIC packet, so a node drops it without an answer.
+    if socket.connect(remote).await.is_err() || socket.send(&[0]).await.is_err() {
+        return false;
+    }
+    let answer = socket.recv(&mut [0; 16]).await;
+    answer.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused)
+}
+
 /// Resolves `HOST:PORT` to its addresses, in the system's order. A name is looked up each time.
 pub(crate) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     let found = tokio::net::lookup_host(address).await;

@@ -217,7 +217,7 @@ pub(crate) fn client_endpoint(
 
 /// Checks that the server is a node of our cluster. rustls has already checked CA, time and DNS
 /// name.
-fn server_identity(
+pub(crate) fn server_identity(
     connection: &quinn::Connection,
     cluster: ClusterId,
 ) -> Result<Identity, ConnectError> {
@@ -232,7 +232,7 @@ fn server_identity(
     }
 }
 
-fn connect_error(error: quinn::ConnectionError) -> ConnectError {
+pub(crate) fn connect_error(error: quinn::ConnectionError) -> ConnectError {
     match error {
         // Our own TLS refused the server's certificate.
         quinn::ConnectionError::TransportError(_) => ConnectError::BadServer {
@@ -250,7 +250,7 @@ fn connect_error(error: quinn::ConnectionError) -> ConnectError {
 
 /// If the other side closed the connection during the handshake, it refused us. Anything else is a
 /// lost connection.
-fn lost_or_rejected(reason: CloseReason) -> ConnectError {
+pub(crate) fn lost_or_rejected(reason: CloseReason) -> ConnectError {
     if reason.by_other_side {
         ConnectError::Rejected(reason)
     } else {

@@ -18,7 +18,7 @@ use crate::accept::{self, Clients};
 use crate::client::close_refused;
 use crate::credentials::Credentials;
 use crate::dial;
-use crate::error::{BindError, ReloadError, SendError, TransferError};
+use crate::error::{BindError, ConnectError, ReloadError, SendError, TransferError};
 use crate::event::{Lane, NetEvent};
 use crate::handshake::{Admission, Hello, Refusal, close_code};
 use crate::identity::Identity;
@@ -26,6 +26,7 @@ use crate::impair::{ImpairedSocket, Impairer, Impairment};
 use crate::lane::PushError;
 use crate::options::EndpointOptions;
 use crate::peer::{Link, Peer, PeerAddress, PeerStats};
+use crate::question::{self, Answer};
 use crate::snapshot_stream::SnapshotSender;
 use crate::socket;
 use crate::tcp::SecureStream;
@@ -216,6 +217,21 @@ impl Endpoint {
             Some(peer) => dial::answers(&self.shared, &peer, address).await,
             None => false,
         }
+    }
+
+    /// Asks whichever node of the cluster runs at this address (host and port). As
+    /// [`ask`](crate::ask), but from the port of this endpoint.
+    ///
+    /// # Errors
+    ///
+    /// As for [`ask`](crate::ask).
+    pub async fn ask(
+        &self,
+        address: &str,
+        question: Bytes,
+        timeout: Duration,
+    ) -> Result<Answer, ConnectError> {
+        question::ask_as_endpoint(&self.shared, address, question, timeout).await
     }
 
     /// Queues one message for a peer. The message is given in parts. Never waits.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::client::ClientStream;
 use crate::handshake::{Hello, Refusal};
+use crate::question::Question;
 use crate::snapshot_stream::IncomingSnapshot;
 
 /// The class of a message to a peer. Each lane is one ordered stream, and lanes do not wait for
@@ -84,6 +85,8 @@ pub enum NetEvent {
     Snapshot(IncomingSnapshot),
     /// A client opened its stream.
     Client(ClientStream),
+    /// A node of the cluster asks something. It need not be a peer.
+    Question(Question),
     /// A peer refused us.
     RefusedBy {
         /// The peer.

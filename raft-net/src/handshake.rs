@@ -11,6 +11,7 @@
 
 use std::fmt;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::Pin;
 
 use crate::identity::ClusterId;
@@ -33,7 +34,7 @@ pub struct Hello {
     pub boot_counter: u64,
     /// A random number, new at each start.
     pub boot_id: u64,
-    /// Incremented by a forced recovery, so that nodes from before and after it do not connect.
+    /// For the application, which may compare it in its [`Admission`].
     pub cluster_epoch: u32,
     /// Highest protocol version that this node supports.
     pub version: u16,
@@ -118,6 +119,17 @@ pub trait Admission: Send + Sync + 'static {
         &'a self,
         hello: &'a Hello,
     ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>>;
+
+    /// As [`admit`](Admission::admit), with the address at the other end of the connection. The
+    /// endpoint calls this one.
+    fn admit_from<'a>(
+        &'a self,
+        hello: &'a Hello,
+        remote: SocketAddr,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
+        let _ = remote;
+        self.admit(hello)
+    }
 
     /// Whether the endpoint itself refuses a peer with a lower boot counter than it has seen
     /// before, or with the same counter and another boot id. Return false if the application has

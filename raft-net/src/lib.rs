@@ -45,6 +45,11 @@
 //! address. It is dialled at its configured address, the one that it last used, and those of
 //! [`Endpoint::set_hints`]. All addresses of a name are tried, each 200 ms after the one before.
 //!
+//! # Questions
+//!
+//! A node can [`ask`] any other node of its cluster one [`Question`], on the protocol
+//! [`QUESTION_ALPN`]. This needs no link and makes none, and the two need not be peers.
+//!
 //! # Cost
 //!
 //! Everything queued for a lane leaves in one write, and a read takes everything that has arrived.
@@ -130,6 +135,7 @@ mod options;
 mod peer;
 #[cfg(feature = "pki")]
 pub mod pki;
+mod question;
 mod renewal;
 mod snapshot_stream;
 mod socket;
@@ -138,6 +144,7 @@ mod tls;
 mod trust;
 pub mod wire;
 
+pub use addresses::is_port_closed;
 pub use backoff::Backoff;
 pub use client::{ClientConnection, ClientHandle, ClientStream, connect_client};
 pub use credentials::{CREDENTIAL_FILES, CredentialError, Credentials, DenyList};
@@ -149,10 +156,11 @@ pub use identity::{ANY_NODE_NAME, ClusterId, Identity, IdentityError, node_dns_n
 pub use impair::{Impairment, Path};
 pub use options::{ClientOptions, EndpointOptions};
 pub use peer::{PeerAddress, PeerStats};
+pub use question::{Answer, Question, ask};
 pub use renewal::RenewalError;
 pub use snapshot_stream::{IncomingSnapshot, SnapshotSender};
 pub use tcp::SecureStream;
-pub use tls::{CLIENT_ALPN, PEER_ALPN, PeerError};
+pub use tls::{CLIENT_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN};
 pub use trust::{TrustError, pem_blocks};
 pub use wire::{FrameError, FrameReceiver, FrameSender};
 

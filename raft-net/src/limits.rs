@@ -114,6 +114,9 @@ pub(crate) const YOUNG_LINK: Duration = Duration::from_secs(1);
 /// Maximum bytes of a hello frame. Ours is shorter; a newer version may have appended fields.
 pub(crate) const HELLO_BYTES_MAX: usize = 256;
 
+/// Maximum bytes of a question, and of its answer.
+pub const QUESTION_BYTES_MAX: usize = 64 << 10;
+
 /// Maximum bytes of the header of a snapshot transfer.
 pub const SNAPSHOT_HEADER_BYTES_MAX: usize = 1 << 20;
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::JoinSet;
 
+use crate::addresses::canonical;
 use crate::client::close_refused;
 use crate::endpoint::Shared;
 use crate::error::{CloseReason, HandshakeError};
@@ -74,11 +75,7 @@ pub(crate) async fn greet(
     stream.send(&shared.hello).await?;
     let hello = stream.recv().await?;
     check_hello(shared, peer, &hello)?;
-    shared
-        .admission
-        .admit(&hello)
-        .await
-        .map_err(HandshakeError::Refused)?;
+    admit(shared, connection, &hello).await?;
     Ok(new_link(shared, connection, hello, sequence))
 }
 
@@ -98,18 +95,25 @@ pub(crate) async fn answer_greeting(
     let mut stream = HelloStream::new(connection.accept_bi().await?);
     let hello = stream.recv().await?;
     check_hello(shared, &peer, &hello)?;
+    // Before the link is reserved: the admission may wait for another connection of this peer.
+    admit(shared, connection, &hello).await?;
     let is_obsolete = |link: &Link| link.is_obsolete(&hello, begun);
     let opening = shared.decides(id).then(|| peer.open(is_obsolete));
     let opening = opening.transpose()?;
-    shared
-        .admission
-        .admit(&hello)
-        .await
-        .map_err(HandshakeError::Refused)?;
     widen(shared, connection);
     stream.send(&shared.hello).await?;
     let link = new_link(shared, connection, hello, sequence);
     Ok((peer, link, opening))
+}
+
+async fn admit(
+    shared: &Shared,
+    connection: &quinn::Connection,
+    hello: &Hello,
+) -> Result<(), HandshakeError> {
+    let remote = canonical(connection.remote_address());
+    let admitted = shared.admission.admit_from(hello, remote).await;
+    admitted.map_err(HandshakeError::Refused)
 }
 
 /// Raises the limits of an accepted connection, which are those of a client until it is known to be
@@ -137,7 +141,10 @@ fn new_link(
 }
 
 /// The node id in the certificate at the other end.
-fn peer_id(shared: &Shared, connection: &quinn::Connection) -> Result<u64, HandshakeError> {
+pub(crate) fn peer_id(
+    shared: &Shared,
+    connection: &quinn::Connection,
+) -> Result<u64, HandshakeError> {
     match shared.tls.load().identify(connection) {
         Ok(Identity::Node { id, .. }) => Ok(id),
         Ok(Identity::Client { .. } | Identity::Admin { .. }) => {

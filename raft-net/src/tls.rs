@@ -28,6 +28,9 @@ pub const PEER_ALPN: &[u8] = b"kvd-raft/1";
 /// Protocol between clients and nodes.
 pub const CLIENT_ALPN: &[u8] = b"kvd-client/1";
 
+/// Protocol of questions between nodes.
+pub const QUESTION_ALPN: &[u8] = b"kvd-question/1";
+
 /// The configurations that change when credentials are reloaded.
 pub(crate) struct Tls {
     pub(crate) credentials: Credentials,
@@ -160,7 +163,7 @@ pub(crate) fn negotiated_alpn(connection: &quinn::Connection) -> Option<Vec<u8>>
         .protocol
 }
 
-/// The rustls configuration of an endpoint: both protocols, and client certificates are required.
+/// The rustls configuration of an endpoint: all protocols, and client certificates are required.
 pub(crate) fn rustls_server(credentials: &Credentials) -> Result<rustls::ServerConfig, String> {
     let verifier = WebPkiClientVerifier::builder_with_provider(credentials.roots(), provider());
     let verifier = verifier.build().map_err(|error| error.to_string())?;
@@ -170,7 +173,10 @@ pub(crate) fn rustls_server(credentials: &Credentials) -> Result<rustls::ServerC
         .with_client_cert_verifier(verifier)
         .with_single_cert(credentials.chain(), credentials.key())
         .map_err(|error| error.to_string())?;
-    config.alpn_protocols = vec![PEER_ALPN.to_vec(), CLIENT_ALPN.to_vec()];
+    // The first one that the other side offers is chosen, and an asker offers the first two.
+    config.alpn_protocols = [QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
+        .map(Vec::from)
+        .to_vec();
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
@@ -220,8 +226,22 @@ pub(crate) fn quic_client(
     alpn: &[u8],
     transport: TransportConfig,
 ) -> Result<quinn::ClientConfig, String> {
-    let crypto = QuicClientConfig::try_from(rustls_client(credentials, alpn)?)
-        .map_err(|error| error.to_string())?;
+    quic_from(rustls_client(credentials, alpn)?, transport)
+}
+
+/// The QUIC configuration of a node that asks. It offers the protocol of peers too, so that a
+/// release without questions completes the handshake and proves who it is.
+pub(crate) fn quic_asker(credentials: &Credentials) -> Result<quinn::ClientConfig, String> {
+    let mut config = rustls_client(credentials, QUESTION_ALPN)?;
+    config.alpn_protocols.push(PEER_ALPN.to_vec());
+    quic_from(config, client_transport(&ClientOptions::default()))
+}
+
+fn quic_from(
+    config: rustls::ClientConfig,
+    transport: TransportConfig,
+) -> Result<quinn::ClientConfig, String> {
+    let crypto = QuicClientConfig::try_from(config).map_err(|error| error.to_string())?;
     let mut config = quinn::ClientConfig::new(Arc::new(crypto));
     config.transport_config(Arc::new(transport));
     config.token_store(Arc::new(quinn::NoneTokenStore));

@@ -47,7 +47,7 @@ async fn check_once(
     });
     let cluster_status = client.cluster_status().await;
     let concerns = client.concerns(&cluster_status).await;
-    let summary = Summary::of(&cluster_status, &concerns.concerns);
+    let summary = Summary::with(&cluster_status, &concerns);
     let served = match judge(&cluster_status, &summary, require_all) {
         Ok(()) => serves(&client).await,
         Err(why) => Err(why),
@@ -84,6 +84,9 @@ fn judge(
     summary: &Summary,
     require_all: bool,
 ) -> Result<(), String> {
+    if let Some(alarm) = &summary.two_lines {
+        return Err(alarm.clone());
+    }
     let findings = cluster_status.evidence(Duration::ZERO).findings;
     let asked: Vec<String> = findings.iter().map(ToString::to_string).collect();
     if !summary.is_healthy() {
@@ -102,7 +105,7 @@ fn judge(
             .iter()
             .filter(|(name, _)| is_not_in_findings(name));
         let unhealthy = unhealthy.map(|(name, why)| format!("; {name}: {why}"));
-        let next_step = match summary.lacks_quorum() {
+        let next_step = match summary.may_have_lost_its_majority() {
             true => format!("; {MAJORITY_LOST}"),
             false => String::new(),
         };

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use kvd_api::protocol::Concern;
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
-use kvd_client::client::{Client, ClientError, ClusterStatus, Finding, NodeReport, Reachability};
+use kvd_client::client::{
+    Client, ClientError, ClusterStatus, Concerns, Finding, NodeReport, Reachability,
+};
 use serde_json::{Value, json};
 
 use super::nodes::chosen;
@@ -57,23 +59,35 @@ pub(super) struct Summary {
     pub(super) unhealthy: BTreeMap<String, String>,
     /// Members in `unhealthy` about which another member reported a problem.
     pub(super) reported: BTreeSet<String>,
+    /// Voters that answer, well or not.
+    pub(super) voters_answering: usize,
+    /// The alarm that nodes of more than one line answer.
+    pub(super) two_lines: Option<String>,
 }
 
 impl Summary {
     pub(super) fn of(cluster_status: &ClusterStatus, concerns: &[Concern]) -> Summary {
         let voters = cluster_status.voters();
         let unhealthy = unhealthy(cluster_status, concerns);
-        let is_healthy_member = |name: &&String| {
-            cluster_status.answers().any(|status| status.name == **name)
-                && !unhealthy.contains_key(*name)
-        };
+        let answers = |name: &&String| cluster_status.answers().any(|it| it.name == **name);
+        let is_healthy_member = |name: &&String| answers(name) && !unhealthy.contains_key(*name);
         Summary {
             leader: leader(cluster_status).map(|status| status.name.clone()),
             term: cluster_status.answers().map(|status| status.term).max(),
             voters_healthy: voters.iter().filter(is_healthy_member).count(),
+            voters_answering: voters.iter().filter(answers).count(),
             voters: voters.len(),
             unhealthy,
+            two_lines: None,
             reported: concerns.iter().map(|it| it.member.clone()).collect(),
+        }
+    }
+
+    /// As [`Summary::of`], with everything that the nodes have reported.
+    pub(super) fn with(cluster_status: &ClusterStatus, concerns: &Concerns) -> Summary {
+        Summary {
+            two_lines: concerns.two_lines(),
+            ..Summary::of(cluster_status, &concerns.concerns)
         }
     }
 
@@ -81,14 +95,15 @@ impl Summary {
         self.voters / 2 + 1
     }
 
-    /// Fewer voters than a quorum are healthy, so nothing can be committed.
-    pub(super) fn lacks_quorum(&self) -> bool {
-        self.voters_healthy < self.quorum()
+    /// Fewer voters than a quorum answer. Only then may a message speak of a recovery.
+    pub(super) fn may_have_lost_its_majority(&self) -> bool {
+        self.voters_answering < self.quorum() && self.two_lines.is_none()
     }
 
-    /// There is a leader and a quorum of healthy voters.
+    /// There is one line, a leader and a quorum of healthy voters.
     pub(super) fn is_healthy(&self) -> bool {
-        self.leader.is_some() && self.voters > 0 && self.voters_healthy >= self.quorum()
+        let has_quorum = self.voters > 0 && self.voters_healthy >= self.quorum();
+        self.two_lines.is_none() && self.leader.is_some() && has_quorum
     }
 
     /// `healthy: 3 of 3 voters, leader n2, term 1`
@@ -98,6 +113,9 @@ impl Summary {
         } else {
             "unhealthy"
         };
+        if self.two_lines.is_some() {
+            return format!("{word}: split into lines by a recovery");
+        }
         let leader = match &self.leader {
             Some(leader) => format!("leader {leader}"),
             None => "no leader".to_owned(),
@@ -190,7 +208,7 @@ impl Status {
         let cluster_status = client.cluster_status().await;
         let concerns = client.concerns(&cluster_status).await;
         Status {
-            summary: Summary::of(&cluster_status, &concerns.concerns),
+            summary: Summary::with(&cluster_status, &concerns),
             notes: notes(&concerns.notes),
             cluster_status,
         }
@@ -246,12 +264,16 @@ impl Status {
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = self.summary.troubles();
         warnings.extend(self.notes.iter().cloned());
-        if self.summary.leader.is_none() {
+        if let Some(alarm) = &self.summary.two_lines {
+            if !warnings.iter().any(|warning| warning.contains(alarm)) {
+                warnings.insert(0, alarm.clone());
+            }
+        } else if self.summary.leader.is_none() {
             let (well, quorum) = (self.summary.voters_healthy, self.summary.quorum());
             warnings.push(format!(
                 "no leader: {well} voters answer and are well, {quorum} are needed"
             ));
-            if self.summary.lacks_quorum() {
+            if self.summary.may_have_lost_its_majority() {
                 warnings.push(format!("next: start the others; {MAJORITY_LOST}"));
             }
         }

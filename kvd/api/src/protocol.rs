@@ -32,8 +32,8 @@ pub const CLIENT_VERSION: u8 = 1;
 
 /// The protocol that a node announces in its `Hello`. Protocol 2 added [`Request::Concerns`],
 /// [`Request::Scan`] and later requests, protocol 3 those from [`Request::ReadAt`] on, protocol 4
-/// those from [`Request::Control`] on, and protocol 5 [`Request::HistoryLimits`]. An older node
-/// closes the stream when it receives a request that it does not know.
+/// those from [`Request::Control`] on, and protocol 5 those from [`Request::HistoryLimits`] on. An
+/// older node closes the stream when it receives a request that it does not know.
 pub const CLIENT_PROTOCOL: u16 = 5;
 
 /// The first protocol with [`Request::Concerns`] and [`Request::Scan`].
@@ -56,6 +56,8 @@ pub const DENY_PROTOCOL: u16 = 3;
 pub const CONTROL_PROTOCOL: u16 = 4;
 /// The first protocol with [`Request::HistoryLimits`].
 pub const HISTORY_LIMITS_PROTOCOL: u16 = 5;
+/// The first protocol with [`Request::Line`].
+pub const LINE_PROTOCOL: u16 = 5;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -309,6 +311,9 @@ pub enum Request {
         /// How long the node may wait for a quorum.
         timeout_ms: u32,
     },
+    /// Reads to which line this node belongs: the history that began with the bootstrap of the
+    /// cluster, or with a recovery. Response: [`Response::Line`].
+    Line,
 }
 
 impl Request {
@@ -330,6 +335,7 @@ impl Request {
             | Request::DiscardLog
             | Request::Scrub
             | Request::Concerns
+            | Request::Line
             | Request::Scan { .. }
             | Request::ScanOn { .. }
             | Request::Certificate
@@ -612,6 +618,26 @@ pub enum Response {
     },
     /// To [`Request::HistoryLimits`].
     HistoryLimits(HistoryLimits),
+    /// To [`Request::Line`].
+    Line {
+        /// The name of the line; `None` until the node belongs to a founded cluster.
+        name: Option<String>,
+    },
+}
+
+/// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.
+pub fn two_lines(lines: impl IntoIterator<Item = (String, Vec<String>)>) -> String {
+    let line = |(name, mut nodes): (String, Vec<String>)| {
+        nodes.sort();
+        format!("line {name} ({})", nodes.join(", "))
+    };
+    let mut lines: Vec<String> = lines.into_iter().map(line).collect();
+    lines.sort();
+    format!(
+        "a recovery has split this cluster into {}, each with its own writes; stop all nodes of \
+         the line that you give up, then restart the others (docs/recovery.md, \"Two lines\")",
+        lines.join(" and ")
+    )
 }
 
 /// A problem with a member, or a note about it.

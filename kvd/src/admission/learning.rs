@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_net::Refusal;
 
 use super::{Action, Admission, Pending};
-use crate::lineage::{Incarnation, Known, Lacks, objection};
+use crate::lineage::{Incarnation, Known, Lacks, Line, objection};
 use crate::wire::lineage::{LineageBody, Statement};
 
 impl Admission {
@@ -30,14 +30,16 @@ impl Admission {
         }
     }
 
-    /// Handles a statement when both sides take part in a founded cluster: each checks itself
-    /// against what the other knows.
+    /// Handles a statement when both sides take part in a founded cluster. The peer is checked
+    /// first: a copy knows the starts of other copies, and its word would end their originals.
     pub(super) fn compare(&mut self, from: u64, known: Known, last: u64) {
-        if !self.ends_for(from, &known, last) {
+        if Line::of(&self.lineage.known).excludes(&Line::of(&known)) {
+            tracing::warn!(from, "link to a node of another line closed");
+            return self.close(from);
+        }
+        if self.fits(from) && !self.ends_for(from, &known, last) {
             self.learn(from, known);
-            if self.fits(from) {
-                self.accept(from);
-            }
+            self.accept(from);
         }
     }
 
@@ -50,10 +52,22 @@ impl Admission {
         let lacks = match missing {
             Some(missing) => Lacks::incarnation(missing),
             None if held > last => Lacks::Entries { held, last },
-            None => return false,
+            None => {
+                self.restate_if_below(by, held);
+                return false;
+            }
         };
         self.end(by, lacks);
         true
+    }
+
+    /// Sends a new statement if the log has reached `held` only after the last one, for which the
+    /// peer would refuse this node.
+    fn restate_if_below(&mut self, peer: u64, held: u64) {
+        let stated = self.links.get(&peer).and_then(|link| link.stated_last);
+        if stated.is_some_and(|stated| stated < held) {
+            self.queue_statement(peer);
+        }
     }
 
     /// Adds what a peer knows of other members, and passes on what is new.
@@ -109,15 +123,39 @@ impl Admission {
         }
     }
 
-    /// Whether the stated starts of a peer contain all that is known of it. If not, the peer learns
-    /// from this node what it lacks, and ends.
+    /// Whether the statement of a peer has all that is known of it. If not, the peer learns from
+    /// this node what it lacks, and ends.
     fn fits(&mut self, peer: u64) -> bool {
-        let Some(missing) = self.missing(peer) else {
+        let missing = self.missing(peer).map(Lacks::incarnation);
+        let Some(lacks) = missing.or_else(|| self.missing_entries(peer)) else {
             return true;
         };
-        self.refused.insert(peer, Lacks::incarnation(missing));
+        self.refused.insert(peer, lacks);
         self.close(peer);
+        let is_stated = self.links.get(&peer).is_some_and(|link| link.stated);
+        if let (Lacks::Entries { held, .. }, true) = (lacks, is_stated) {
+            // The held index may have risen since this node's statement.
+            let mut news = Known::default();
+            news.hold(peer, held);
+            self.send(peer, LineageBody::News(news));
+        }
         false
+    }
+
+    /// The acknowledged entries that a new start of a peer lacks. A start that is known here is
+    /// not checked: it may have acknowledged the held index after its statement. For a new start
+    /// that cannot be, because news of a start travel ahead of its held indexes.
+    fn missing_entries(&self, peer: u64) -> Option<Lacks> {
+        let link = self.links.get(&peer)?;
+        let (last, held) = (link.last?, *self.lineage.known.held.get(&peer)?);
+        let is_new = !self.knows(peer, link.present);
+        (is_new && last < held).then_some(Lacks::Entries { held, last })
+    }
+
+    /// Whether this start of a member was admitted, here or by another member.
+    pub(super) fn knows(&self, member: u64, start: Incarnation) -> bool {
+        let met = self.lineage.known.met.get(&member);
+        met.is_some_and(|met| met.contains(&start))
     }
 
     fn missing(&self, peer: u64) -> Option<Incarnation> {
@@ -183,6 +221,7 @@ impl Admission {
         self.refused.remove(&peer);
         if let Some(link) = self.links.get_mut(&peer) {
             link.admitted = true;
+            link.is_refused = false;
         }
         if self.lineage.known.met.get(&peer) != Some(&met) {
             self.lineage.known.met.insert(peer, met.clone());

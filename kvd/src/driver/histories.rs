@@ -1,4 +1,5 @@
-//! Two histories: a leader contradicts an entry that is committed here.
+//! Two histories: a leader contradicts an entry that is committed here, or another line of the
+//! cluster serves.
 //!
 //! n1 and n3 were restored from older disks and have elected a leader without a write that n2
 //! holds; then n2 comes back. One of the two histories must be given up, and only people can decide
@@ -10,6 +11,7 @@ use raft_core::{NodeId, Rejected, Storage as _};
 
 use super::Driver;
 use super::replica::Replica;
+use crate::lineage::Line;
 
 impl Driver {
     /// Stops taking part if the core has rejected a message because it contradicts a committed
@@ -18,9 +20,6 @@ impl Driver {
         let Rejected::CommittedConflict { conflict, .. } = rejected else {
             return;
         };
-        if self.replica.second_history.is_some() {
-            return;
-        }
         let own = match self.replica.node.storage().term(conflict.index) {
             Ok(term) => format!("of {term}"),
             Err(_) => "another one".to_owned(),
@@ -32,9 +31,33 @@ impl Driver {
             conflict.term,
             self.replica.name_of(from)
         );
-        tracing::error!("{text}");
-        self.give_up(&text);
-        self.replica.second_history = Some(text);
+        self.halt(text);
+    }
+
+    /// Stops taking part until the next start, for this reason.
+    pub(crate) fn halt(&mut self, why: String) {
+        if self.replica.second_history.is_none() {
+            tracing::error!("{why}");
+            self.give_up(&why);
+            self.replica.second_history = Some(why);
+        }
+    }
+
+    /// Takes the line of this node, for clients.
+    pub(crate) fn note_line(&mut self, line: Option<Line>) {
+        self.replica.line = line;
+    }
+
+    /// Takes the alarm about a halted line beside the one of this node, for `status`.
+    pub(crate) fn note_other_line(&mut self, alarm: Option<String>) {
+        self.replica.other_line = alarm;
+    }
+
+    /// Whether this node leads, or has a link to its leader.
+    pub(crate) fn has_leader(&self) -> bool {
+        let replica = &self.replica;
+        let is_reached = |leader| leader == replica.id || replica.links.contains(&leader);
+        replica.leader.is_some_and(is_reached)
     }
 }
 
@@ -48,6 +71,7 @@ impl Replica {
             | Request::Members
             | Request::Health
             | Request::Concerns
+            | Request::Line
             | Request::Certificate
             | Request::Events { .. }
             | Request::RenewCertificate { .. }

@@ -120,6 +120,7 @@ impl Quarantine {
             | Request::Members
             | Request::Health
             | Request::Concerns
+            | Request::Line
             | Request::Certificate
             | Request::Events { .. }
             | Request::RenewCertificate { .. }

@@ -20,7 +20,7 @@ use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
 use super::{ClientId, DriverOptions, Effect, TICK_MS};
-use crate::lineage::Outsiders;
+use crate::lineage::{Line, Outsiders};
 use crate::log_cache::LogCache;
 use crate::log_worker::LogReport;
 use crate::wire::peer::{PeerMessage, command_version};
@@ -81,6 +81,10 @@ pub(super) struct Replica {
     pub(super) is_drained: bool,
     /// A leader contradicts what is committed here: the text of the alarm.
     pub(super) second_history: Option<String>,
+    /// The line of this node, once it belongs to a founded cluster.
+    pub(super) line: Option<Line>,
+    /// The alarm about another line that runs but has halted.
+    pub(super) other_line: Option<String>,
     pub(super) space: LogSpace,
     pub(super) syncs: Syncs,
     pub(super) stopping: Option<Stopping>,
@@ -115,6 +119,8 @@ impl Replica {
             is_quarantined: false,
             is_drained: false,
             second_history: None,
+            line: None,
+            other_line: None,
             space: LogSpace::new(log),
             syncs: Syncs::default(),
             stopping: None,

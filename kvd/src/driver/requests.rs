@@ -151,6 +151,10 @@ impl Driver {
                 let response = self.health();
                 self.replica.answer(client, id, response);
             }
+            Request::Line => {
+                let name = replica.line.as_ref().map(ToString::to_string);
+                replica.answer(client, id, Response::Line { name });
+            }
             Request::Concerns => {
                 let concerns = self.peers.concerns(&self.replica);
                 let notes = self.notes();
@@ -303,6 +307,7 @@ fn operation_of(request: &Request) -> Operation {
         | Request::Members
         | Request::MemberTable
         | Request::Concerns
+        | Request::Line
         | Request::Certificate
         | Request::Events { .. }
         | Request::Health => Operation::Status,

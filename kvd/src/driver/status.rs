@@ -186,7 +186,9 @@ impl Driver {
         let backup = backup.map(|why| format!("its last backup failed: {why}"));
         let certificates = self.certificate_warnings.iter().cloned();
         let all = certificates.chain(backup).chain(self.drained());
-        all.map(note).collect()
+        all.chain(self.replica.other_line.clone())
+            .map(note)
+            .collect()
     }
 
     fn drained(&self) -> Option<String> {

@@ -43,13 +43,18 @@ impl Failure {
         let what = format!("{by} refuses this node: {}", refused.why);
         let help = if refused.why == Lacks::Start(Incarnation::LEFT_BEHIND) {
             "it stays refused. To use this machine again, move its data directory away and make a \
-             new node: kvctl member add NEW=ADDR --bundle NEW.kvd"
+             new node: kvctl member add NEW=ADDR --bundle NEW.kvd. If the recovery was a mistake, \
+             stop the recovered nodes and run: kvd recover readmit DIR"
                 .to_owned()
+        } else if refused.why == Lacks::Start(Incarnation::SECOND_DIRECTORY) {
+            format!(
+                "it stays refused, and {name} goes on with its other directory. To practise with \
+                 the data, restore a backup: kvd restore"
+            )
         } else {
             format!(
                 "it may have forgotten votes and acknowledged writes, so it stays refused; put a \
-                 new node in its place: kvctl member replace {name} NEW=ADDR --bundle NEW.kvd; or, \
-                 if no majority of the nodes is left: kvd recover plan DIR"
+                 new node in its place: kvctl member replace {name} NEW=ADDR --bundle NEW.kvd"
             )
         };
         Failure::new(ExitCode::NoIdentity, what).with_help(help)

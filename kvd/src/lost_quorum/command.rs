@@ -4,29 +4,64 @@ use std::io::{self, BufRead as _, Write as _};
 
 use kvd_store::machine::Machines;
 
-use super::{Survivors, plan, recover, start_command};
-use crate::cli::{PlanFormat, RecoverArgs, RecoverVerb};
+use super::answers::Reply;
+use super::print::list;
+use super::readmit::readmit;
+use super::{Survivors, plan_with, recover, start_command};
+use crate::cli::{PlanFormat, RecoverArgs, RecoverCommand};
 use crate::exit::{ExitCode, Failure};
+
+/// As [`run_command`], with the arguments of release `b645346`.
+///
+/// # Errors
+/// As for [`run_command`].
+pub fn run(args: RecoverArgs, print: impl Fn(&str) -> Result<(), Failure>) -> Result<(), Failure> {
+    run_command(args.verb.into(), print)
+}
 
 /// Carries out `kvd recover`. `print` writes to standard output.
 ///
 /// # Errors
 /// The failure has the exit code and the text of the last log line.
-pub fn run(args: RecoverArgs, print: impl Fn(&str) -> Result<(), Failure>) -> Result<(), Failure> {
-    match args.verb {
-        RecoverVerb::Plan { dirs, output } => {
-            let survivors = plan(&dirs, &Machines::new())?;
+pub fn run_command(
+    command: RecoverCommand,
+    print: impl Fn(&str) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    match command {
+        RecoverCommand::Plan { dirs, output, key } => {
+            let survivors = plan_with(&dirs, &Machines::new(), key.config.as_deref())?;
             match output {
-                PlanFormat::Text => print(&survivors.plan().text()),
-                PlanFormat::Json => print(&format!("{}\n", survivors.plan().json())),
+                PlanFormat::Text => print(&survivors.text()),
+                PlanFormat::Json => print(&format!("{}\n", survivors.json())),
             }
         }
-        RecoverVerb::Apply { dirs, confirm } => {
-            let survivors = plan(&dirs, &Machines::new())?;
-            print(&survivors.plan().text())?;
+        RecoverCommand::Apply {
+            dirs,
+            confirm,
+            abandon,
+            key,
+        } => {
+            let mut survivors = plan_with(&dirs, &Machines::new(), key.config.as_deref())?;
+            print(&survivors.text())?;
+            survivors.abandon(abandon)?;
+            check_members(&survivors)?;
+            let is_typed = confirm.is_none();
             check_name(&survivors, confirm)?;
+            if is_typed {
+                // Members may have come back while the question was open.
+                survivors.ask()?;
+                check_members(&survivors)?;
+            }
             apply(survivors, print)
         }
+        RecoverCommand::Readmit { dir, key } => print(&readmit(&dir, key.config.as_deref())?),
+    }
+}
+
+fn check_members(survivors: &Survivors) -> Result<(), Failure> {
+    match survivors.obstacle() {
+        Some(obstacle) if !survivors.plan().has_quorum => Err(survivors.refusal(obstacle)),
+        Some(_) | None => Ok(()),
     }
 }
 
@@ -65,11 +100,15 @@ fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> R
     let (newest, lost) = (survivors.plan().newest(), survivors.plan().others());
     let (name, cluster) = (newest.name.clone(), newest.cluster_name.clone());
     let start = start_command(&newest.dir);
+    let running = match &survivors.answers.names(Reply::is_running)[..] {
+        [] => String::new(),
+        names => format!("  stop kvd on {}\n", list(names)),
+    };
     let kept = recover(survivors)?;
     print(&format!(
         "recovered\n  {name} is the only member of {cluster}; excluded for good: {}\n  \
          the former state is kept in {}\n\
-         next\n  {start}\n  kvctl health --wait 30s\n  \
+         next\n{running}  {start}\n  kvctl health --wait 30s\n  \
          kvctl member add NEW=ADDR --bundle NEW.kvd\n",
         lost.join(", "),
         kept.display(),

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use kvd_api::limits::StoreLimits;
+use kvd_api::protocol::MemberAddress;
 use kvd_store::machine::Machines;
 use kvd_store::store::{Applied, ApplyRefusal, Store};
 use raft_core::{Configuration, Entry, EntryId, EntryKind, LogIndex, NodeId, Term};
@@ -40,6 +41,14 @@ pub(super) struct Examined {
     pub state: Result<Store, (LogIndex, ApplyRefusal)>,
     /// The node cannot start as long as this lock is held.
     pub lock: Option<OsLock>,
+}
+
+impl Examined {
+    /// The members in its identity and in its state, which may be newer.
+    pub(super) fn members(&self) -> Vec<MemberAddress> {
+        let table = self.state.iter().flat_map(|it| it.members().addresses());
+        self.owner.members.iter().cloned().chain(table).collect()
+    }
 }
 
 /// Finds the data directory: `dir` itself, or the one in a directory made by `kvd join --dir`.

@@ -17,7 +17,7 @@ use raft_core::{Configuration, EntryId, LogIndex, NodeId};
 use raft_net::ClusterId;
 
 use crate::freshness::Freshness;
-use crate::lineage::{Incarnation, Lacks, Lineage};
+use crate::lineage::{Incarnation, Lacks, Line, Lineage};
 
 /// The content of one data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +68,8 @@ pub enum Fault {
     Older(Lacks),
     /// Its state differed from that of the majority.
     Diverged,
+    /// Another directory belongs to a line that was recovered from the line of this one.
+    EarlierLine,
 }
 
 impl Survivor {
@@ -75,6 +77,16 @@ impl Survivor {
     /// know.
     fn is_sound(&self) -> bool {
         self.faults.is_empty()
+    }
+
+    pub(super) fn line(&self) -> Line {
+        Line::of(&self.lineage.known)
+    }
+
+    /// Whether a member has refused the directory as an older copy or a new one.
+    pub(super) fn was_refused_as_older(&self) -> bool {
+        let is_refused = self.faults.iter().any(|it| matches!(it, Fault::Refused(_)));
+        is_refused && !self.was_left_behind()
     }
 
     /// Whether the cluster was recovered from another node earlier.
@@ -138,13 +150,15 @@ pub struct Plan {
     pub loss: Loss,
 }
 
-/// Whether `one` is newer by Raft's rule. A diverged state is older than any other, because no
-/// majority had it.
+/// Whether `one` is to be preferred. Terms and indexes of different lines say nothing about each
+/// other, so the later line comes first. Within a line Raft's rule decides, but a diverged state
+/// comes last, because no majority had it, and a refused directory is the last resort before that.
 #[must_use]
 pub(super) fn is_newer(one: &Survivor, other: &Survivor) -> bool {
     let rank = |it: &Survivor| {
         let agrees = !it.faults.contains(&Fault::Diverged);
-        (agrees, it.usable.term, it.usable.index)
+        let fitness = (it.line().depth(), agrees, !it.was_refused_as_older());
+        (fitness, it.usable.term, it.usable.index)
     };
     rank(one) > rank(other)
 }
@@ -169,8 +183,7 @@ impl Plan {
         let configurations = &survivors[newest].configurations;
         let voters = configurations.iter().flat_map(Configuration::all_voters);
         let voters: BTreeSet<NodeId> = voters.collect();
-        let sound = survivors.iter().filter(|it| it.is_sound());
-        let sound: BTreeSet<NodeId> = sound.map(|it| NodeId(it.node)).collect();
+        let sound = sound(&survivors);
         let lost: BTreeSet<NodeId> = voters.difference(&sound).copied().collect();
         Plan {
             has_quorum: configurations
@@ -190,14 +203,29 @@ impl Plan {
     pub fn newest(&self) -> &Survivor {
         &self.survivors[self.newest]
     }
+
+    /// The nodes of the sound directories.
+    pub(super) fn sound(&self) -> BTreeSet<NodeId> {
+        sound(&self.survivors)
+    }
 }
 
-/// Marks directories that another one proves to be older copies.
+fn sound(survivors: &[Survivor]) -> BTreeSet<NodeId> {
+    let sound = survivors.iter().filter(|it| it.is_sound());
+    sound.map(|it| NodeId(it.node)).collect()
+}
+
+/// Marks directories that another one proves to be of an earlier line, or older copies.
 fn note_older(survivors: &mut [Survivor]) {
     for place in 0..survivors.len() {
         let one = &survivors[place];
-        let lacks = survivors.iter().find_map(|other| one.lacks(other));
-        survivors[place].faults.extend(lacks.map(Fault::Older));
+        let line = one.line();
+        let mut of_line = survivors.iter().filter(|other| other.line() == line);
+        let fault = match survivors.iter().any(|other| other.line().follows(&line)) {
+            true => Some(Fault::EarlierLine),
+            false => of_line.find_map(|other| one.lacks(other)).map(Fault::Older),
+        };
+        survivors[place].faults.extend(fault);
     }
 }
 
@@ -207,10 +235,12 @@ fn loss_of(survivors: &[Survivor], newest: usize, lost: &BTreeSet<NodeId>) -> Lo
         configurations,
         ..
     } = &survivors[newest];
-    let known = survivors.iter().map(Survivor::known_committed);
+    let line = survivors[newest].line();
+    let of_line = || survivors.iter().filter(|it| it.line() == line);
+    let known = of_line().map(Survivor::known_committed);
     let entries_at_least = known.max().unwrap_or(0).saturating_sub(usable.index.0);
     // A moment counts if the usable log has everything that was acknowledged by then.
-    let fresh = survivors.iter().filter_map(|it| Some((it.freshness?, it)));
+    let fresh = of_line().filter_map(|it| Some((it.freshness?, it)));
     let fresh = fresh.filter(|(fresh, _)| fresh.newest.index <= usable.index.0);
     let last = fresh.max_by_key(|(fresh, _)| fresh.newest.at_ms);
     Loss {

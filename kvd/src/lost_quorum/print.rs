@@ -6,6 +6,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use raft_core::{EntryId, NodeId};
 use serde_json::{Value, json};
 
+use super::Survivors;
+use super::answers::{Answers, Obstacle, Reply};
 use super::plan::{Fault, Loss, Plan, Survivor};
 
 /// Width of the name at the beginning of a line, including the gap after it.
@@ -24,6 +26,10 @@ fn time(ms: u64) -> String {
     )
 }
 
+pub(super) fn list(names: &[&str]) -> String {
+    names.join(", ")
+}
+
 fn entry(id: EntryId) -> String {
     format!("{} of term {}", id.index, id.term.0)
 }
@@ -35,6 +41,11 @@ impl Fault {
             Fault::Refused(lacks) => format!("refused by another member: {lacks}"),
             Fault::Older(lacks) => format!("outdated, as another directory shows: {lacks}"),
             Fault::Diverged => "diverged: its state differed from that of the majority".to_owned(),
+            Fault::EarlierLine => {
+                "of an earlier line: another directory was recovered without it, \
+                                   and lacks whatever was written here since"
+                    .to_owned()
+            }
         }
     }
 }
@@ -47,6 +58,7 @@ impl Survivor {
             self.name, self.cluster_name, self.cluster
         );
         line(text, "node", &node);
+        line(text, "line", &self.line().to_string());
         line(text, "last entry", &entry(self.last));
         if self.usable != self.last {
             line(text, "usable up to", &entry(self.usable));
@@ -76,6 +88,7 @@ impl Survivor {
             "cluster_name": self.cluster_name,
             "node": self.name,
             "node_id": format!("{:016x}", self.node),
+            "line": self.line().to_string(),
             "last": id(self.last),
             "usable": id(self.usable),
             "commit_index": self.commit.0,
@@ -148,18 +161,28 @@ impl Plan {
                 "none: the cluster was recovered from another node and continues there. Only if \
                  that is lost as well: {apply}"
             )
+        } else if newest.was_refused_as_older() {
+            format!(
+                "look for a newer directory or a backup: the cluster went on after this copy was \
+                 made, and those writes are not in it. Only as a last resort: {apply}"
+            )
         } else {
             apply
         }
     }
 
-    /// The plan for people. Scripts may rely on the names at the beginning of the lines.
+    /// The plan for people, without the answers of the members.
     #[must_use]
     pub fn text(&self) -> String {
+        self.text_with("", &self.next())
+    }
+
+    fn text_with(&self, members: &str, next: &str) -> String {
         let mut text = String::new();
         for survivor in &self.survivors {
             survivor.write(&mut text);
         }
+        text.push_str(members);
         let newest = self.newest();
         let dir = newest.dir.display();
         let (lost, voters) = (self.lost.len(), self.voters.len());
@@ -172,12 +195,11 @@ impl Plan {
         line(&mut text, "lost", &lost);
         line(&mut text, "worst loss", &self.loss.in_time());
         line(&mut text, "in entries", &self.loss.in_entries());
-        let next = self.next();
-        line(&mut text, "next", &next);
+        line(&mut text, "next", next);
         text
     }
 
-    /// The plan for scripts, as one object.
+    /// The plan for scripts, as one object, without the answers of the members.
     #[must_use]
     pub fn json(&self) -> Value {
         let Loss {
@@ -203,5 +225,126 @@ impl Plan {
                 "clock_of": after.as_ref().map(|(_, node)| node),
             },
         })
+    }
+}
+
+impl Reply {
+    /// One word for scripts.
+    fn kind(&self) -> &'static str {
+        match self {
+            Reply::Silent => "no-answer",
+            Reply::NotAsked(_) => "not-asked",
+            Reply::OlderRelease | Reply::Answered(_) => "answered",
+        }
+    }
+
+    fn text(&self) -> String {
+        let standing = match self {
+            Reply::Silent => return "did not answer".to_owned(),
+            Reply::NotAsked(why) => return format!("could not be asked: {why}"),
+            Reply::OlderRelease => return "answers, but its release cannot tell more".to_owned(),
+            Reply::Answered(standing) => standing,
+        };
+        let Some(line) = &standing.line else {
+            return "answers, but has no data yet".to_owned();
+        };
+        let state = match (standing.is_halted, standing.has_leader) {
+            (true, _) => "halted for another line",
+            (false, true) => "has a leader",
+            (false, false) => "has no leader",
+        };
+        let commit = standing.commit;
+        format!("answers: line {line}, {state}, committed up to {commit}")
+    }
+}
+
+impl Answers {
+    /// One line for each member.
+    pub(super) fn text(&self) -> String {
+        let mut text = String::new();
+        for (name, reply) in self.replies() {
+            // A long name must not run into the reply.
+            line(&mut text, &format!("{name} "), &reply.text());
+        }
+        text
+    }
+
+    fn json(&self) -> Vec<Value> {
+        let member = |(name, reply): (&str, &Reply)| {
+            let standing = reply.standing();
+            json!({
+                "name": name,
+                "reply": reply.kind(),
+                "text": reply.text(),
+                "line": standing.and_then(|it| it.line.as_ref()).map(ToString::to_string),
+                "has_leader": standing.map(|it| it.has_leader),
+                "commit_index": standing.map(|it| it.commit),
+            })
+        };
+        self.replies().into_iter().map(member).collect()
+    }
+}
+
+impl Survivors {
+    /// The plan with the answers of the members, for people. Scripts may rely on the names at the
+    /// beginning of the lines.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let members = match self.answers.text() {
+            none if none.is_empty() => none,
+            lines => format!("members\n{lines}"),
+        };
+        self.plan.text_with(&members, &self.next())
+    }
+
+    /// The plan with the answers of the members, as one object for scripts.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let obstacle = self.answers.obstacle(&self.plan);
+        let mut json = self.plan.json();
+        json["members"] = self.answers.json().into();
+        json["obstacle"] = json!(obstacle.map(|it| self.explain(it)));
+        json
+    }
+
+    pub(super) fn explain(&self, obstacle: Obstacle) -> String {
+        let running = list(&self.answers.names(Reply::is_running));
+        match obstacle {
+            Obstacle::OtherLine => format!("another line of this cluster runs ({running})"),
+            Obstacle::Leader => format!("the members that answer have a leader ({running})"),
+            Obstacle::Majority => format!("the members that answer can elect a leader ({running})"),
+            Obstacle::Unknown => {
+                let is_unknown = |it: &Reply| *it != Reply::Silent && it.standing().is_none();
+                let unknown = list(&self.answers.names(is_unknown));
+                format!("it is not known whether the cluster still serves on {unknown}")
+            }
+        }
+    }
+
+    fn next(&self) -> String {
+        let (plan, newest) = (&self.plan, self.plan.newest());
+        let Some(obstacle) = self.answers.obstacle(plan).filter(|_| !plan.has_quorum) else {
+            return match &self.answers.ahead(plan)[..] {
+                [_, ..] if plan.has_quorum => plan.next(),
+                [] => plan.next(),
+                ahead => format!(
+                    "stop {} and compare the directories: there are more entries than here",
+                    list(ahead)
+                ),
+            };
+        };
+        let way_on = match obstacle {
+            Obstacle::OtherLine => "Add this machine to that line as a new node".to_owned(),
+            Obstacle::Leader | Obstacle::Majority if plan.sound().is_empty() => format!(
+                "Put a new node in the place of this one: kvctl member replace {} NEW=ADDR \
+                 --bundle NEW.kvd",
+                newest.name
+            ),
+            Obstacle::Leader | Obstacle::Majority => {
+                "Start the nodes of these directories, and nothing is lost".to_owned()
+            }
+            Obstacle::Unknown => "Find that out first: kvctl status".to_owned(),
+        };
+        format!("no recovery: {}. {way_on}", self.explain(obstacle))
     }
 }

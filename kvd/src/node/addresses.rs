@@ -66,10 +66,14 @@ impl Addresses {
     /// Gives the network the known addresses of these peers to try.
     pub(super) fn suggest(&self, endpoint: &Endpoint, peers: impl IntoIterator<Item = u64>) {
         for peer in peers {
-            let learnt = self.book.of(peer).iter();
-            let hints = learnt.chain(self.configured.get(&peer));
-            endpoint.set_hints(peer, hints.cloned().collect());
+            endpoint.set_hints(peer, self.hints(peer));
         }
+    }
+
+    /// The addresses of a peer beside the one in the table, the newest learned one first.
+    pub(super) fn hints(&self, peer: u64) -> Vec<String> {
+        let learnt = self.book.of(peer).iter();
+        learnt.chain(self.configured.get(&peer)).cloned().collect()
     }
 
     /// The peers with a link.

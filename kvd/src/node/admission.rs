@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
@@ -12,6 +13,7 @@ use raft_log::fs::OsFs;
 use raft_net::{Hello, Lane, Refusal};
 use tokio::sync::{Mutex, mpsc};
 
+use super::knocks::Knocker;
 use super::log_thread::FromLog;
 use super::shell::Shell;
 use crate::admission::Action;
@@ -33,18 +35,21 @@ pub(super) struct IdentityFile {
     /// Receives what is durable. A failure ends the process, because the state of the disk is
     /// unknown then.
     reports: mpsc::UnboundedSender<FromLog>,
+    knocker: Knocker,
 }
 
 impl IdentityFile {
     pub(super) fn new(
         identity: NodeIdentity<OsFs>,
         reports: mpsc::UnboundedSender<FromLog>,
+        knocker: Knocker,
     ) -> IdentityFile {
         IdentityFile {
             removed: std::sync::Mutex::new(identity.removed_members()),
             left_behind: std::sync::Mutex::new(identity.lineage().known.left_behind()),
             identity: Arc::new(Mutex::new(identity)),
             reports,
+            knocker,
         }
     }
 
@@ -104,8 +109,8 @@ fn lock(set: &std::sync::Mutex<BTreeSet<u64>>) -> MutexGuard<'_, BTreeSet<u64>> 
     set.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A member is accepted by its certificate. Whether it takes part is decided afterwards, by
-/// messages on the new link.
+/// A member is accepted by its certificate, unless it runs with another directory already. Whether
+/// it takes part is decided afterwards, by messages on the new link.
 impl raft_net::Admission for IdentityFile {
     fn compares_incarnations(&self) -> bool {
         false
@@ -114,7 +119,7 @@ impl raft_net::Admission for IdentityFile {
     fn refuse_stranger(&self, node: u64) -> Refusal {
         if lock(&self.left_behind).contains(&node) {
             let Incarnation { counter, id } = Incarnation::LEFT_BEHIND;
-            // Every release stops for good when it receives this refusal.
+            // Every release knows this refusal.
             return Refusal::StaleIncarnation {
                 seen: (counter, id),
             };
@@ -137,6 +142,22 @@ impl raft_net::Admission for IdentityFile {
         };
         Box::pin(std::future::ready(admitted))
     }
+
+    fn admit_from<'a>(
+        &'a self,
+        hello: &'a Hello,
+        remote: SocketAddr,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
+        Box::pin(async move {
+            self.admit(hello).await?;
+            match self.knocker.passes(hello, remote).await {
+                true => Ok(()),
+                // No release ends for this refusal. This node may be a copy that refuses an
+                // original, so the other side must find out by asking.
+                false => Err(Refusal::TooManyConnections),
+            }
+        })
+    }
 }
 
 impl Shell {
@@ -146,7 +167,29 @@ impl Shell {
             counter: hello.boot_counter,
             id: hello.boot_id,
         };
+        self.note_place(peer);
+        self.admission.note_last(self.driver.last_index().0);
         self.admission.link_up(peer, present, hello.version);
+    }
+
+    /// Handles the refusal of a peer. A peer of an older release refuses this node if it has met a
+    /// later start of it.
+    pub(super) fn refused_by(&mut self, peer: u64, refusal: Refusal) -> Result<(), Failure> {
+        tracing::warn!(peer, %refusal, "refused by a peer");
+        if refusal == Refusal::Removed {
+            self.driver.handle(Event::Removed { by: NodeId(peer) });
+        }
+        if let Refusal::StaleIncarnation {
+            seen: (counter, id),
+        } = refusal
+        {
+            match (Incarnation { counter, id }) {
+                Incarnation::LEFT_BEHIND => self.note_exclusion(peer),
+                seen => self.admission.refused_by_older(peer, seen),
+            }
+        }
+        self.ask_around();
+        self.follow_admission()
     }
 
     pub(super) fn handle_lineage(&mut self, from: u64, message: LineageMessage) {
@@ -159,6 +202,7 @@ impl Shell {
     /// To be called after everything that concerns admission, and before the driver's turn: lineage
     /// messages must leave before the driver's messages.
     pub(super) fn follow_admission(&mut self) -> Result<(), Failure> {
+        self.follow_knocks();
         if let Some((number, lineage)) = self.admission.to_store()
             && number > self.storing
         {

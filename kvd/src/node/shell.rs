@@ -27,9 +27,11 @@ use super::facts::FactFinder;
 use super::freshness::FreshnessKeeper;
 use super::http::{Site, WatcherPlaces, share_descriptors};
 use super::inbox::{Inbox, Queued};
+use super::knocks::{Handshake, Knocks};
 use super::known_problems::{self, KnownProblems};
 use super::log_thread::{FromLog, LogThread};
 use super::metrics::Metrics;
+use super::questions::Questions;
 use super::recent::Recent;
 use super::recorder::Recorder;
 use super::scheduled_backups::ScheduledBackups;
@@ -43,7 +45,6 @@ use crate::admission::{Admission, AdmissionOptions};
 use crate::config::Config;
 use crate::driver::{ClientId, Driver, Effect, Event, TICK_MS};
 use crate::exit::{ExitCode, Failure};
-use crate::lineage::Incarnation;
 use crate::wire::peer::{self, PeerMessage};
 
 /// Events of tasks that may wait for the loop. A full channel slows down these tasks, and with them
@@ -134,6 +135,8 @@ pub(super) struct Shell {
     /// The identity file, which also decides which certificates are accepted.
     pub(super) members: Arc<admission::IdentityFile>,
     pub(super) admission: Admission,
+    pub(super) knocks: Knocks,
+    pub(super) questions: Questions,
     pub(super) addresses: Addresses,
     pub(super) survey: Survey,
     /// Number of the newest lineage that was passed to the identity file.
@@ -166,6 +169,7 @@ enum Woken {
     Report(FromLog),
     Tick,
     Network(NetEvent),
+    Knock(Handshake),
     Event(Queued),
     Socket(SocketClient),
     /// `None`: no handle on the node exists any more.
@@ -199,7 +203,8 @@ impl Shell {
             lineage: booted.identity.lineage().clone(),
         });
         let addresses = Addresses::open(config, &booted.identity);
-        let members = admission::IdentityFile::new(booted.identity, tell_reports.clone());
+        let (knocker, knocks) = Knocks::new();
+        let members = admission::IdentityFile::new(booted.identity, tell_reports.clone(), knocker);
         let members = Arc::new(members);
         let boot_counter = booted.hello.boot_counter;
         let (endpoint, network) = Endpoint::bind(
@@ -280,6 +285,8 @@ impl Shell {
             owner: mpsc::unbounded_channel().0,
             members,
             admission,
+            knocks,
+            questions: Questions::new(),
             addresses,
             survey: Survey::default(),
             storing: 0,
@@ -345,6 +352,7 @@ impl Shell {
                 biased;
                 Some(report) = self.reports.recv() => Woken::Report(report),
                 _ = clock.tick() => Woken::Tick,
+                Some(handshake) = self.knocks.arrived.recv() => Woken::Knock(handshake),
                 Some(event) = self.network.recv() => Woken::Network(event),
                 Some(event) = self.inbox.recv() => Woken::Event(event),
                 Some(client) = self.on_socket.recv() => Woken::Socket(client),
@@ -376,6 +384,7 @@ impl Shell {
             Woken::Report(report) => self.handle_report(report)?,
             Woken::Tick => self.tick(),
             Woken::Network(event) => self.handle_network(event)?,
+            Woken::Knock(handshake) => self.handle_knock(handshake),
             Woken::Event(event) => self.handle_event(event),
             Woken::Socket(client) => self.clients.serve(client, self.tasks.inbox.clone()),
             Woken::Control(control) => {
@@ -434,10 +443,12 @@ impl Shell {
             self.note_counts();
         }
         self.admission.tick();
+        self.follow_questions();
         if self.driver.ticks().is_multiple_of(OUTSIDERS_TICKS) {
             self.note_freshness();
             self.recorder.flush();
             self.driver.note_outsiders(self.admission.outsiders());
+            self.driver.note_line(self.line());
             if let Some(failed) = self
                 .scheduled
                 .as_mut()
@@ -559,7 +570,8 @@ impl Shell {
                 self.staged.insert(ticket, taken);
                 self.tasks.receive(ticket, incoming, is_taken);
             }
-            NetEvent::RefusedBy { id, refusal } => return self.refused_by(id, &refusal),
+            NetEvent::RefusedBy { id, refusal } => return self.refused_by(id, refusal),
+            NetEvent::Question(question) => self.handle_question(question),
             NetEvent::Refused { remote, reason } => {
                 // A refused peer or client tries again and again; clients use another port each
                 // time.
@@ -571,21 +583,6 @@ impl Shell {
             other => tracing::debug!(?other, "network event of an unknown kind"),
         }
         Ok(())
-    }
-
-    /// A peer refuses this node. A peer of an older release does so if it has met a later start of
-    /// this node.
-    fn refused_by(&mut self, peer: u64, refusal: &raft_net::Refusal) -> Result<(), Failure> {
-        tracing::warn!(peer, %refusal, "refused by a peer");
-        if *refusal == raft_net::Refusal::Removed {
-            self.driver.handle(Event::Removed { by: NodeId(peer) });
-        }
-        if let raft_net::Refusal::StaleIncarnation { seen } = refusal {
-            let (counter, id) = *seen;
-            self.admission
-                .refused_by_older(peer, Incarnation { counter, id });
-        }
-        self.follow_admission()
     }
 
     /// Whether the node was removed long enough ago that clients have learned of it.

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::head::RaftHead;
 use super::addresses::{FOUND_CEILING, FoundAt};
-use super::lineage::LineageMessage;
+use super::lineage::{LineageBody, LineageMessage};
 use super::report::MemberReport;
 
 mod head;
@@ -51,8 +51,14 @@ pub const LINEAGE_PROTOCOL: u16 = LINEAGE_VERSION as u16;
 /// brought no new message.
 pub const HISTORY_PROTOCOL: u16 = 4;
 
-/// From this protocol version on, nodes know strict transactions. It brought no new message.
+/// From this protocol version on, nodes know strict transactions.
 const STRICT_PROTOCOL: u16 = 5;
+
+/// Version that introduced [`LineageBody::StatementWithLog`] and calls.
+const CALL_VERSION: u8 = 5;
+
+/// From this protocol version on, nodes state their last index, and answer calls.
+pub const CALL_PROTOCOL: u16 = CALL_VERSION as u16;
 
 /// The newest command version that a node knows, according to its protocol version in the
 /// handshake.
@@ -220,9 +226,16 @@ impl Head<'_> {
         match self {
             Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => FIRST_VERSION,
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
-            Head::Lineage(_) | Head::Addresses(_) | Head::ReportAsk | Head::Report(_) => {
-                LINEAGE_VERSION
-            }
+            Head::Lineage(message) => match message.body {
+                LineageBody::Statement(_)
+                | LineageBody::News(_)
+                | LineageBody::Open
+                | LineageBody::Refused(_) => LINEAGE_VERSION,
+                LineageBody::StatementWithLog { .. }
+                | LineageBody::Call(_)
+                | LineageBody::Here { .. } => CALL_VERSION,
+            },
+            Head::Addresses(_) | Head::ReportAsk | Head::Report(_) => LINEAGE_VERSION,
         }
     }
 }

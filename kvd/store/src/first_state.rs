@@ -5,8 +5,8 @@ use super::members::MemberTable;
 use super::session::SessionTable;
 use super::store::Store;
 
-/// The least distance between the revisions and log indexes of the old cluster and those of the new
-/// one. It matters only if the clock is wrong.
+/// The distance between the revisions and log indexes of the old cluster and those of the new one
+/// if the clock is behind them.
 pub(super) const GAP: u64 = 1_000_000_000_000;
 
 impl Store {
@@ -37,8 +37,13 @@ impl Store {
 
     /// A revision and log index above all numbers that the cluster has used, even after this state.
     pub(super) fn number_above_all(&self, now_us: u64) -> u64 {
-        let above_old = self.applied.max(self.revision).saturating_add(GAP);
-        now_us.max(above_old)
+        let old = self.applied.max(self.revision);
+        // Numbers grow slower than a clock in microseconds. So a right clock is ahead of them all,
+        // and no margin may be added: it would put this cluster ahead of the next one.
+        match now_us > old.max(GAP) {
+            true => now_us,
+            false => old.saturating_add(GAP),
+        }
     }
 }
 
@@ -63,5 +68,20 @@ mod tests {
         assert!(later.revision() > first.revision());
         let lost_clock = at(now + 20, now + 10).into_first_state(0);
         assert_eq!(lost_clock.revision(), now + 20 + GAP);
+        assert_eq!(at(20, 10).into_first_state(30).revision(), 20 + GAP);
+    }
+
+    /// Backup a is restored, backup b is taken there and restored twice, and then a again.
+    #[test]
+    fn later_restore_has_higher_numbers_whatever_it_restores() {
+        let (now, minute) = (1_797_000_000_000_000, 60_000_000);
+        let (a, b) = (|| at(20, 10), || at(now + 20, now + 10));
+        let restored = [a(), b(), b(), a()].into_iter().zip(0..);
+        let first = restored.map(|(state, step)| state.into_first_state(now + step * minute));
+        let revisions: Vec<u64> = first.map(|state| state.revision()).collect();
+        assert!(
+            revisions.is_sorted_by(|one, next| one < next),
+            "{revisions:?}"
+        );
     }
 }

@@ -1,10 +1,12 @@
 //! The status of a cluster: asks all nodes at the same time, each over its own stream.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvd_api::protocol::{Concern, MemberAddress, Request, Response, SCAN_PROTOCOL};
+use kvd_api::protocol::{
+    Concern, LINE_PROTOCOL, MemberAddress, Request, Response, SCAN_PROTOCOL, two_lines,
+};
 use kvd_api::status::NodeStatus;
 use tokio::task::JoinSet;
 
@@ -236,6 +238,19 @@ pub struct Concerns {
     pub concerns: Vec<Concern>,
     /// Notes about healthy members, such as the expiry of a certificate. Sorted by member.
     pub notes: Vec<Concern>,
+    /// The names of the nodes by the name of their line: the history that began with the bootstrap
+    /// of the cluster, or with a recovery. Nodes of older releases are missing.
+    pub lines: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Concerns {
+    /// The alarm that nodes of more than one line answer, with the way on.
+    #[must_use]
+    pub fn two_lines(&self) -> Option<String> {
+        let lines = self.lines.clone().into_iter();
+        let lines = lines.map(|(name, nodes)| (name, nodes.into_iter().collect()));
+        (self.lines.len() > 1).then(|| two_lines(lines))
+    }
 }
 
 /// Asks these nodes for their [`Concerns`]. Nodes of older releases do not know the request and are
@@ -253,6 +268,7 @@ pub(crate) async fn concerns(
     }
     let mut found: BTreeMap<String, Concern> = BTreeMap::new();
     let mut notes = Vec::new();
+    let mut lines: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     while let Some(told) = tasks.join_next().await {
         let told = told.expect("asking a node does not panic");
         let told = told.ok().flatten().unwrap_or_default();
@@ -260,6 +276,9 @@ pub(crate) async fn concerns(
             found.entry(concern.member.clone()).or_insert(concern);
         }
         notes.extend(told.notes);
+        for (line, nodes) in told.lines {
+            lines.entry(line).or_default().extend(nodes);
+        }
     }
     // A node that was also asked over its admin socket reports the same notes twice.
     notes.sort_by(|a, b| (&a.member, &a.text).cmp(&(&b.member, &b.text)));
@@ -267,6 +286,7 @@ pub(crate) async fn concerns(
     Concerns {
         concerns: found.into_values().collect(),
         notes,
+        lines,
     }
 }
 
@@ -275,17 +295,27 @@ async fn ask_concerns(
     target: Target,
     cluster: Option<u32>,
 ) -> Option<Concerns> {
-    let (mut link, _) = reach(&*dial, target, cluster).await.ok()?;
+    let (mut link, greeting) = reach(&*dial, target, cluster).await.ok()?;
     if link.protocol < SCAN_PROTOCOL {
         link.close().await;
         return None;
     }
     let answer = ask(&mut link, Request::Concerns).await.ok()?;
+    let mut lines = BTreeMap::new();
+    if link.protocol >= LINE_PROTOCOL
+        && let Response::Line { name: Some(name) } = ask(&mut link, Request::Line).await.ok()?
+    {
+        lines.insert(name, [greeting.node].into());
+    }
     link.close().await;
     let Response::Concerns { concerns, notes } = answer else {
         return None;
     };
-    Some(Concerns { concerns, notes })
+    Some(Concerns {
+        concerns,
+        notes,
+        lines,
+    })
 }
 
 /// Makes one report for each node. An answer, or a failed dial to a member's address, becomes the

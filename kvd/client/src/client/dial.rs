@@ -2,7 +2,6 @@
 
 use std::future::Future;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,9 +10,10 @@ use std::time::Duration;
 use kvd_api::protocol::{
     CLIENT_VERSION, MemberAddress, Request, RequestFrame, Response, ResponseFrame,
 };
-use raft_net::{ConnectError, Credentials, FrameReceiver, FrameSender, connect_client};
-use tokio::net::{UdpSocket, UnixStream};
-use tokio::task::JoinSet;
+use raft_net::{
+    ConnectError, Credentials, FrameReceiver, FrameSender, connect_client, is_port_closed,
+};
+use tokio::net::UnixStream;
 
 use super::certificate_files::CertificateFiles;
 use super::error::{Reachability, TOO_MANY_CONNECTIONS};
@@ -130,7 +130,7 @@ impl Dial for Network {
 
     fn refused(&self, target: Target) -> Pending<()> {
         Box::pin(async move {
-            if target.address.starts_with(SOCKET_PREFIX) || !is_refused(&target.address).await {
+            if target.address.starts_with(SOCKET_PREFIX) || !is_port_closed(&target.address).await {
                 std::future::pending::<()>().await;
             }
         })
@@ -209,38 +209,6 @@ fn reachability_of(error: ConnectError) -> Reachability {
             Reachability::Lost(said)
         }
     }
-}
-
-/// Whether the machine at `address` answers a datagram with "port unreachable". QUIC ignores this
-/// answer and would wait for its timeout. If a name has several addresses, all of them must answer:
-/// a silent one may belong to a node that is about to respond.
-async fn is_refused(address: &str) -> bool {
-    let Ok(found) = tokio::net::lookup_host(address).await else {
-        return false;
-    };
-    let mut probes: JoinSet<bool> = found.map(refuses).collect();
-    let mut is_refused = false;
-    while let Some(refuses) = probes.join_next().await {
-        is_refused |= refuses.expect("a datagram does not panic");
-    }
-    is_refused
-}
-
-async fn refuses(remote: SocketAddr) -> bool {
-    let local = if remote.is_ipv4() {
-        "0.0.0.0:0"
-    } else {
-        "[::]:0"
-    };
-    let Ok(socket) = UdpSocket::bind(local).await else {
-        return false;
-    };
-    // The datagram is too short for a QUIC packet, so a node drops it without an answer.
-    if socket.connect(remote).await.is_err() || socket.send(&[0]).await.is_err() {
-        return false;
-    }
-    let answer = socket.recv(&mut [0; 16]).await;
-    answer.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
 /// Connects to a node and exchanges greetings.

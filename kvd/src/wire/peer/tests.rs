@@ -8,7 +8,7 @@ use raft_core::*;
 
 use super::*;
 use crate::lineage::{Known, Starts};
-use crate::wire::lineage::{LineageBody, Statement};
+use crate::wire::lineage::{Call, LineageBody, Statement};
 
 const CLUSTER: u32 = 0xc0ff_ee42;
 
@@ -173,6 +173,7 @@ fn samples() -> Vec<PeerMessage> {
     }]));
     samples.push(PeerMessage::ReportAsk);
     samples.push(PeerMessage::Report(Box::new(report())));
+    samples.extend(call_samples());
     samples
 }
 
@@ -207,6 +208,26 @@ fn lineage_samples() -> [PeerMessage; 3] {
         LineageBody::Statement(statement),
         LineageBody::News(known),
         LineageBody::Open,
+    ];
+    bodies.map(|body| PeerMessage::Lineage(LineageMessage { number: 1, body }))
+}
+
+fn call_samples() -> [PeerMessage; 3] {
+    let statement = Statement {
+        founded: true,
+        starts: Starts::joined(70),
+        known: Known::default(),
+    };
+    let call = Call {
+        caller: 1,
+        member: 2,
+        nonce: 3,
+    };
+    let start = statement.starts.birth();
+    let bodies = [
+        LineageBody::StatementWithLog { statement, last: 9 },
+        LineageBody::Call(call),
+        LineageBody::Here { call, start },
     ];
     bodies.map(|body| PeerMessage::Lineage(LineageMessage { number: 1, body }))
 }
@@ -371,6 +392,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
     for message in samples() {
         let bytes = frame(&message);
         let brought = match &message {
+            PeerMessage::Lineage(_) if call_samples().contains(&message) => 5,
             PeerMessage::Lineage(_)
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk

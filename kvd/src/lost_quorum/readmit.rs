@@ -1,0 +1,54 @@
+//! Lets a node start again that a mistaken recovery has left behind.
+//!
+//! Such a directory has forgotten nothing: it was refused only because another line existed.
+
+use std::path::Path;
+
+use raft_log::fs::OsFs;
+
+use super::answers::Reply;
+use super::ask::Inquiry;
+use super::examine::data_dir;
+use super::print::list;
+use super::start_command;
+use crate::exit::{ExitCode, Failure};
+use crate::identity::{self, NodeIdentity};
+use crate::lineage::{Incarnation, Lacks, Line, Lineage};
+
+/// Removes the stored refusal, and returns the text for the operator.
+pub(super) fn readmit(dir: &Path, config: Option<&Path>) -> Result<String, Failure> {
+    let data = data_dir(dir)?;
+    let refusal = |what: String| Failure::new(ExitCode::Usage, what).in_file(&data);
+    let owner = identity::look(&OsFs, &data)?;
+    let (name, start) = (&owner.name, start_command(&data));
+    match owner.lineage.refused.map(|refused| refused.why) {
+        None => return Ok(format!("{name} is not refused; nothing was changed\n")),
+        Some(Lacks::Start(Incarnation::LEFT_BEHIND)) => {}
+        Some(why) => {
+            let what = format!("no recovery has left {name} behind: {why}");
+            return Err(refusal(what).with_help("it may have forgotten writes, and stays refused"));
+        }
+    }
+    let (mut file, _) = NodeIdentity::open(&OsFs, &data, owner.cluster, owner.node)?;
+    let dirs = [data.clone()];
+    let mut answers = Inquiry::prepare(owner.cluster, &owner.members, &dirs, config)?.ask()?;
+    answers.leave_out(&[owner.node].into());
+    let own = Line::of(&owner.lineage.known);
+    let is_other = |reply: &Reply| {
+        let line = reply.standing().and_then(|it| it.line.as_ref());
+        line.is_some_and(|line| *line != own)
+    };
+    let others = answers.names(is_other);
+    if !others.is_empty() {
+        let what = format!("the recovered line still runs on {}", list(&others));
+        return Err(refusal(what).with_help("stop all its nodes first; nothing was changed"));
+    }
+    file.record_lineage(Lineage {
+        refused: None,
+        ..file.lineage().clone()
+    })?;
+    Ok(format!(
+        "members\n{}readmitted\n  {name} may start again, in line {own}\nnext\n  {start}\n",
+        answers.text()
+    ))
+}

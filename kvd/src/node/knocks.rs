@@ -1,0 +1,100 @@
+//! Lets the handshake of a peer wait until the [`Admission`](crate::admission::Admission) has
+//! decided whether its link may be made.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use raft_net::Hello;
+use tokio::sync::{mpsc, oneshot};
+
+use super::shell::Shell;
+use crate::admission::Knock;
+use crate::lineage::Incarnation;
+
+/// A handshake that waits.
+pub(super) struct Handshake {
+    peer: u64,
+    start: Incarnation,
+    remote: SocketAddr,
+    decided: oneshot::Sender<bool>,
+}
+
+/// The side of the handshakes.
+#[derive(Clone)]
+pub(super) struct Knocker(mpsc::UnboundedSender<Handshake>);
+
+impl Knocker {
+    /// Whether the link may be made. It may not if the loop has ended.
+    pub(super) async fn passes(&self, hello: &Hello, remote: SocketAddr) -> bool {
+        let (decided, decision) = oneshot::channel();
+        let handshake = Handshake {
+            peer: hello.node,
+            start: Incarnation {
+                counter: hello.boot_counter,
+                id: hello.boot_id,
+            },
+            remote,
+            decided,
+        };
+        self.0.send(handshake).is_ok() && decision.await == Ok(true)
+    }
+}
+
+/// The side of the loop.
+pub(super) struct Knocks {
+    /// The endpoint bounds the number of handshakes.
+    pub(super) arrived: mpsc::UnboundedReceiver<Handshake>,
+    waiting: BTreeMap<Knock, oneshot::Sender<bool>>,
+    /// Where each peer had its last link with this process.
+    last_places: BTreeMap<u64, SocketAddr>,
+}
+
+impl Knocks {
+    pub(super) fn new() -> (Knocker, Knocks) {
+        let (knocker, arrived) = mpsc::unbounded_channel();
+        let knocks = Knocks {
+            arrived,
+            waiting: BTreeMap::new(),
+            last_places: BTreeMap::new(),
+        };
+        (Knocker(knocker), knocks)
+    }
+}
+
+impl Shell {
+    pub(super) fn handle_knock(&mut self, handshake: Handshake) {
+        let is_in_place = self.last_place(handshake.peer) == Some(handshake.remote);
+        let knock = self
+            .admission
+            .knock(handshake.peer, handshake.start, is_in_place);
+        self.knocks.waiting.insert(knock, handshake.decided);
+    }
+
+    /// Lets the decided handshakes go on.
+    pub(super) fn follow_knocks(&mut self) {
+        for (knock, passes) in self.admission.take_decisions() {
+            if let Some(decided) = self.knocks.waiting.remove(&knock) {
+                // The send fails if the handshake has timed out.
+                let _ = decided.send(passes);
+            }
+        }
+    }
+
+    /// Remembers the address of a new link.
+    pub(super) fn note_place(&mut self, peer: u64) {
+        if let Some(stats) = self.endpoint.peer_stats(peer) {
+            self.knocks.last_places.insert(peer, stats.remote);
+        }
+    }
+
+    /// The address at which a peer ran last, as far as this node knows.
+    fn last_place(&self, peer: u64) -> Option<SocketAddr> {
+        if let Some(place) = self.knocks.last_places.get(&peer) {
+            return Some(*place);
+        }
+        let listed = || self.driver.members().into_iter().find(|it| it.id == peer);
+        let learnt = self.addresses.hints(peer).into_iter().next();
+        let address = learnt.or_else(|| Some(listed()?.address))?;
+        address.parse().ok()
+    }
+}

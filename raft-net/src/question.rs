@@ -1,0 +1,205 @@
+//! Questions: one frame from a node to any other node of the cluster, and one frame back.
+//!
+//! A question has a connection of its own. It needs no link and makes none, and the two nodes need
+//! not be peers. So a node can learn about another one without taking part in anything.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use crate::addresses::{can_send, canonical, first_success, has_route, resolve};
+use crate::client::{client_endpoint, connect_error, lost_or_rejected, server_identity};
+use crate::credentials::Credentials;
+use crate::endpoint::Shared;
+use crate::error::{CloseReason, ConnectError, HandshakeError};
+use crate::event::NetEvent;
+use crate::handshake::close_code;
+use crate::identity::{ANY_NODE_NAME, ClusterId, Identity};
+use crate::limits::{LINGER, QUESTION_BYTES_MAX};
+use crate::link::peer_id;
+use crate::peer::close;
+use crate::tls::{self, QUESTION_ALPN, negotiated_alpn};
+
+/// A question of another node. If it is dropped, the asker gets an error.
+#[derive(Debug)]
+pub struct Question {
+    /// The node that asks, by its certificate.
+    pub from: u64,
+    /// Its address.
+    pub remote: SocketAddr,
+    /// The question.
+    pub payload: Bytes,
+    answer: oneshot::Sender<Bytes>,
+}
+
+impl Question {
+    /// Sends the answer, of at most [`QUESTION_BYTES_MAX`] bytes.
+    pub fn answer(self, payload: Bytes) {
+        // The send fails if the asker has gone.
+        let _ = self.answer.send(payload);
+    }
+}
+
+/// The answer of the node that runs at an address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Answer {
+    /// The id of the node, by its certificate.
+    pub node: u64,
+    /// Its name, by its certificate.
+    pub name: String,
+    /// The answer; `None` if the node runs a release that knows no questions.
+    pub payload: Option<Bytes>,
+}
+
+/// Asks the node at `address` (host and port) with the credentials of a node, from a new socket.
+/// Must be called within a tokio runtime.
+///
+/// # Errors
+///
+/// [`ConnectError::TimedOut`] if nothing answers. Every other error means that the question could
+/// not be put, or was not answered by something that runs there.
+pub async fn ask(
+    address: &str,
+    credentials: &Credentials,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<Answer, ConnectError> {
+    let socket = |remote| client_endpoint(remote, QUESTION_BYTES_MAX);
+    ask_from(socket, |_| true, address, credentials, question, timeout).await
+}
+
+/// As [`ask`], from the port of an endpoint.
+pub(crate) async fn ask_as_endpoint(
+    shared: &Shared,
+    address: &str,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<Answer, ConnectError> {
+    let credentials = shared.tls.load().credentials.clone();
+    let socket = |_| Ok(shared.quinn.clone());
+    let reaches = |remote| can_send(shared.local_addr, remote);
+    ask_from(socket, reaches, address, &credentials, question, timeout).await
+}
+
+async fn ask_from(
+    socket: impl Fn(SocketAddr) -> std::io::Result<quinn::Endpoint>,
+    reaches: impl Fn(SocketAddr) -> bool,
+    address: &str,
+    credentials: &Credentials,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<Answer, ConnectError> {
+    let unusable = |reason: String| ConnectError::Resolve {
+        address: address.to_owned(),
+        reason,
+    };
+    let found = tokio::time::timeout(timeout, resolve(address)).await;
+    let found = found.unwrap_or_else(|_| Err("the name service does not answer".to_owned()));
+    let mut found = found.map_err(unusable)?;
+    found.retain(|remote| reaches(*remote) && has_route(*remote));
+    if found.is_empty() {
+        return Err(unusable("this machine has no route there".to_owned()));
+    }
+    let config = tls::quic_asker(credentials).map_err(|reason| ConnectError::Tls { reason })?;
+    let cluster = credentials.identity().cluster();
+    let asked = first_success(
+        found,
+        |_| true,
+        |remote| {
+            let (endpoint, config, question) = (socket(remote), config.clone(), question.clone());
+            async move {
+                let endpoint = endpoint.map_err(ConnectError::Socket)?;
+                ask_one(&endpoint, config, remote, cluster, question).await
+            }
+        },
+    );
+    match tokio::time::timeout(timeout, asked).await {
+        Ok(result) => result.map_err(|mut errors| errors.pop().expect("there is an address")),
+        Err(_) => Err(ConnectError::TimedOut {
+            address: address.to_owned(),
+            timeout,
+        }),
+    }
+}
+
+async fn ask_one(
+    endpoint: &quinn::Endpoint,
+    config: quinn::ClientConfig,
+    remote: SocketAddr,
+    cluster: ClusterId,
+    question: Bytes,
+) -> Result<Answer, ConnectError> {
+    let connecting = endpoint.connect_with(config, remote, ANY_NODE_NAME);
+    let connecting = connecting.map_err(|error| bad_server(&error))?;
+    let connection = connecting.await.map_err(connect_error)?;
+    let Identity::Node { id, name, .. } = server_identity(&connection, cluster)? else {
+        unreachable!("only a node is accepted as a server");
+    };
+    let payload = match negotiated_alpn(&connection).as_deref() == Some(QUESTION_ALPN) {
+        true => Some(exchange(&connection, &question).await?),
+        false => None,
+    };
+    close(&connection, close_code::DONE, "");
+    Ok(Answer {
+        node: id,
+        name,
+        payload,
+    })
+}
+
+async fn exchange(connection: &quinn::Connection, question: &[u8]) -> Result<Bytes, ConnectError> {
+    let (mut send, mut recv) = connection.open_bi().await.map_err(connect_error)?;
+    let written = send.write_all(question).await;
+    written.map_err(|error| lost_or_rejected(error.into()))?;
+    // Dropping finishes the stream.
+    drop(send);
+    match recv.read_to_end(QUESTION_BYTES_MAX).await {
+        Ok(answer) => Ok(answer.into()),
+        Err(quinn::ReadToEndError::Read(error)) => Err(lost_or_rejected(error.into())),
+        Err(error @ quinn::ReadToEndError::TooLong) => Err(bad_server(&error)),
+    }
+}
+
+fn bad_server(error: &impl ToString) -> ConnectError {
+    ConnectError::BadServer {
+        reason: error.to_string(),
+    }
+}
+
+/// Passes the question of an accepted connection to the application, and sends its answer.
+pub(crate) async fn answer(
+    shared: &Arc<Shared>,
+    connection: &quinn::Connection,
+) -> Result<(), HandshakeError> {
+    let from = peer_id(shared, connection)?;
+    let (mut send, mut recv) = connection.accept_bi().await?;
+    let payload = match recv.read_to_end(QUESTION_BYTES_MAX).await {
+        Ok(payload) => payload.into(),
+        Err(quinn::ReadToEndError::Read(error)) => return Err(CloseReason::from(error).into()),
+        Err(quinn::ReadToEndError::TooLong) => {
+            close(connection, close_code::PROTOCOL, "the question is too long");
+            return Ok(());
+        }
+    };
+    let (answer, answered) = oneshot::channel();
+    let question = Question {
+        from,
+        remote: canonical(connection.remote_address()),
+        payload,
+        answer,
+    };
+    shared.emit(NetEvent::Question(question)).await;
+    if let Ok(answer) = answered.await {
+        let written = send.write_all(&answer).await;
+        written.map_err(CloseReason::from)?;
+        drop(send);
+        // The asker closes when it has the answer.
+        let _ = tokio::time::timeout(LINGER, connection.closed()).await;
+    }
+    close(connection, close_code::DONE, "the question is not answered");
+    Ok(())
+}
