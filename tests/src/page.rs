@@ -11,7 +11,7 @@ pub struct Typed {
     pub line: String,
 }
 
-/// All commands in a chapter of a page in `docs`, in order.
+/// All commands in a chapter or section of a page in `docs`, in order.
 ///
 /// # Panics
 /// There is no such chapter, or no command in it.
@@ -67,9 +67,16 @@ fn read(file: &str) -> String {
 }
 
 fn commands(text: &str, title: &str) -> Vec<Typed> {
-    let heading = format!("## {title}");
-    let chapter = text.lines().skip_while(|line| *line != heading).skip(1);
-    commands_in(chapter.take_while(|line| !line.starts_with("## ")))
+    let mut lines = text.lines();
+    let found = lines.find_map(|line| heading(line).filter(|(_, name)| *name == title));
+    let level = found.map_or(0, |(level, _)| level);
+    commands_in(lines.take_while(|line| heading(line).is_none_or(|(next, _)| next > level)))
+}
+
+/// Level and title of a chapter or of a section in it.
+fn heading(line: &str) -> Option<(usize, &str)> {
+    let (marks, title) = line.split_once(' ')?;
+    matches!(marks, "##" | "###").then_some((marks.len(), title))
 }
 
 fn commands_in<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Typed> {

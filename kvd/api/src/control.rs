@@ -78,12 +78,14 @@ mod tests {
             signature: "signed".into(),
         });
         let requests = orders.map(Request::Control).into_iter();
-        let requests = requests.chain([trust, Request::DenyList]).map(|body| {
-            (
-                format!("{body:?}"),
-                RequestFrame { id: 1, body }.encode().to_vec(),
-            )
-        });
+        let requests = requests
+            .chain([trust, Request::DenyList, Request::Line])
+            .map(|body| {
+                (
+                    format!("{body:?}"),
+                    RequestFrame { id: 1, body }.encode().to_vec(),
+                )
+            });
         let responses = [
             Response::Reloaded(Reloaded {
                 applied: vec!["a.b".into()],
@@ -91,6 +93,9 @@ mod tests {
             }),
             Response::DenyList {
                 lines: "bob\n".into(),
+            },
+            Response::Line {
+                name: Some("initial".into()),
             },
         ];
         let responses = responses.map(|body| {

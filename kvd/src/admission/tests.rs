@@ -3,12 +3,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod door;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::*;
 use crate::lineage::{Known, Lineage, STARTS_KEPT};
 
-const PRESENT: u16 = LINEAGE_PROTOCOL;
+const PRESENT: u16 = CALL_PROTOCOL;
 const OLDER: u16 = LINEAGE_PROTOCOL - 1;
 
 /// The content of a machine's identity file, and what stays the same over its starts.
@@ -132,6 +134,7 @@ impl Cluster {
             let protocol = self.machines[&peer].protocol.min(PRESENT);
             if self.machines[&node].protocol == PRESENT {
                 let running = self.running.get_mut(&node).unwrap();
+                running.admission.note_last(self.machines[&node].last);
                 running.admission.link_up(peer, present, protocol);
             }
         }
@@ -431,6 +434,52 @@ fn start_of_a_copy_that_was_refused_here_speaks_against_the_other_disk() {
     assert!(!original.disk.starts.contains(start));
 }
 
+/// A copy of a busy n1 states itself before it has read that it lacks entries.
+#[test]
+fn start_of_a_copy_that_lacks_entries_is_not_admitted_and_not_passed_on() {
+    let mut cluster = Cluster::founded();
+    let mut copy = cluster.machines[&1].disk.clone();
+    let start = copy.starts.begin(900);
+    // It has met a copy of n3.
+    copy.known.meet(3, Incarnation { counter: 2, id: 9 });
+    let n3 = &mut cluster.running.get_mut(&3).unwrap().admission;
+    n3.note_held(&[(1, 20)].into());
+    n3.link_up(1, start, PRESENT);
+    let statement = Statement {
+        founded: true,
+        starts: copy.starts,
+        known: copy.known.clone(),
+    };
+    let last = 10;
+    let bodies = [
+        LineageBody::StatementWithLog { statement, last },
+        LineageBody::News(copy.known),
+    ];
+    for (number, body) in (1..).zip(bodies) {
+        n3.receive(1, LineageMessage { number, body }, 20);
+    }
+    assert_eq!(
+        n3.outsiders().refused[&1],
+        Lacks::Entries { held: 20, last }
+    );
+    assert!(!n3.knows(1, start));
+    assert_eq!(n3.lineage().refused, None);
+}
+
+#[test]
+fn nodes_of_two_lines_do_not_link() {
+    let mut cluster = Cluster::founded();
+    (1..=3).for_each(|node| cluster.stop(node));
+    for (node, recovery) in [(1, 70), (2, 70), (3, 71)] {
+        let known = &mut cluster.machines.get_mut(&node).unwrap().disk.known;
+        known.meet(recovery, Incarnation::LEFT_BEHIND);
+    }
+    cluster.start_all(&[1, 2, 3]);
+    assert!(cluster.are_linked(&[1, 2]));
+    assert!(cluster.running[&3].up.is_empty());
+    assert_eq!(cluster.machines[&1].disk.known.left_behind(), [70].into());
+}
+
 /// An older copy is started after its original: it has not been through the original's last start.
 #[test]
 fn copy_beside_its_original_is_refused_and_the_original_goes_on() {
@@ -501,7 +550,7 @@ fn lost_message_is_made_up_for_before_anything_else_passes() {
         let Action::Send { to: 2, message } = action else {
             return false;
         };
-        matches!(message.body, LineageBody::Statement(_))
+        matches!(message.body, LineageBody::StatementWithLog { .. })
     };
     assert!(actions.iter().any(is_statement), "{actions:?}");
     assert!(node.is_open(2));

@@ -255,4 +255,4 @@ fn loss_of(survivors: &[Survivor], newest: usize, lost: &BTreeSet<NodeId>) -> Lo
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -167,7 +167,6 @@ impl Shell {
             counter: hello.boot_counter,
             id: hello.boot_id,
         };
-        self.note_place(peer);
         self.admission.note_last(self.driver.last_index().0);
         self.admission.link_up(peer, present, hello.version);
     }
@@ -216,11 +215,14 @@ impl Shell {
                     peer,
                     boot_counter,
                     protocol,
-                } => self.driver.handle(Event::PeerUp {
-                    peer: NodeId(peer),
-                    boot_counter,
-                    protocol,
-                }),
+                } => {
+                    self.note_place(peer);
+                    self.driver.handle(Event::PeerUp {
+                        peer: NodeId(peer),
+                        boot_counter,
+                        protocol,
+                    });
+                }
                 Action::Down { peer } => {
                     self.driver.handle(Event::PeerDown { peer: NodeId(peer) });
                 }

@@ -45,7 +45,7 @@ pub(super) struct Knocks {
     /// The endpoint bounds the number of handshakes.
     pub(super) arrived: mpsc::UnboundedReceiver<Handshake>,
     waiting: BTreeMap<Knock, oneshot::Sender<bool>>,
-    /// Where each peer had its last link with this process.
+    /// Where each peer ran when this process last admitted it.
     last_places: BTreeMap<u64, SocketAddr>,
 }
 
@@ -63,7 +63,7 @@ impl Knocks {
 
 impl Shell {
     pub(super) fn handle_knock(&mut self, handshake: Handshake) {
-        let is_in_place = self.last_place(handshake.peer) == Some(handshake.remote);
+        let is_in_place = self.is_in_place(handshake.peer, handshake.remote);
         let knock = self
             .admission
             .knock(handshake.peer, handshake.start, is_in_place);
@@ -80,21 +80,21 @@ impl Shell {
         }
     }
 
-    /// Remembers the address of a new link.
+    /// Remembers the address of a peer that was admitted.
     pub(super) fn note_place(&mut self, peer: u64) {
         if let Some(stats) = self.endpoint.peer_stats(peer) {
             self.knocks.last_places.insert(peer, stats.remote);
         }
     }
 
-    /// The address at which a peer ran last, as far as this node knows.
-    fn last_place(&self, peer: u64) -> Option<SocketAddr> {
-        if let Some(place) = self.knocks.last_places.get(&peer) {
-            return Some(*place);
+    /// Whether a peer comes from the address at which it ran last, or from its listed one while it
+    /// runs nowhere else.
+    fn is_in_place(&self, peer: u64, remote: SocketAddr) -> bool {
+        if self.knocks.last_places.get(&peer) == Some(&remote) {
+            return true;
         }
-        let listed = || self.driver.members().into_iter().find(|it| it.id == peer);
-        let learnt = self.addresses.hints(peer).into_iter().next();
-        let address = learnt.or_else(|| Some(listed()?.address))?;
-        address.parse().ok()
+        let listed = self.driver.members().into_iter().find(|it| it.id == peer);
+        let listed = listed.and_then(|member| member.address.parse().ok());
+        listed == Some(remote) && !self.admission.is_open(peer)
     }
 }

@@ -13,6 +13,7 @@ mod admission;
 mod common;
 mod credentials;
 mod links;
+mod questions;
 mod reconnect;
 mod renewal;
 mod security;

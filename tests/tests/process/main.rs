@@ -12,6 +12,7 @@ mod contexts;
 mod control;
 mod coordination;
 mod coordination_pages;
+mod copies;
 mod damage;
 mod demo;
 mod deny;

@@ -1,6 +1,8 @@
 //! Tests `kvd recover` after the loss of a majority: it reports which writes may be missing, and
 //! recovers the cluster without the lost nodes.
 
+mod answering;
+mod lines;
 mod page;
 
 use std::collections::BTreeMap;
@@ -152,6 +154,7 @@ fn cluster_comes_back_from_one_disk_and_lacks_at_most_what_the_plan_named() {
     for words in [
         "n1",
         "lost",
+        "n2            did not answer",
         "n2, n3: 2 of 3 voters",
         "worst loss",
         "kvd recover apply",

@@ -131,6 +131,49 @@ fn older_release_is_shut_out_too() {
     });
 }
 
+/// Members of an older release answer no questions, but they prove that they run.
+#[test]
+fn recovery_is_refused_beside_members_of_an_older_release() {
+    with_each_release(|release| {
+        let mut cluster = Cluster::builder().programs(&release.programs).build();
+        cluster.nodes[N1].stop();
+        cluster.programs = binaries().clone();
+        let dir = cluster.nodes[N1].dir.display().to_string();
+        let apply = cluster.kvd(&["recover", "apply", &dir, "--confirm", "test"]);
+        let apply = apply.expect_code(2);
+        assert!(apply.text().contains("n2            answers"), "{apply:?}");
+        assert!(apply.stderr.contains("--abandon n2,n3"), "{apply:?}");
+        cluster.nodes[N1].start();
+        cluster.kvctl(&["set", "k", "v"]).ok();
+        cluster.wait_converged();
+    });
+}
+
+/// A member that joins a recovered line with an older program learns the line all the same.
+#[test]
+fn member_of_an_older_release_joins_a_recovered_line_and_is_upgraded() {
+    with_each_release(|release| {
+        if release.is_first() {
+            return;
+        }
+        let mut cluster = Cluster::start();
+        cluster.nodes.iter_mut().for_each(|node| node.kill());
+        cluster.nodes.truncate(1);
+        let dir = cluster.nodes[N1].dir.display().to_string();
+        let apply = ["recover", "apply", &dir, "--confirm", "test"];
+        cluster.kvd(&apply).ok();
+        cluster.nodes[N1].start();
+        cluster.leader();
+        cluster.programs = release.programs.clone();
+        cluster.add_node("n4", &["add"]);
+        cluster.wait_converged();
+        upgrade(&mut cluster, 1);
+        cluster.programs = binaries().clone();
+        let health = ["health", "--require-all", "--wait", "60s"];
+        cluster.kvctl_at(N1, &health).ok();
+    });
+}
+
 /// The first start converts the file `identity` of the first release. After that, its program
 /// refuses the data directory, and does not change it. The later release still opens it.
 #[test]

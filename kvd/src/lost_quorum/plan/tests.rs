@@ -11,7 +11,7 @@ fn id(index: u64, term: u64) -> EntryId {
 }
 
 /// Node `node` of five, whose log ends with this entry.
-fn survivor(node: u64, index: u64, term: u64) -> Survivor {
+pub(in crate::lost_quorum) fn survivor(node: u64, index: u64, term: u64) -> Survivor {
     Survivor {
         dir: PathBuf::from(format!("/n{node}")),
         cluster: ClusterId(7),
@@ -123,4 +123,34 @@ fn older_copy_does_not_count_as_a_member() {
         [Fault::Older(Lacks::Start(start))]
     );
     assert!(!plan.has_quorum);
+}
+
+/// n1 was recovered. n2 was left behind, and had seen more elections.
+#[test]
+fn later_line_counts_before_the_later_term() {
+    let mut recovered = survivor(1, 1_000_000, 4);
+    recovered.lineage.known.meet(2, Incarnation::LEFT_BEHIND);
+    let mut left = fresh(survivor(2, 90, 9), 5_000, 90);
+    left.lineage
+        .known
+        .meet(1, Incarnation { counter: 0, id: 9 });
+    let plan = Plan::of(vec![left, recovered]);
+    assert_eq!(plan.newest().name, "n1");
+    assert_eq!(plan.survivors[0].faults, [Fault::EarlierLine]);
+    assert_eq!(plan.survivors[1].faults, []);
+    assert_eq!((plan.loss.entries_at_least, plan.loss.after), (0, None));
+}
+
+#[test]
+fn refused_directory_is_the_last_resort() {
+    let mut refused = survivor(1, 90, 4);
+    let why = Lacks::Entries { held: 99, last: 90 };
+    refused.faults.push(Fault::Refused(why));
+    let plan = Plan::of(vec![refused.clone(), survivor(2, 80, 3)]);
+    assert_eq!(plan.newest().name, "n2");
+    let text = Plan::of(vec![refused]).text();
+    assert!(
+        text.contains("Only as a last resort: kvd recover"),
+        "{text}"
+    );
 }

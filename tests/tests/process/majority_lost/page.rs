@@ -1,49 +1,73 @@
-//! Runs the commands in the chapter "A majority is lost" of `docs/recovery.md`. Directories stand
-//! for the servers, and the test does the work of systemd.
+//! Runs the commands of `docs/recovery.md` from the chapter "A majority is lost" on. Directories
+//! stand for the servers, and the test does the work of systemd.
 
-use kvd_tests::{Cluster, Typed, commands_of_chapter, run_command};
+use kvd_tests::{Cluster, commands_of_chapter, run_command};
 
 /// The data directory on the page.
 const DATA: &str = "/var/lib/kvd";
 
-/// Runs one command of the page; returns false if the test does not know it.
-fn carry_out(cluster: &mut Cluster, typed: &Typed) -> bool {
-    let place = cluster.nodes.iter().position(|it| it.name == typed.at);
-    let words: Vec<&str> = typed.line.split_whitespace().collect();
-    match (place, &words[..]) {
-        (None, ["kvctl", "member", "add", rest @ ..]) => {
-            let (members, bundles) = rest.split_at(2);
-            let names = members.iter().filter_map(|it| it.split_once('='));
-            let names: Vec<&str> = names.map(|(name, _)| name).collect();
+/// Runs the commands of a chapter or section, and returns what they have printed.
+pub(super) fn type_section(cluster: &mut Cluster, title: &str) -> String {
+    let mut printed = String::new();
+    for typed in commands_of_chapter("recovery.md", title) {
+        for line in typed.line.split(" && ") {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let place = cluster.nodes.iter().position(|it| it.name == typed.at);
+            let output = match place {
+                None => on_admin(cluster, &words),
+                Some(node) => on_server(cluster, node, &words),
+            };
+            printed += &output.unwrap_or_else(|| panic!("this test does not know {typed:?}"));
+        }
+    }
+    printed
+}
+
+fn on_admin(cluster: &mut Cluster, words: &[&str]) -> Option<String> {
+    match words {
+        ["kvctl", "member", rest @ ..] if rest.contains(&"--bundle") => {
+            let verb = rest.iter().take_while(|it| !it.contains('='));
+            let verb: Vec<&str> = verb.copied().collect();
+            let members = rest.iter().filter_map(|it| it.split_once('='));
+            let names: Vec<&str> = members.map(|(name, _)| name).collect();
             let expected = names.iter().map(|name| format!("--bundle {name}.kvd"));
             let expected: Vec<String> = expected.collect();
-            assert_eq!(bundles.join(" "), expected.join(" "));
+            assert_eq!(
+                rest[verb.len() + names.len()..].join(" "),
+                expected.join(" ")
+            );
             // This also joins and starts the nodes, which are the next steps on the page.
-            cluster.add_nodes(&names, &["add"]);
+            cluster.add_nodes(&names, &verb);
         }
-        (None, ["kvctl", rest @ ..]) => drop(cluster.kvctl(rest).ok()),
-        (None, ["scp", bundle, _]) => {
-            assert!(cluster.secrets().join(bundle).is_file(), "{bundle}");
-        }
-        (Some(node), ["systemctl", "stop", "kvd"]) => cluster.nodes[node].stop(),
-        (Some(node), ["systemctl", "start", "kvd"]) => cluster.nodes[node].start(),
-        (Some(node), ["kvd", "join", _, "--start"]) => cluster.nodes[node].assert_alive(),
-        (Some(node), ["kvd", "recover", verb, DATA]) => {
-            let data = cluster.nodes[node].data_dir();
-            let mut command = std::process::Command::new(&cluster.programs.kvd);
-            command.args(["recover", verb]).arg(data);
+        ["kvctl", rest @ ..] => return Some(cluster.kvctl(rest).ok()),
+        ["scp", bundle, _] => assert!(cluster.secrets().join(bundle).is_file(), "{bundle}"),
+        _ => return None,
+    }
+    Some(String::new())
+}
+
+fn on_server(cluster: &mut Cluster, node: usize, words: &[&str]) -> Option<String> {
+    let node = &mut cluster.nodes[node];
+    let data = node.data_dir().display().to_string();
+    let words: Vec<String> = words.iter().map(|it| it.replace(DATA, &data)).collect();
+    match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["systemctl", "stop", "kvd"] if node.is_started() => node.stop(),
+        ["systemctl", "stop", "kvd"] => {}
+        ["systemctl", "start", "kvd"] => node.start(),
+        ["kvd", "join", _, "--start"] => node.assert_alive(),
+        ["kvd", rest @ ..] => {
+            let mut command = std::process::Command::new(&node.program);
+            command.args(rest);
             // The operator types this when `apply` asks for it.
-            let message = run_command(command, b"test\n").ok();
-            assert!(message.contains("worst loss"), "{message}");
+            return Some(run_command(command, b"test\n").ok());
         }
-        (Some(node), ["rm", "-r", dir]) => {
-            let dir = dir.strip_prefix(DATA).expect("it is below the data");
-            let dir = cluster.nodes[node].data_dir().join(&dir[1..]);
+        ["mv", from, to] => std::fs::rename(from, to).expect("the test owns the directory"),
+        ["rm", "-r", dir] if dir.starts_with(&data) => {
             std::fs::remove_dir_all(dir).expect("it was kept there");
         }
-        _ => return false,
+        _ => return None,
     }
-    true
+    Some(String::new())
 }
 
 #[test]
@@ -56,10 +80,8 @@ fn page_leads_from_one_server_back_to_three() {
         std::fs::remove_dir_all(&cluster.nodes[node].dir).expect("the test owns the directory");
     }
     cluster.nodes.truncate(1);
-    for typed in commands_of_chapter("recovery.md", "A majority is lost") {
-        let is_known = carry_out(&mut cluster, &typed);
-        assert!(is_known, "this test does not know {typed:?}");
-    }
+    let printed = type_section(&mut cluster, "A majority is lost");
+    assert!(printed.contains("worst loss"), "{printed}");
     assert_eq!(cluster.nodes.len(), 3);
     cluster.wait_converged();
     assert_eq!(cluster.kvctl(&["get", "color"]).ok().trim_end(), "red");

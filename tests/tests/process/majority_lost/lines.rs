@@ -1,0 +1,193 @@
+//! Tests what happens when two lines of one cluster meet. A paused process stands for one behind a
+//! cut.
+
+use kvd_tests::older_disk::{N1, N2, N3, set};
+use kvd_tests::{Cluster, PATIENCE, dump, eventually, wait_for};
+
+use super::page::type_section;
+use super::{assert_refused, assert_shut_out, recover};
+
+const ALARM: &str = "a recovery has split this cluster";
+
+fn apply(cluster: &Cluster, node: usize) {
+    let dir = &cluster.nodes[node].dir;
+    recover(cluster, "apply", &[dir], &["--confirm", "test"]).ok();
+}
+
+/// Writes a key through one node, and waits until that works.
+fn set_at(cluster: &Cluster, node: usize, key: &str) {
+    eventually("a write", || {
+        cluster.kvctl_at(node, &["set", key, "v"]).code == 0
+    });
+}
+
+fn assert_alarm(cluster: &Cluster, nodes: [&str; 2]) {
+    let health = cluster
+        .kvctl(&["health", "--timeout", "20s"])
+        .expect_code(1);
+    for words in [ALARM, nodes[0], nodes[1], "docs/recovery.md"] {
+        assert!(health.text().contains(words), "{}", health.text());
+    }
+}
+
+/// n1 is recovered and started while n2 and n3 are paused, and is left paused itself.
+fn recovered_behind_a_cut() -> Cluster {
+    let mut cluster = Cluster::start();
+    set(&cluster, "before");
+    cluster.wait_converged();
+    cluster.nodes[N1].stop();
+    cluster.nodes[N2].pause();
+    cluster.nodes[N3].pause();
+    apply(&cluster, N1);
+    cluster.nodes[N1].start();
+    set_at(&cluster, N1, "recovered");
+    cluster.nodes[N1].pause();
+    cluster.nodes[N2].resume();
+    cluster.nodes[N3].resume();
+    set_at(&cluster, N2, "majority");
+    set_at(&cluster, N3, "majority");
+    cluster
+}
+
+fn assert_majority_has_gone_on(cluster: &Cluster) {
+    let held = dump(cluster);
+    let keys: Vec<&[u8]> = held.iter().map(|it| &it.key[..]).collect();
+    assert_eq!(keys, [&b"k"[..], b"majority"]);
+}
+
+#[test]
+fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() {
+    let mut cluster = recovered_behind_a_cut();
+    cluster.nodes[N1].resume();
+    for node in &mut cluster.nodes {
+        eventually("the alarm", || {
+            node.assert_alive();
+            node.log().contains(ALARM)
+        });
+    }
+    assert_alarm(&cluster, ["(n1)", "line initial (n2, n3)"]);
+    for node in [N1, N2, N3] {
+        let set = cluster.kvctl_at(node, &["set", "late", "v", "--timeout", "1s"]);
+        assert_ne!(set.code, 0, "{set:?}");
+        assert!(!set.stderr.contains("kvd recover"), "{set:?}");
+        let ready = cluster.nodes[node].get("/readyz").expect("it runs");
+        assert_eq!(ready.code, 503);
+    }
+    // A restart does not end a member of the majority.
+    cluster.nodes[N3].stop();
+    cluster.nodes[N3].start();
+    eventually("n3 to halt again", || {
+        cluster.nodes[N3].assert_alive();
+        cluster.nodes[N3].log().matches(ALARM).count() > 1
+    });
+
+    let printed = type_section(&mut cluster, "A recovery behind a cut");
+    assert!(printed.contains(ALARM), "{printed}");
+    assert!(!printed.contains("kvd recover plan"), "{printed}");
+    cluster.nodes.remove(N1);
+    cluster.wait_converged();
+    assert_majority_has_gone_on(&cluster);
+}
+
+/// The majority is down when the cut heals, so its nodes meet the recovered line without a leader.
+#[test]
+fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
+    let mut cluster = recovered_behind_a_cut();
+    cluster.nodes[N2].kill();
+    cluster.nodes[N3].kill();
+    cluster.nodes[N1].resume();
+    for node in [N2, N3] {
+        assert_shut_out(&mut cluster.nodes[node]);
+    }
+    let (n1, n2) = (cluster.nodes[N1].dir.clone(), cluster.nodes[N2].dir.clone());
+    let early = recover(&cluster, "readmit", &[&n2], &[]);
+    assert_refused(early, 2, &["still runs on n1"]);
+    let second = recover(&cluster, "apply", &[&n2], &["--confirm", "test"]);
+    assert_refused(second, 2, &["another line", "--abandon n1"]);
+
+    cluster.nodes[N1].stop();
+    let plan = recover(&cluster, "plan", &[&n2, &n1], &[]).ok();
+    assert!(plan.contains("n1/data (n1)"), "{plan}");
+    assert!(plan.contains("of an earlier line"), "{plan}");
+    cluster.nodes[N1].start();
+    cluster.nodes[N1].wait_listening();
+
+    type_section(&mut cluster, "A recovery behind a cut");
+    cluster.nodes.remove(N1);
+    cluster.wait_converged();
+    assert_majority_has_gone_on(&cluster);
+}
+
+#[test]
+fn two_survivors_that_were_both_recovered_raise_the_alarm() {
+    let mut cluster = Cluster::builder().nodes(5).build();
+    set(&cluster, "before");
+    cluster.wait_converged();
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
+    cluster.nodes.truncate(2);
+    apply(&cluster, N1);
+    apply(&cluster, N2);
+    cluster.nodes[N1].start();
+    set_at(&cluster, N1, "first");
+    cluster.nodes[N2].start();
+    cluster.nodes[N2].wait_listening();
+    assert_alarm(&cluster, ["(n1)", "(n2)"]);
+    for node in &cluster.nodes {
+        node.wait_logged(ALARM);
+    }
+    let set = cluster.kvctl_at(N2, &["set", "second", "v", "--timeout", "1s"]);
+    assert_ne!(set.code, 0, "{set:?}");
+
+    type_section(&mut cluster, "Two survivors");
+    cluster.kvctl(&["get", "first"]).ok();
+    cluster.nodes[N1].stop();
+    let dirs = [
+        cluster.nodes[N1].data_dir(),
+        cluster.nodes[N2].dir.join("data.old"),
+    ];
+    let both = recover(&cluster, "plan", &[&dirs[0], &dirs[1]], &[]);
+    assert_refused(both, 2, &["each has writes that the other lacks"]);
+}
+
+/// n1 is down while n4 and n5 take the places of n2 and n3.
+#[test]
+fn members_that_the_survivor_never_knew_are_refused() {
+    let mut cluster = Cluster::start();
+    set(&cluster, "before");
+    cluster.wait_converged();
+    cluster.nodes[N1].stop();
+    cluster.add_nodes(&["n4", "n5"], &["add"]);
+    let voters = |cluster: &Cluster| {
+        let status = cluster.nodes[3].get("/status")?.json();
+        Some(status["voters"].as_array()?.len())
+    };
+    eventually("five voters", || voters(&cluster) == Some(5));
+    // n1 learns of them only from the members that it knows.
+    let dir = cluster.nodes[N1].dir.clone();
+    let plan = recover(&cluster, "plan", &[&dir], &[]).ok();
+    assert!(plan.contains("n5            answers"), "{plan}");
+    for name in ["n2", "n3"] {
+        wait_for("the removal", PATIENCE, || {
+            let words = ["member", "remove", name, "--confirm", name];
+            (cluster.kvctl_at(3, &words).code == 0).then_some(())
+        });
+    }
+    for node in &mut cluster.nodes[1..] {
+        node.kill();
+    }
+    apply(&cluster, N1);
+    cluster.nodes[N1].start();
+    set_at(&cluster, N1, "recovered");
+
+    for node in &mut cluster.nodes[3..] {
+        node.start();
+    }
+    for node in &mut cluster.nodes[3..] {
+        let status = node.wait_exit(PATIENCE);
+        assert_eq!(status.code(), Some(76), "{}", node.log_tail());
+        assert_shut_out(node);
+    }
+    type_section(&mut cluster, "A lost server comes back");
+}
