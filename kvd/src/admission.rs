@@ -287,6 +287,12 @@ impl Admission {
         }
     }
 
+    /// Takes the members that an earlier start has seen refused, for
+    /// [`outsiders`](Admission::outsiders). Each is shown until it is admitted or removed.
+    pub(crate) fn recall_refused(&mut self, refused: BTreeMap<u64, Lacks>) {
+        self.refused = refused;
+    }
+
     /// Reports the last index of this node's log, for its statements. To be called before
     /// [`link_up`](Admission::link_up).
     pub fn note_last(&mut self, last: u64) {

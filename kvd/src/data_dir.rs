@@ -7,6 +7,7 @@
 //!  snapshots/   snapshots, and the quarantine mark of a diverged replica
 //!  addresses    where peers were last reached, if not at their addresses in the member table
 //!  freshness    when the node last had every acknowledged write
+//!  refusals     why members were refused, for `status`
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -23,6 +24,8 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const ADDRESSES: &str = "addresses";
 /// When the node last had every acknowledged write.
 pub(crate) const FRESHNESS: &str = "freshness";
+/// Why members were refused.
+pub(crate) const REFUSALS: &str = "refusals";
 
 /// Where the write-ahead log lies in a data directory.
 #[must_use]

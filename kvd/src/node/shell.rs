@@ -34,6 +34,7 @@ use super::metrics::Metrics;
 use super::questions::Questions;
 use super::recent::Recent;
 use super::recorder::Recorder;
+use super::refusals::RefusalsFile;
 use super::scheduled_backups::ScheduledBackups;
 use super::scrub_thread::{self, ScrubThread};
 use super::snapshot_tasks::SnapshotTasks;
@@ -135,6 +136,7 @@ pub(super) struct Shell {
     /// The identity file, which also decides which certificates are accepted.
     pub(super) members: Arc<admission::IdentityFile>,
     pub(super) admission: Admission,
+    refusals: RefusalsFile,
     pub(super) knocks: Knocks,
     pub(super) questions: Questions,
     pub(super) addresses: Addresses,
@@ -197,11 +199,14 @@ impl Shell {
         let (tell_reports, reports) = mpsc::unbounded_channel();
         let cluster = booted.cluster;
         let frame_bytes_max = booted.endpoint_options.client_frame_bytes_max;
-        let admission = Admission::new(AdmissionOptions {
+        let mut admission = Admission::new(AdmissionOptions {
             node: booted.hello.node,
             founders: booted.identity.founders(),
             lineage: booted.identity.lineage().clone(),
         });
+        let (refusals, mut refused) = RefusalsFile::open(&config.node.data);
+        refused.retain(|member, _| booted.peers.iter().any(|peer| peer.id == *member));
+        admission.recall_refused(refused);
         let addresses = Addresses::open(config, &booted.identity);
         let (knocker, knocks) = Knocks::new();
         let members = admission::IdentityFile::new(booted.identity, tell_reports.clone(), knocker);
@@ -285,6 +290,7 @@ impl Shell {
             owner: mpsc::unbounded_channel().0,
             members,
             admission,
+            refusals,
             knocks,
             questions: Questions::new(),
             addresses,
@@ -447,7 +453,9 @@ impl Shell {
         if self.driver.ticks().is_multiple_of(OUTSIDERS_TICKS) {
             self.note_freshness();
             self.recorder.flush();
-            self.driver.note_outsiders(self.admission.outsiders());
+            let outsiders = self.admission.outsiders();
+            self.refusals.note(&outsiders.refused);
+            self.driver.note_outsiders(outsiders);
             self.driver.note_line(self.line());
             if let Some(failed) = self
                 .scheduled

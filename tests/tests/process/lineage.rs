@@ -60,6 +60,29 @@ fn restored_disk_is_refused_at_every_start() {
     assert_refused_and_nothing_lost(cluster);
 }
 
+#[test]
+fn status_says_why_a_member_was_refused_after_the_others_have_restarted() {
+    let mut cluster = Cluster::start();
+    let kept = copy_stopped_n1(&mut cluster);
+    set(&cluster, "later");
+    cluster.wait_converged();
+    cluster.nodes[N1].stop();
+    restore_disk(&cluster.nodes[N1], &kept);
+    cluster.nodes[N1].start_refused(&[]);
+    let shows_it = |cluster: &Cluster| {
+        let status = cluster.kvctl(&["status", "-o", "json"]);
+        status
+            .text()
+            .contains("n1: refused: this data directory is an older copy")
+    };
+    eventually("the reason", || shows_it(&cluster));
+    for node in &mut cluster.nodes[N2..] {
+        node.stop();
+    }
+    cluster.nodes[N2..].iter_mut().for_each(NodeProcess::start);
+    eventually("the reason after the restart", || shows_it(&cluster));
+}
+
 /// Each start of the old copy increases its boot counter. The copy must stay refused, even if the
 /// counter exceeds the value that its peers know.
 #[test]

@@ -206,10 +206,9 @@ fn cluster_comes_back_from_one_disk_and_lacks_at_most_what_the_plan_named() {
         assert_shut_out(node);
     }
     let text = recover(&cluster, "plan", &[&gone[0].dir], &[]).ok();
-    assert!(
-        text.contains("the cluster was recovered from another node"),
-        "{text}"
-    );
+    for words in ["recovered without this node", "no recovery: another line"] {
+        assert!(text.contains(words), "`{words}` is missing: {text}");
+    }
     cluster.add_nodes(&["n4", "n5"], &["add"]);
     eventually("three voters", || {
         let health = cluster.kvctl_at(N1, &["health", "--require-all"]);

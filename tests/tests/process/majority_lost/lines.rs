@@ -28,6 +28,11 @@ fn assert_alarm(cluster: &Cluster, nodes: [&str; 2]) {
     for words in [ALARM, nodes[0], nodes[1], "docs/recovery.md"] {
         assert!(health.text().contains(words), "{}", health.text());
     }
+    let status = cluster.kvctl(&["status", "-o", "json"]).json();
+    assert_eq!(status["cluster"]["healthy"], false, "{status}");
+    let warnings = status["warnings"].to_string();
+    assert!(warnings.contains(ALARM), "{status}");
+    assert!(!warnings.contains("kvd recover plan"), "{status}");
 }
 
 /// n1 is recovered and started while n2 and n3 are paused, and is left paused itself.
@@ -69,7 +74,6 @@ fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() 
     for node in [N1, N2, N3] {
         let set = cluster.kvctl_at(node, &["set", "late", "v", "--timeout", "1s"]);
         assert_ne!(set.code, 0, "{set:?}");
-        assert!(!set.stderr.contains("kvd recover"), "{set:?}");
         let ready = cluster.nodes[node].get("/readyz").expect("it runs");
         assert_eq!(ready.code, 503);
     }
@@ -82,8 +86,7 @@ fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() 
     });
 
     let printed = type_section(&mut cluster, "A recovery behind a cut");
-    assert!(printed.contains(ALARM), "{printed}");
-    assert!(!printed.contains("kvd recover plan"), "{printed}");
+    assert!(printed.contains("n2 is not refused"), "{printed}");
     cluster.nodes.remove(N1);
     cluster.wait_converged();
     assert_majority_has_gone_on(&cluster);
@@ -106,6 +109,8 @@ fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
     assert_refused(second, 2, &["another line", "--abandon n1"]);
 
     cluster.nodes[N1].stop();
+    let plan = recover(&cluster, "plan", &[&n2], &[]).ok();
+    assert!(plan.contains("was recovered from another node"), "{plan}");
     let plan = recover(&cluster, "plan", &[&n2, &n1], &[]).ok();
     assert!(plan.contains("n1/data (n1)"), "{plan}");
     assert!(plan.contains("of an earlier line"), "{plan}");
@@ -141,6 +146,8 @@ fn two_survivors_that_were_both_recovered_raise_the_alarm() {
     assert_ne!(set.code, 0, "{set:?}");
 
     type_section(&mut cluster, "Two survivors");
+    let saved = cluster.kvctl(&["snapshot", "inspect", "n2.kvdbackup", "-o", "json"]);
+    assert_eq!(saved.json()["node"], "n2");
     cluster.kvctl(&["get", "first"]).ok();
     cluster.nodes[N1].stop();
     let dirs = [

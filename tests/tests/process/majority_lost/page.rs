@@ -39,7 +39,16 @@ fn on_admin(cluster: &mut Cluster, words: &[&str]) -> Option<String> {
             // This also joins and starts the nodes, which are the next steps on the page.
             cluster.add_nodes(&names, &verb);
         }
-        ["kvctl", rest @ ..] => return Some(cluster.kvctl(rest).ok()),
+        ["kvctl", rest @ ..] => {
+            let on_loopback = |word: &&str| {
+                let number = word.strip_prefix("10.0.0.")?.strip_suffix(":7400")?;
+                let node = cluster.nodes.iter().find(|it| it.name[1..] == *number)?;
+                Some(node.address.to_string())
+            };
+            let word = |word| on_loopback(word).unwrap_or_else(|| (*word).to_owned());
+            let words: Vec<String> = rest.iter().map(word).collect();
+            return Some(cluster.kvctl_line(&words.join(" ")).ok());
+        }
         ["scp", bundle, _] => assert!(cluster.secrets().join(bundle).is_file(), "{bundle}"),
         _ => return None,
     }
