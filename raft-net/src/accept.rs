@@ -203,6 +203,9 @@ fn check_client(
     shared: &Shared,
     connection: &quinn::Connection,
 ) -> Result<(Identity, ClientPlace), PeerError> {
+    if let Some(certificate) = crate::tls::peer_chain(connection).first() {
+        shared.seen.note(certificate);
+    }
     let identity = shared.tls.load().identify(connection)?;
     match &identity {
         Identity::Node { .. } => Err(PeerError::Refused(identity, Refusal::WrongRole)),

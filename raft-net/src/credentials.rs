@@ -234,6 +234,12 @@ impl Credentials {
         &self.inner.authorities
     }
 
+    /// Whether a text is the serial number of a trusted authority.
+    #[must_use]
+    pub fn has_authority_with_serial(&self, text: &str) -> bool {
+        self.authorities().iter().any(|it| has_serial(it, text))
+    }
+
     /// The names and certificates that are refused.
     #[must_use]
     pub fn deny_list(&self) -> &DenyList {
@@ -449,16 +455,24 @@ impl DenyList {
         if self.lines.contains(identity.name()) {
             return true;
         }
-        match webpki::EndEntityCert::try_from(certificate) {
-            Ok(parsed) => {
-                let serial = hex(parsed.serial());
-                self.lines.iter().any(|line| normal_serial(line) == serial)
-            }
+        match serial_of(certificate) {
+            Some(serial) => self.lines.iter().any(|line| normal_serial(line) == serial),
             // Certificates are verified before they get here. One that still cannot be parsed is
             // refused.
-            Err(_) => true,
+            None => true,
         }
     }
+}
+
+/// The serial number of a certificate, in the form of [`hex`].
+pub(crate) fn serial_of(certificate: &CertificateDer<'_>) -> Option<String> {
+    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
+    Some(hex(parsed.serial()))
+}
+
+/// Whether a text is the serial number of a certificate, in any spelling of a deny list.
+pub(crate) fn has_serial(certificate: &CertificateDer<'_>, text: &str) -> bool {
+    serial_of(certificate) == Some(normal_serial(text))
 }
 
 /// A serial number without leading zeros: the leading 00 of a positive DER integer is often left
@@ -472,7 +486,7 @@ pub(crate) fn hex(serial: &[u8]) -> String {
     out.trim_start_matches('0').to_owned()
 }
 
-fn normal_serial(line: &str) -> String {
+pub(crate) fn normal_serial(line: &str) -> String {
     let digits: String = line
         .chars()
         .filter(|c| *c != ':')

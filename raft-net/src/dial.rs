@@ -155,7 +155,7 @@ async fn dial(
 
 /// Opens a QUIC connection to one address. rustls verifies the certificate there for the name of
 /// the node.
-fn connect(
+pub(crate) fn connect(
     shared: &Shared,
     endpoint: &quinn::Endpoint,
     remote: SocketAddr,

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::accept::{self, Clients};
 use crate::client::close_refused;
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, has_serial};
 use crate::dial;
 use crate::error::{BindError, ConnectError, ReloadError, SendError, TransferError};
 use crate::event::{Lane, NetEvent};
@@ -26,6 +26,7 @@ use crate::impair::{ImpairedSocket, Impairer, Impairment};
 use crate::lane::PushError;
 use crate::options::EndpointOptions;
 use crate::peer::{Link, Peer, PeerAddress, PeerStats};
+use crate::seen::SeenClients;
 use crate::question::{self, Answer};
 use crate::snapshot_stream::SnapshotSender;
 use crate::socket;
@@ -54,6 +55,7 @@ pub(crate) struct Shared {
     pub(crate) events: mpsc::Sender<NetEvent>,
     pub(crate) handshakes: Arc<AtomicUsize>,
     pub(crate) clients: Clients,
+    pub(crate) seen: SeenClients,
     /// Counts reloads. Connections check the deny list again when it changes.
     pub(crate) reloads: watch::Sender<u64>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
@@ -152,6 +154,7 @@ impl Endpoint {
             events,
             handshakes: Arc::default(),
             clients: Clients::new(options.clients_max, options.clients_per_identity_max),
+            seen: SeenClients::default(),
             reloads: watch::Sender::new(0),
             peers: Mutex::default(),
             sequence: AtomicU64::new(0),
@@ -293,7 +296,8 @@ impl Endpoint {
     }
 
     /// As [`reload`](Endpoint::reload), but also closes the connections that were made under an
-    /// authority which the new credentials lack. Their other sides may dial again.
+    /// authority which the new credentials lack. Their other sides may dial again. A link stays if
+    /// the peer has a certificate of a trusted authority for the same key.
     ///
     /// # Errors
     ///
@@ -349,7 +353,33 @@ impl Endpoint {
         stream: S,
         alpn: &[u8],
     ) -> io::Result<SecureStream<S>> {
-        SecureStream::accept(stream, &self.credentials(), alpn).await
+        let secured = SecureStream::accept(stream, &self.credentials(), alpn).await?;
+        if let Some(certificate) = secured.chain().first() {
+            self.shared.seen.note(certificate);
+        }
+        Ok(secured)
+    }
+
+    /// Whether a client with this name or serial number has connected since the port was opened.
+    #[must_use]
+    pub fn has_seen_client(&self, who: &str) -> bool {
+        self.shared.seen.contains(who)
+    }
+
+    /// The name of the node that has this name or serial number: this node or a peer. The serial
+    /// number of a peer is that with which its link was made.
+    #[must_use]
+    pub fn node_known_as(&self, who: &str) -> Option<String> {
+        let own = self.credentials();
+        if own.identity().name() == who || has_serial(own.certificate(), who) {
+            return Some(own.identity().name().to_owned());
+        }
+        self.shared.peers().values().find_map(|peer| {
+            let name = peer.target().name;
+            let chain = peer.link().map(|link| tls::peer_chain(&link.connection));
+            let is_serial = chain.iter().flatten().any(|it| has_serial(it, who));
+            (name == who || is_serial).then_some(name)
+        })
     }
 
     /// The owner of a client's certificate, which a handshake has verified.

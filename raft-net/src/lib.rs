@@ -137,6 +137,8 @@ mod peer;
 pub mod pki;
 mod question;
 mod renewal;
+mod retirement;
+mod seen;
 mod snapshot_stream;
 mod socket;
 mod tcp;

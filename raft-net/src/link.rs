@@ -18,6 +18,7 @@ use crate::identity::Identity;
 use crate::lane::stream_error;
 use crate::limits::{HELLO_BYTES_MAX, SNAPSHOTS_AT_ONCE};
 use crate::peer::{Link, Peer, close};
+use crate::retirement;
 use crate::snapshot_stream::{IncomingSnapshot, SNAPSHOT_TAG};
 use crate::tls;
 use crate::wire::{FrameReceiver, FrameSender, StreamReader, StreamWriter};
@@ -245,6 +246,7 @@ async fn accept_streams(
     link: &Arc<Link>,
     tasks: &mut JoinSet<()>,
 ) -> CloseReason {
+    tasks.spawn(retirement::follow(shared.clone(), link.clone()));
     let mut reloads = shared.reloads.subscribe();
     // A reload between the handshake and this moment counts too.
     reloads.mark_changed();
@@ -263,7 +265,6 @@ async fn accept_streams(
                 Err(error) => return error.into(),
             },
             Ok(()) = reloads.changed() => {
-                shared.tls.load().close_if_retired(&link.connection);
                 if let Err(error) = shared.tls.load().identify(&link.connection) {
                     close_refused(&link.connection, error.refusal());
                 }

@@ -2,6 +2,7 @@
 
 mod facts;
 mod key;
+mod pem;
 mod renew;
 mod replace;
 
@@ -22,6 +23,7 @@ use crate::identity::{
 
 pub use facts::CertificateFacts;
 pub use key::plain_key;
+pub use pem::{replace_certificate, replace_key};
 pub use renew::read_certificate;
 
 /// Certificates are valid from this long before they are made, because clocks differ.

@@ -150,7 +150,7 @@ fn peer_certificate(
         .ok_or_else(missing)
 }
 
-fn peer_chain(connection: &quinn::Connection) -> Vec<CertificateDer<'static>> {
+pub(crate) fn peer_chain(connection: &quinn::Connection) -> Vec<CertificateDer<'static>> {
     let chain = connection.peer_identity().and_then(|it| it.downcast().ok());
     chain.map_or_else(Vec::new, |chain| *chain)
 }

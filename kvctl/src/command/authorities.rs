@@ -54,7 +54,12 @@ impl Authorities {
         })
     }
 
-    /// Signs the certificates of nodes.
+    /// All of them, the old one first.
+    pub(super) fn all(&self) -> &[Authority] {
+        &self.all
+    }
+
+    /// Signs the certificates of new nodes.
     pub(super) fn oldest(&self) -> &Authority {
         &self.all[0]
     }
@@ -81,14 +86,15 @@ impl Authorities {
     /// file of its own until all nodes trust it, so that it signs nothing before.
     pub(super) fn successor(&self, cluster_name: &str) -> Result<Authority, Fault> {
         let (file, cluster) = (self.successor_file(), self.newest().cluster());
-        let stored = match fs::read_to_string(&file) {
-            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            read => read.map_err(|error| failed(&file, &error))?,
-        };
-        if let [certificate, key] = &pem_blocks(&stored)[..]
-            && key != self.newest().key_pem()
-        {
-            return Ok(Authority::from_pem(cluster, certificate, key)?);
+        match &pem_blocks(&read_or_empty(&file)?)[..] {
+            [] => {}
+            // It was adopted, so its key is stored with the others.
+            [_, key] if key == self.newest().key_pem() => {}
+            [certificate, key] => return Ok(Authority::from_pem(cluster, certificate, key)?),
+            _ => {
+                let what = format!("{} is not a certificate with its key", file.display());
+                return Err(Fault::usage(what).with_help("move the file away"));
+            }
         }
         // Certificates refer to their authority by its name, so each one has another.
         let name = format!("{cluster_name}-{:08x}", rand::random::<u32>());
@@ -100,29 +106,53 @@ impl Authorities {
     /// Makes the successor the newest authority. The key is written first: without its certificate
     /// it has no effect.
     pub(super) fn adopt(&mut self, successor: &Authority) -> Result<(), Fault> {
-        let keys = self.all.iter().chain([successor]).map(Authority::key_pem);
-        write(&self.key_file, &keys.collect::<String>(), 0o600)?;
+        add_key(&self.key_file, successor.key_pem())?;
         self.store_certificates(&(pem_blocks(&self.ca_pem).concat() + successor.ca_pem()))?;
         let file = self.successor_file();
         fs::remove_file(&file).map_err(|error| failed(&file, &error))
     }
 
-    /// Removes the certificates and keys of the replaced authorities.
-    pub(super) fn forget_replaced(&mut self) -> Result<(), Fault> {
-        let mut blocks = pem_blocks(&self.ca_pem);
-        blocks.retain(|block| self.replaced().iter().all(|old| old.own_pem() != *block));
-        self.store_certificates(&blocks.concat())?;
-        write(&self.key_file, self.newest().key_pem(), 0o600)
+    /// Removes the certificates of the replaced authorities, and moves their keys into a file of
+    /// their own, which is returned.
+    pub(super) fn forget_replaced(&mut self) -> Result<PathBuf, Fault> {
+        let retired = self.key_file.with_added_extension("retired");
+        let mut certificates = pem_blocks(&self.ca_pem);
+        let mut keys = pem_blocks(&read_or_empty(&self.key_file)?);
+        for old in self.replaced() {
+            add_key(&retired, old.key_pem())?;
+            certificates.retain(|block| *block != old.own_pem());
+            keys.retain(|block| block != old.key_pem());
+        }
+        self.store_certificates(&certificates.concat())?;
+        write(&self.key_file, &keys.concat(), 0o600)?;
+        Ok(retired)
     }
 
     fn store_certificates(&mut self, pem: &str) -> Result<(), Fault> {
-        write(&self.ca_file, pem, 0o644)?;
+        let stored = durable_file::update(&self.ca_file, pem.as_bytes(), 0o644);
+        stored.map_err(|error| failed(&self.ca_file, &error))?;
         *self = Authorities::load(self.newest().cluster(), &self.ca_file, Some(&self.key_file))?;
         Ok(())
     }
 
     fn successor_file(&self) -> PathBuf {
         self.key_file.with_added_extension("next")
+    }
+}
+
+/// Adds a key to those in a file, unless it is there already.
+fn add_key(file: &Path, key: &str) -> Result<(), Fault> {
+    let mut keys = pem_blocks(&read_or_empty(file)?);
+    if !keys.iter().any(|present| present == key) {
+        keys.push(key.to_owned());
+    }
+    write(file, &keys.concat(), 0o600)
+}
+
+fn read_or_empty(file: &Path) -> Result<String, Fault> {
+    match fs::read_to_string(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
+        read => read.map_err(|error| failed(file, &error)),
     }
 }
 

@@ -61,10 +61,13 @@ fn save(file: &Path, text: &str, printer: &Printer) -> Result<(), Fault> {
     if file == Path::new("-") {
         return write(text.as_bytes());
     }
-    std::fs::write(file, text).map_err(|error| {
-        let what = format!("{} cannot be written: {error}", file.display());
-        Fault::new(ExitCode::Internal, what)
-    })?;
+    let checked = kvd_client::durable_file::check_keys_stay(file, &[]);
+    checked
+        .and_then(|()| std::fs::write(file, text))
+        .map_err(|error| {
+            let what = format!("{} cannot be written: {error}", file.display());
+            Fault::new(ExitCode::Internal, what)
+        })?;
     printer.note(format_args!("wrote {}", file.display()));
     Ok(())
 }

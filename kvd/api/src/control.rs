@@ -77,9 +77,10 @@ mod tests {
             trusted: true,
             signature: "signed".into(),
         });
+        let seen = Request::HasSeen { who: "bob".into() };
         let requests = orders.map(Request::Control).into_iter();
         let requests = requests
-            .chain([trust, Request::DenyList, Request::Line])
+            .chain([trust, Request::DenyList, seen, Request::Line])
             .map(|body| {
                 (
                     format!("{body:?}"),
@@ -94,6 +95,7 @@ mod tests {
             Response::DenyList {
                 lines: "bob\n".into(),
             },
+            Response::Seen { seen: true },
             Response::Line {
                 name: Some("initial".into()),
             },

@@ -6,6 +6,9 @@ use std::net::Ipv6Addr;
 /// its certificate.
 pub const NAME_BYTES_MAX: usize = 63;
 
+/// The longest name of a client, in bytes.
+const CLIENT_NAME_BYTES_MAX: usize = 64;
+
 /// Checks a name: lower-case letters, digits and inner dashes, at most [`NAME_BYTES_MAX`] bytes.
 ///
 /// # Errors
@@ -28,6 +31,32 @@ pub fn check_name(name: &str) -> Result<(), String> {
         return Err("begins or ends with a dash".to_owned());
     }
     Ok(())
+}
+
+/// Checks that a text has the form of a client's name or of a serial number.
+///
+/// # Errors
+/// A sentence that says so.
+pub fn check_client_or_serial(who: &str) -> Result<(), String> {
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
+    let is_in_serial = |c: char| c.is_ascii_hexdigit() || c == ':';
+    let is_name = (1..=CLIENT_NAME_BYTES_MAX).contains(&who.len()) && who.chars().all(is_in_name);
+    let is_serial = who.contains(':') && who.chars().all(is_in_serial);
+    match is_name || is_serial {
+        true => Ok(()),
+        false => Err(format!(
+            "`{}` is neither the name of a client nor a serial number",
+            who.escape_debug()
+        )),
+    }
+}
+
+/// Whether a text looks like the name of a file with a certificate or a key.
+#[must_use]
+pub fn is_certificate_file_name(text: &str) -> bool {
+    let endings = ["pem", "key", "crt", "cer", "cert", "der", "p12", "pfx"];
+    let ending = text.rsplit_once('.').map_or("", |(_, ending)| ending);
+    text.contains('/') || endings.iter().any(|it| it.eq_ignore_ascii_case(ending))
 }
 
 /// Checks `HOST:PORT`, where HOST is a name, an IPv4 address or an IPv6 address in brackets. Host

@@ -56,6 +56,8 @@ pub const DENY_PROTOCOL: u16 = 3;
 pub const CONTROL_PROTOCOL: u16 = 4;
 /// The first protocol with [`Request::HistoryLimits`].
 pub const HISTORY_LIMITS_PROTOCOL: u16 = 5;
+/// The first protocol with [`Request::HasSeen`].
+pub const SEEN_PROTOCOL: u16 = 5;
 /// The first protocol with [`Request::Line`].
 pub const LINE_PROTOCOL: u16 = 5;
 
@@ -311,6 +313,12 @@ pub enum Request {
         /// How long the node may wait for a quorum.
         timeout_ms: u32,
     },
+    /// Asks whether a client has connected to this node since its start. Response:
+    /// [`Response::Seen`].
+    HasSeen {
+        /// The name of the client, or the serial number of its certificate.
+        who: String,
+    },
     /// Reads to which line this node belongs: the history that began with the bootstrap of the
     /// cluster, or with a recovery. Response: [`Response::Line`].
     Line,
@@ -340,6 +348,7 @@ impl Request {
             | Request::ScanOn { .. }
             | Request::Certificate
             | Request::DenyList
+            | Request::HasSeen { .. }
             | Request::HistoryLimits { .. }
             | Request::Backup { .. }
             | Request::BackupOn
@@ -618,6 +627,11 @@ pub enum Response {
     },
     /// To [`Request::HistoryLimits`].
     HistoryLimits(HistoryLimits),
+    /// To [`Request::HasSeen`].
+    Seen {
+        /// The client has connected.
+        seen: bool,
+    },
     /// To [`Request::Line`].
     Line {
         /// The name of the line; `None` until the node belongs to a founded cluster.

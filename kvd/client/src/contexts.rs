@@ -207,10 +207,8 @@ fn lock(file: &Path) -> Result<File, ContextError> {
     Ok(lock)
 }
 
-/// Replaces the file. If it is a symbolic link, the target of the link is replaced.
 fn write(file: &Path, text: &str) -> Result<(), ContextError> {
-    let target = fs::canonicalize(file).unwrap_or_else(|_| file.to_owned());
-    durable_file::replace(&target, text.as_bytes(), 0o600).map_err(io_error(file))
+    durable_file::replace(file, text.as_bytes(), 0o600).map_err(io_error(file))
 }
 
 fn malformed(file: &Path) -> impl FnOnce(String) -> ContextError {

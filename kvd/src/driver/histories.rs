@@ -77,6 +77,7 @@ impl Replica {
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
             | Request::DenyList
+            | Request::HasSeen { .. }
             | Request::Trust(_)
             | Request::Control(_)
             | Request::Scrub

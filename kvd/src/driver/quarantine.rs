@@ -126,6 +126,7 @@ impl Quarantine {
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
             | Request::DenyList
+            | Request::HasSeen { .. }
             | Request::Trust(_)
             | Request::Control(_)
             // They read a view from before.

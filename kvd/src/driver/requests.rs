@@ -215,6 +215,7 @@ impl Driver {
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
             | Request::DenyList
+            | Request::HasSeen { .. }
             | Request::Trust(_)
             | Request::Control(_)
             | Request::Events { .. } => {
@@ -316,6 +317,7 @@ fn operation_of(request: &Request) -> Operation {
         | Request::RenewCertificate { .. }
         | Request::Deny { .. }
         | Request::DenyList
+        | Request::HasSeen { .. }
         | Request::Trust(_)
         | Request::Control(_)
         | Request::Scrub

@@ -13,10 +13,12 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::Bytes;
 use kvd_api::auth::Principal;
 use kvd_api::control::TrustChange;
+use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_client::durable_file;
+use raft_net::pki::replace_certificate;
 use raft_net::{CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::clients::Reply;
@@ -81,6 +83,7 @@ pub(super) struct Certificates {
     orders: mpsc::UnboundedSender<Order>,
     endpoint: Arc<Endpoint>,
     warned: Option<Instant>,
+    unusable: watch::Receiver<Option<String>>,
 }
 
 impl Certificates {
@@ -88,7 +91,9 @@ impl Certificates {
     /// in use already.
     pub(super) fn keep(dir: PathBuf, loaded: Stamp, endpoint: Arc<Endpoint>) -> Certificates {
         let (orders, inbox) = mpsc::unbounded_channel();
+        let (tell_unusable, unusable) = watch::channel(None);
         let keeper = Keeper {
+            unusable: tell_unusable,
             dir,
             endpoint: endpoint.clone(),
             seen: loaded.clone(),
@@ -100,6 +105,7 @@ impl Certificates {
             orders,
             endpoint,
             warned: None,
+            unusable,
         }
     }
 
@@ -126,6 +132,7 @@ impl Certificates {
                 | Request::RenewCertificate { .. }
                 | Request::Deny { .. }
                 | Request::DenyList
+                | Request::HasSeen { .. }
                 | Request::Trust(_)
         )
     }
@@ -139,9 +146,10 @@ impl Certificates {
         self.order(Order::Answer { by, request, reply });
     }
 
-    /// Warnings about certificates that end soon. The log repeats them once a day.
+    /// Warnings about certificates that end soon, which the log repeats once a day, and about files
+    /// that cannot be loaded.
     pub(super) fn warnings(&mut self) -> Vec<String> {
-        let warnings = expiry::warnings(&self.endpoint.credentials(), SystemTime::now());
+        let mut warnings = expiry::warnings(&self.endpoint.credentials(), SystemTime::now());
         if warnings.is_empty() {
             self.warned = None;
         } else if self
@@ -153,6 +161,10 @@ impl Certificates {
                 tracing::warn!("{warning}");
             }
         }
+        let unusable = self.unusable.borrow();
+        warnings.extend(unusable.iter().map(|why| {
+            format!("its certificate files cannot be loaded, so it would not start again: {why}")
+        }));
         warnings
     }
 }
@@ -167,6 +179,8 @@ struct Keeper {
     loaded: Stamp,
     /// The files that were logged as unusable.
     refused: Option<Stamp>,
+    /// Why the files in `dir` could not be loaded at the last attempt.
+    unusable: watch::Sender<Option<String>>,
 }
 
 impl Keeper {
@@ -210,6 +224,9 @@ impl Keeper {
                     lines: lines.collect(),
                 })
             }
+            Request::HasSeen { who } => Ok(Response::Seen {
+                seen: self.endpoint.has_seen_client(&who),
+            }),
             Request::RenewCertificate {
                 certificate,
                 authorities,
@@ -244,7 +261,8 @@ impl Keeper {
         let found = in_background(&self.dir, Stamp::of).await;
         let is_settled = found == self.seen;
         self.seen = found;
-        if is_settled && self.seen != self.loaded {
+        let has_failed = self.unusable.borrow().is_some();
+        if is_settled && (has_failed || self.seen != self.loaded) {
             // The error is logged.
             let _ = self.load().await;
         }
@@ -254,8 +272,13 @@ impl Keeper {
     async fn load_from(&mut self, dir: PathBuf) -> Result<(), String> {
         self.refused = None;
         let before = std::mem::replace(&mut self.dir, dir);
+        let unusable_before = self.unusable.borrow().clone();
         let loaded = self.load().await;
-        loaded.inspect_err(|_| self.dir = before)
+        if loaded.is_err() && self.dir != before {
+            self.dir = before;
+            self.unusable.send_replace(unusable_before);
+        }
+        loaded
     }
 
     async fn load(&mut self) -> Result<(), String> {
@@ -271,6 +294,7 @@ impl Keeper {
                 tracing::info!("certificates reloaded");
                 self.refused = None;
                 self.loaded = stamp;
+                self.unusable.send_replace(None);
                 Ok(())
             }
             Err((file, reason)) => {
@@ -279,7 +303,9 @@ impl Keeper {
                     tracing::error!(file = %file.display(), reason, "the certificates in use stay");
                     self.refused = Some(stamp);
                 }
-                Err(format!("{}: {reason}", file.display()))
+                let why = format!("{}: {reason}", file.display());
+                self.unusable.send_replace(Some(why.clone()));
+                Err(why)
             }
         }
     }
@@ -296,14 +322,28 @@ impl Keeper {
 
     /// Adds a client to the deny list and uses the list.
     async fn deny(&mut self, who: String) -> Result<Response, String> {
-        let own = self.endpoint.credentials().identity().name().to_owned();
-        if who == own {
-            return Err(format!(
-                "{who} is this node; kvctl member remove {who} removes it"
-            ));
-        }
+        self.check_client(&who)?;
         in_background(&self.dir, move |dir| add_denied(dir, &who)).await?;
         self.load_stored().await
+    }
+
+    /// Refuses what cannot be a client. A denied node would be cut off from its cluster.
+    fn check_client(&self, who: &str) -> Result<(), String> {
+        check_client_or_serial(who)?;
+        if let Some(node) = self.endpoint.node_known_as(who) {
+            return Err(format!(
+                "{who} stands for the node {node}; kvctl member remove {node} removes it"
+            ));
+        }
+        if self.endpoint.credentials().has_authority_with_serial(who) {
+            return Err(format!(
+                "{who} stands for an authority; kvctl cert renew --authority replaces it"
+            ));
+        }
+        match is_certificate_file_name(who) && !self.endpoint.has_seen_client(who) {
+            true => Err(format!("{who} is the name of a file, not of a client")),
+            false => Ok(()),
+        }
     }
 
     async fn load_stored(&mut self) -> Result<Response, String> {
@@ -332,24 +372,13 @@ fn store_trust(dir: &Path, change: &TrustChange) -> Result<(), String> {
     if changed == present {
         return Ok(());
     }
-    durable_file::replace(&file, changed.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
+    durable_file::update(&file, changed.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
 }
 
 /// Adds a line to the deny list, unless it is there already.
 fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
-    let is_entry = |letter: char| letter.is_ascii_alphanumeric() || "-_.:@".contains(letter);
-    if who.is_empty() || !who.chars().all(is_entry) {
-        return Err(format!(
-            "`{}` is neither the name of a client nor a serial number",
-            who.escape_debug()
-        ));
-    }
     let file = dir.join("deny");
-    let failed = |error: io::Error| failed(&file, &error);
-    let mut text = match std::fs::read_to_string(&file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-        read => read.map_err(failed)?,
-    };
+    let mut text = String::from_utf8_lossy(&read_or_empty(&file)?).into_owned();
     if DenyList::parse(&text).contains(who) {
         return Ok(());
     }
@@ -358,7 +387,14 @@ fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
     }
     text.push_str(who);
     text.push('\n');
-    durable_file::replace(&file, text.as_bytes(), 0o644).map_err(failed)
+    durable_file::update(&file, text.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
+}
+
+fn read_or_empty(file: &Path) -> Result<Vec<u8>, String> {
+    match std::fs::read(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| failed(file, &error)),
+    }
 }
 
 /// Why a file in the directory of the certificates could not be read or written.
@@ -387,13 +423,18 @@ fn store(dir: &Path, renewal: &Renewal) -> Result<(), String> {
     Credentials::from_pem(&authorities, new, &read(&key)?)
         .map_err(|error| format!("it does not fit the files in {}: {error}", dir.display()))?;
     let write = |file: &Path, text: &[u8]| {
-        let written = durable_file::replace(file, text, 0o644);
+        let written = durable_file::update(file, text, 0o644);
         written.map_err(|error| failed(file, &error))
     };
     if renewal.authorities.is_some() {
         write(&ca, &authorities)?;
     }
-    write(&certificate, new)
+    let present = String::from_utf8_lossy(&read_or_empty(&certificate)?).into_owned();
+    let replaced = replace_certificate(&present, &renewal.certificate);
+    write(
+        &certificate,
+        replaced.as_ref().map_or(new, String::as_bytes),
+    )
 }
 
 /// Loads the certificates of a node that starts.

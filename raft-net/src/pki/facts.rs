@@ -4,7 +4,7 @@ use rustls_pki_types::CertificateDer;
 
 use super::renew::{parse, unreadable};
 use super::{PkiError, Validity};
-use crate::credentials::{hex, parse_certificates};
+use crate::credentials::{hex, normal_serial, parse_certificates};
 use crate::identity::Identity;
 
 /// The owner and the validity of a certificate. It is read, not verified.
@@ -40,6 +40,12 @@ impl CertificateFacts {
             serial: hex(parsed.raw_serial()),
             validity: Validity::of(certificate)?,
         })
+    }
+
+    /// Whether a text is its serial number, in any spelling of a deny list.
+    #[must_use]
+    pub fn has_serial(&self, text: &str) -> bool {
+        self.serial == normal_serial(text)
     }
 
     /// Reads all certificates of a PEM text.

@@ -1,6 +1,7 @@
 //! Replacing an authority by one with another key.
 
 use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
+use rustls_pki_types::CertificateDer;
 
 use super::renew::parse;
 use super::{Authority, PkiError, read_certificate};
@@ -44,6 +45,16 @@ impl Authority {
     #[must_use]
     pub fn own_pem(&self) -> String {
         pem_blocks(&self.ca_pem).into_iter().take(1).collect()
+    }
+
+    /// Whether a certificate names this authority as its issuer. The signature is not checked.
+    #[must_use]
+    pub fn is_issuer_of(&self, certificate: &CertificateDer<'_>) -> bool {
+        let compare = || -> Result<bool, PkiError> {
+            let own = read_certificate(&self.ca_pem)?;
+            Ok(parse(&own)?.subject().as_raw() == parse(certificate)?.issuer().as_raw())
+        };
+        compare().unwrap_or(false)
     }
 
     /// Signs that nodes are to trust another authority, or to stop trusting it. Nodes check the

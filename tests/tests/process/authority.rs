@@ -4,8 +4,13 @@ use std::fs;
 use std::process::Command;
 
 use kvd::client::Client;
+use kvd::durable_file;
 use kvd_tests::{Background, Cluster, PATIENCE, client_options, open_runtime};
-use raft_net::pem_blocks;
+use raft_net::pki::{Authority, Validity, read_certificate};
+use raft_net::{Credentials, Identity, pem_blocks};
+
+/// Why a link was closed, in the log of its other side.
+const RETIRED: &str = "the authority of the certificate was retired";
 
 /// The exit codes of a request of a client to each node.
 fn codes(cluster: &Cluster, name: &str, ca: &str) -> Vec<i32> {
@@ -106,6 +111,14 @@ fn interrupted_replacement_is_completed_by_the_same_command() {
     assert_eq!(trusted_by_nodes(&cluster), [&*cluster.secret("ca.pem"); 3]);
     interrupt("cert retire", "node.pem");
     interrupt("cert retire", "ca.pem");
+    // n1 trusts only the new authority, so no node may get a certificate of the old one again.
+    cluster.kvctl_line("cert renew").ok();
+    let new = pem_blocks(&cluster.secret("ca.pem")).remove(1);
+    for node in &cluster.nodes {
+        let read = |name| fs::read(node.dir.join("tls").join(name)).expect("joined");
+        let loaded = Credentials::from_pem(new.as_bytes(), &read("node.pem"), &read("node.key"));
+        loaded.expect("the new authority has signed it");
+    }
     cluster.kvctl_line("cert retire").ok();
     assert_eq!(trusted_by_nodes(&cluster), [&*cluster.secret("ca.pem"); 3]);
     assert_eq!(pem_blocks(&cluster.secret("ca.pem")).len(), 1);
@@ -114,6 +127,52 @@ fn interrupted_replacement_is_completed_by_the_same_command() {
 fn replace_authority(cluster: &Cluster) {
     cluster.kvctl_line("cert renew --authority").ok();
     cluster.kvctl_line("cert retire").ok();
+}
+
+/// A link that closes loses the writes that a follower has forwarded.
+#[test]
+fn links_outlast_the_authority_under_which_they_were_made() {
+    let cluster = Cluster::start();
+    for _ in 0..2 {
+        replace_authority(&cluster);
+    }
+    cluster.kvctl_line("health --wait 60s --require-all").ok();
+    for node in &cluster.nodes {
+        assert!(!node.log().contains(RETIRED), "{}", node.log_tail());
+    }
+}
+
+#[test]
+fn link_ends_if_the_peer_has_no_new_certificate_for_the_same_key() {
+    for has_other_key in [false, true] {
+        let cluster = Cluster::builder().nodes(2).build();
+        let id = cluster.authority().cluster();
+        cluster.kvctl_line("cert renew --authority").ok();
+        let all = Authority::all_from_pem(id, &cluster.secret("ca.pem"), &cluster.secret("ca.key"));
+        let new = all.expect("both authorities").remove(1);
+        let file = |node: usize, name| cluster.nodes[node].dir.join("tls").join(name);
+        let write = |node, name, text: &str| {
+            durable_file::replace(&file(node, name), text.as_bytes(), 0o600).expect("our file");
+        };
+        let present = |node| {
+            let text = fs::read_to_string(file(node, "node.pem")).expect("joined");
+            read_certificate(&text).expect("a certificate")
+        };
+        if has_other_key {
+            let owner = Identity::from_certificate(&present(1)).expect("a node");
+            let other = new.issue(&owner, Validity::days(9), &[]).expect("issued");
+            write(1, "node.key", &other.key_pem);
+            write(1, "node.pem", &other.cert_pem);
+            cluster.kvctl_line("node reload n2").ok();
+        }
+        write(
+            0,
+            "node.pem",
+            &new.renew(&present(0), Validity::days(9)).expect("renewed"),
+        );
+        write(0, "ca.pem", &new.own_pem());
+        cluster.nodes[1].wait_logged(RETIRED);
+    }
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use kvd::client::{Client, ClientOptions as KvdOptions};
 use kvd::durable_file;
 use kvd::kv::command::Op;
-use kvd_tests::{Cluster, Load, client_options, eventually, open_runtime};
+use kvd_tests::{Cluster, Load, PATIENCE, client_options, eventually, open_runtime};
+use raft_net::pki::CertificateFacts;
 use raft_net::{
     ClientConnection, ClientOptions, ConnectError, Credentials, Refusal, connect_client,
 };
@@ -189,5 +190,62 @@ fn an_issued_certificate_works_until_it_is_revoked() {
     for node in &cluster.nodes {
         let list = std::fs::read_to_string(node.dir.join("tls/deny")).expect("a deny list");
         assert_eq!(list.matches("robot").count(), 1, "{list}");
+    }
+}
+
+fn serial_in(file: &Path) -> String {
+    let all = CertificateFacts::of_pem(&std::fs::read(file).expect("a file"));
+    all.expect("a certificate").remove(0).serial
+}
+
+/// `kvctl` refuses them before any node is told, and a node refuses them from any other program.
+#[test]
+fn files_nodes_and_authorities_cannot_be_revoked() {
+    let cluster = Cluster::builder().nodes(2).build();
+    cluster.kvctl_line("cert issue app").ok();
+    let wrong = [
+        "app.pem".to_owned(),
+        "app.key".to_owned(),
+        "n2".to_owned(),
+        serial_in(&cluster.nodes[0].certificate_file()),
+        serial_in(&cluster.nodes[1].certificate_file()).to_uppercase(),
+        serial_in(&cluster.secrets().join("ca.pem")),
+    ];
+    for who in &wrong {
+        cluster.kvctl(&["cert", "revoke", who]).expect_code(2);
+    }
+    let file = cluster.kvctl_line("cert revoke ./app.pem").expect_code(2);
+    assert!(file.stderr.contains("kvctl cert revoke app;"), "{file:?}");
+    open_runtime().block_on(async {
+        let client = Client::new(client_options(&cluster, PATIENCE));
+        for node in &client.cluster_status().await.nodes {
+            for who in &wrong {
+                client.deny(node, who).await.expect_err(who);
+            }
+            assert_eq!(client.deny_list(node).await.expect("it answers"), [""; 0]);
+        }
+    });
+}
+
+#[test]
+fn revoking_a_client_that_was_never_seen_warns() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let (app, odd) = (client(&cluster, "app"), client(&cluster, "odd.key"));
+    open_runtime().block_on(async {
+        for credentials in [&app, &odd] {
+            connect(&cluster, 0, credentials).await.expect("served");
+        }
+    });
+    cluster.kvctl_line("cert issue unused").ok();
+    for (who, warns) in [
+        ("ap", true),
+        (&serial(&client(&cluster, "app")), true),
+        (&serial(&app), false),
+        ("app", false),
+        ("odd.key", false),
+        ("unused", false),
+    ] {
+        let ran = cluster.kvctl(&["cert", "revoke", who]).expect_code(0);
+        assert_eq!(ran.stderr.contains("never seen"), warns, "{ran:?}");
     }
 }

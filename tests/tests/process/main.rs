@@ -24,6 +24,7 @@ mod examples;
 mod formats;
 mod http_ports;
 mod https;
+mod key_files;
 mod kill;
 mod kvctl_commands;
 mod limits;

@@ -151,3 +151,16 @@ fn expired_certificates_are_renewed_in_their_files() {
     cluster.kvctl(&["cert", "renew"]).ok();
     assert!(cluster.kvctl(&["set", "k", "v"]).ok().contains("OK"));
 }
+
+#[test]
+fn files_that_would_fail_the_next_start_are_a_warning_until_they_are_mended() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let file = cluster.nodes[0].certificate_file();
+    let good = std::fs::read(&file).expect("a certificate");
+    let warnings = || cluster.kvctl_line("status -o json").json()["warnings"].to_string();
+    durable_file::replace(&file, b"?", 0o644).expect("the test owns the file");
+    eventually("a warning", || warnings().contains("cannot be loaded"));
+    assert!(warnings().contains("tls/node.pem"), "{}", warnings());
+    durable_file::replace(&file, &good, 0o644).expect("the test owns the file");
+    eventually("the warning to go", || warnings() == "[]");
+}

@@ -46,11 +46,16 @@ fn answer(all: Vec<Found>) -> Answer {
     Answer::done(List(all))
 }
 
-fn read_file(file: &Path) -> Result<Vec<Found>, Fault> {
+/// The certificates in a file.
+pub(super) fn read_facts(file: &Path) -> Result<Vec<CertificateFacts>, Fault> {
     let wrong =
         |error: &dyn std::fmt::Display| Fault::usage(format!("{}: {error}", file.display()));
     let text = fs::read(file).map_err(|error| wrong(&error))?;
-    let all = CertificateFacts::of_pem(&text).map_err(|error| wrong(&error))?;
+    CertificateFacts::of_pem(&text).map_err(|error| wrong(&error))
+}
+
+fn read_file(file: &Path) -> Result<Vec<Found>, Fault> {
+    let all = read_facts(file)?;
     let found = |facts| Found {
         place: file.display().to_string(),
         facts: Ok(facts),

@@ -2,13 +2,14 @@
 //! the nodes.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use kvd_client::client::{CertificateFiles, Client, NodeError, NodeReport};
 use kvd_client::durable_file;
-use raft_net::pki::{Authority, Validity, plain_key, read_certificate};
+use raft_net::pki::{
+    Authority, Validity, plain_key, read_certificate, replace_certificate, replace_key,
+};
 use raft_net::{CertificateDer, Identity};
 use serde_json::{Value, json};
 
@@ -98,7 +99,8 @@ fn answer(all: Vec<Renewed>) -> Answer {
 
 /// Signs certificates with the key of the cluster's CA.
 pub(super) struct Signer<'a> {
-    for_nodes: &'a Authority,
+    /// The candidates for the certificate of a node, the old one first. Never empty.
+    for_nodes: &'a [Authority],
     for_clients: &'a Authority,
     days: Option<u32>,
     /// The CA certificate was renewed, so the nodes need this new `ca.pem` too.
@@ -108,7 +110,7 @@ pub(super) struct Signer<'a> {
 impl Signer<'_> {
     fn new(authorities: &Authorities, days: Option<u32>) -> Signer<'_> {
         Signer {
-            for_nodes: authorities.oldest(),
+            for_nodes: authorities.all(),
             days,
             ..Signer::of(authorities.newest())
         }
@@ -117,11 +119,19 @@ impl Signer<'_> {
     /// Signs everything with one authority.
     pub(super) fn of(authority: &Authority) -> Signer<'_> {
         Signer {
-            for_nodes: authority,
+            for_nodes: std::slice::from_ref(authority),
             for_clients: authority,
             days: None,
             renewed_ca: None,
         }
+    }
+
+    /// A node stays with the authority of its certificate. After an interrupted `retire` that may be
+    /// the new one, and its peers may have dropped the old one.
+    fn for_node(&self, certificate: &CertificateDer<'_>) -> &Authority {
+        let mut all = self.for_nodes.iter();
+        let issuer = all.find(|authority| authority.is_issuer_of(certificate));
+        issuer.unwrap_or(&self.for_nodes[0])
     }
 
     /// Signs a new certificate for the same owner and key; returns it as PEM with its expiry time.
@@ -134,7 +144,7 @@ impl Signer<'_> {
         }
         let sign = || {
             let authority = match Identity::from_certificate(certificate)? {
-                Identity::Node { .. } => self.for_nodes,
+                Identity::Node { .. } => self.for_node(certificate),
                 Identity::Client { .. } | Identity::Admin { .. } => self.for_clients,
             };
             authority.renew(certificate, validity)
@@ -148,10 +158,10 @@ impl Signer<'_> {
         let renew = || -> Result<SystemTime, String> {
             let failed = |error: std::io::Error| error.to_string();
             let text = fs::read_to_string(file).map_err(failed)?;
-            let mode = fs::metadata(file).map_err(failed)?.permissions().mode();
             let present = read_certificate(&text).map_err(|error| error.to_string())?;
-            let (text, ends) = self.renew(&present)?;
-            durable_file::replace(file, text.as_bytes(), mode & 0o777).map_err(failed)?;
+            let (renewed, ends) = self.renew(&present)?;
+            let text = replace_certificate(&text, &renewed).unwrap_or(renewed);
+            durable_file::update(file, text.as_bytes(), 0o644).map_err(failed)?;
             Ok(ends)
         };
         Renewed {
@@ -188,8 +198,8 @@ impl Signer<'_> {
 fn rewrite_key(file: &Path) -> Result<(), Fault> {
     let rewrite = || {
         let text = fs::read_to_string(file)?;
-        match plain_key(&text) {
-            Some(plain) => durable_file::replace(file, plain.as_bytes(), 0o600),
+        match plain_key(&text).and_then(|plain| replace_key(&text, &plain)) {
+            Some(text) => durable_file::update(file, text.as_bytes(), 0o600),
             None => Ok(()),
         }
     };

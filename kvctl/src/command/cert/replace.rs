@@ -78,7 +78,11 @@ pub(super) async fn retire(
         remove_replaced(&authorities, &files, &client, &members)
             .await
             .map_err(again)?;
-        authorities.forget_replaced()?;
+        let retired = authorities.forget_replaced()?;
+        session.printer.note(format_args!(
+            "The old key is in {}. No node trusts it, so you may remove that file.",
+            retired.display()
+        ));
     }
     client.close().await;
     let nodes: Vec<&str> = members.iter().map(|(name, _)| *name).collect();

@@ -1,9 +1,9 @@
 //! `kvctl cert revoke`: lets all nodes refuse a client.
 
-use std::fs;
+mod check;
 
-use kvd_client::client::ClusterStatus;
-use raft_net::pki::{CertificateFacts, read_certificate};
+use kvd_api::names::check_client_or_serial;
+use kvd_client::client::{Client, NodeReport};
 use serde_json::{Value, json};
 
 use crate::cli::{Global, RevokeArgs};
@@ -19,13 +19,27 @@ pub(super) async fn run(
     global: &Global,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    check_not_own(&args.who, global)?;
+    let files = certificate_files(global)?;
+    check::check_not_own(&args.who, &files)?;
     let client = session.client();
     let status = client.cluster_status().await;
-    let ready = check_answered(&status, session.options.timeout);
-    if let Err(fault) = ready.and_then(|()| check_not_a_member(&args.who, &status)) {
-        client.close().await;
-        return Err(fault);
+    let checked = async {
+        check_answered(&status, session.options.timeout)?;
+        check::check_is_client(&args.who, &files, &client, &status).await
+    };
+    let seen = match checked.await {
+        Ok(seen) => seen,
+        Err(fault) => {
+            client.close().await;
+            return Err(fault);
+        }
+    };
+    if seen == Some(false) {
+        session.printer.note(format_args!(
+            "warning: {} was never seen: no such client has connected since the nodes started. \
+             Check the spelling: kvctl cert inspect FILE shows the name in a certificate.",
+            args.who
+        ));
     }
     let mut nodes = Vec::new();
     if !args.dry_run {
@@ -35,15 +49,7 @@ pub(super) async fn run(
     }
     for node in &status.nodes {
         let name = node.name.as_ref().unwrap_or(&node.address).clone();
-        let done = match &node.status {
-            Err(why) => Err(why.to_string()),
-            Ok(_) if args.dry_run => Ok(()),
-            Ok(_) => {
-                let denied = client.deny(node, &args.who).await;
-                denied.map_err(|why| why.to_string())
-            }
-        };
-        nodes.push((name, done));
+        nodes.push((name, tell(&client, node, args).await));
     }
     client.close().await;
     let is_whole = nodes.iter().all(|(_, done)| done.is_ok());
@@ -52,6 +58,7 @@ pub(super) async fn run(
     let revoked = Revoked {
         who,
         dry_run,
+        seen,
         nodes,
     };
     Ok(Answer {
@@ -63,40 +70,22 @@ pub(super) async fn run(
     })
 }
 
-/// Nobody could undo it with the same certificate.
-fn check_not_own(who: &str, global: &Global) -> Result<(), Fault> {
-    let own = certificate_files(global)?.cert;
-    let text = fs::read_to_string(&own)
-        .map_err(|error| Fault::usage(format!("{}: {error}", own.display())))?;
-    let facts = CertificateFacts::of(&read_certificate(&text)?)?;
-    let serial = who.to_ascii_lowercase().replace(':', "");
-    match facts.name == who || facts.serial == serial.trim_start_matches('0') {
-        false => Ok(()),
-        true => Err(
-            Fault::usage(format!("{who} is the certificate that this command uses"))
-                .with_known("nothing was changed")
-                .with_help("revoke it with the certificate of another administrator"),
-        ),
+/// Lets one node refuse the client.
+async fn tell(client: &Client, node: &NodeReport, args: &RevokeArgs) -> Result<(), String> {
+    node.status.as_ref().map_err(ToString::to_string)?;
+    if args.dry_run {
+        return check_client_or_serial(&args.who);
     }
-}
-
-fn check_not_a_member(who: &str, status: &ClusterStatus) -> Result<(), Fault> {
-    match status
-        .nodes
-        .iter()
-        .any(|node| node.name.as_deref() == Some(who))
-    {
-        false => Ok(()),
-        true => Err(Fault::usage(format!("{who} is a member of the cluster"))
-            .with_known("nothing was changed")
-            .with_help(format!("kvctl member remove {who}"))),
-    }
+    let denied = client.deny(node, &args.who).await;
+    denied.map_err(|why| why.to_string())
 }
 
 /// The result on each node.
 struct Revoked {
     who: String,
     dry_run: bool,
+    /// `None`: no node could tell.
+    seen: Option<bool>,
     nodes: Vec<(String, Result<(), String>)>,
 }
 
@@ -132,6 +121,7 @@ impl View for Revoked {
         json!({
             "revoked": self.who,
             "dry_run": self.dry_run,
+            "seen": self.seen,
             "nodes": self.nodes.iter().map(one).collect::<Vec<_>>(),
         })
     }

@@ -9,7 +9,7 @@ use kvd_api::protocol::Consistency;
 
 use super::format::{BackupError, BackupScan, BackupSummary};
 use crate::client::{Client, ClientError};
-use crate::durable_file::sync_dir_of;
+use crate::durable_file::{check_keys_stay, keep_owner, sync_dir_of, target_of};
 
 /// Suffix of the name of an incomplete backup.
 const TEMPORARY: &str = ".tmp";
@@ -93,8 +93,11 @@ pub async fn save(
     mut tell: impl FnMut(Progress),
 ) -> Result<BackupSummary, SaveError> {
     check_free(file, replace)?;
+    check_keys_stay(file, &[]).map_err(SaveError::io(file))?;
+    let file = &target_of(file).map_err(SaveError::io(file))?;
     // The file is created first: if that fails, the cluster need not produce a backup.
     let mut draft = Draft::begin(file)?;
+    keep_owner(file, &draft.handle).map_err(SaveError::io(file))?;
     let mut pieces = client.backup(consistency).await?;
     while let Some(piece) = pieces.next().await? {
         draft.push(&piece)?;

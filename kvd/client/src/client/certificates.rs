@@ -3,7 +3,9 @@
 
 use bytes::Bytes;
 use kvd_api::control::TrustChange;
-use kvd_api::protocol::{CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, DENY_PROTOCOL, Request, Response};
+use kvd_api::protocol::{
+    CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, DENY_PROTOCOL, Request, Response, SEEN_PROTOCOL,
+};
 
 use super::direct::{NodeError, done, refused};
 use super::{Client, NodeReport};
@@ -68,6 +70,21 @@ impl Client {
             return Err(refused(answer));
         };
         Ok(lines.lines().map(str::to_owned).collect())
+    }
+
+    /// Whether a client with this name or serial number has connected to a node since its start.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn has_seen(&self, node: &NodeReport, who: &str) -> Result<bool, NodeError> {
+        let request = Request::HasSeen {
+            who: who.to_owned(),
+        };
+        let answer = self.ask_node(node, SEEN_PROTOCOL, request).await?;
+        let Response::Seen { seen } = answer else {
+            return Err(refused(answer));
+        };
+        Ok(seen)
     }
 
     /// Adds an authority to those that a node trusts, or removes one. When this returns, the change

@@ -1,0 +1,61 @@
+//! Replaces one block of a PEM text. A file may hold a key together with its certificate.
+
+use std::ops::Range;
+
+/// The text with `certificate` in the place of its first certificate. `None` if it has none.
+#[must_use]
+pub fn replace_certificate(text: &str, certificate: &str) -> Option<String> {
+    replace(text, "CERTIFICATE", certificate)
+}
+
+/// The text with `key` in the place of its first key in PKCS#8. `None` if it has none.
+#[must_use]
+pub fn replace_key(text: &str, key: &str) -> Option<String> {
+    replace(text, "PRIVATE KEY", key)
+}
+
+fn replace(text: &str, label: &str, block: &str) -> Option<String> {
+    let Range { start, end } = first_block(text, label)?;
+    Some([&text[..start], block.trim_end(), &text[end..]].concat())
+}
+
+/// The bytes of the first complete block with this label, without the end of its last line.
+fn first_block(text: &str, label: &str) -> Option<Range<usize>> {
+    let (first, last) = (
+        format!("-----BEGIN {label}-----"),
+        format!("-----END {label}-----"),
+    );
+    text.match_indices(&first).find_map(|(start, _)| {
+        let body = start + first.len();
+        // A block that was cut off must not swallow the next one.
+        let dashes = body + text[body..].find("-----")?;
+        let is_complete = text[dashes..].starts_with(&last);
+        is_complete.then(|| start..dashes + last.len())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "-----BEGIN PRIVATE KEY-----\r\nkey\r\n-----END PRIVATE KEY-----\r\n";
+
+    fn certificate(body: &str) -> String {
+        format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")
+    }
+
+    #[test]
+    fn everything_but_the_first_certificate_stays() {
+        let text = |own| format!("# app\n{KEY}{}{}end", certificate(own), certificate("ca"));
+        let replaced = replace_certificate(&text("old"), &certificate("new"));
+        assert_eq!(replaced, Some(text("new")));
+        assert_eq!(replace_certificate(KEY, &certificate("new")), None);
+    }
+
+    #[test]
+    fn block_without_an_end_is_passed_over() {
+        let text = |own| format!("-----BEGIN CERTIFICATE-----\nha\n{KEY}{}", certificate(own));
+        let replaced = replace_certificate(&text("old"), &certificate("new"));
+        assert_eq!(replaced, Some(text("new")));
+    }
+}
