@@ -3,7 +3,7 @@
 //! On a loopback address it is plain HTTP and gives everybody who can connect the rights of the
 //! client `http`. On any other address it requires TLS and a client certificate, which has the same
 //! rights as over QUIC. Web pages of others must not use it through a browser: a request with an
-//! `Origin` is refused, and on loopback one with a foreign `Host`.
+//! `Origin` or from another site is refused, and on loopback one with a foreign `Host`.
 
 mod body;
 mod caller;
@@ -15,11 +15,12 @@ mod secure;
 mod txn;
 mod value;
 mod watch;
+mod write_headers;
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use axum::extract::{DefaultBodyLimit, Path, RawQuery};
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
@@ -35,8 +36,10 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::body::WholeBody;
-use self::caller::{Caller, admit};
-use self::conditions::{Condition, conditions, etag, number, parameters, unknown};
+use self::caller::{Caller, admit, shield};
+use self::conditions::{
+    Condition, conditions, etag, instead_of_value, number, parameters, unknown,
+};
 use self::connections::Bounded;
 pub(super) use self::connections::{WatcherPlaces, share_descriptors};
 use self::secure::Secured;
@@ -120,7 +123,9 @@ pub(super) async fn serve(
         .fallback(no_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(body_limit))
+        .layer(axum::middleware::from_fn(write_headers::check))
         .layer(axum::middleware::from_fn_with_state(site.clone(), admit))
+        .layer(axum::middleware::map_response(shield))
         .with_state(site.clone())
         .into_make_service_with_connect_info::<Caller>();
     let listener = Bounded::new(listener, connections_max);
@@ -188,6 +193,7 @@ async fn get_key(
     endpoint: Endpoint,
     Path(key): Path<String>,
     RawQuery(query): RawQuery,
+    headers: HeaderMap,
 ) -> HttpResponse {
     let request = match read_request(key, query.as_deref()) {
         Ok(request) => request,
@@ -206,9 +212,16 @@ async fn get_key(
         };
         result.items
     };
-    match items.into_iter().next() {
-        Some(found) => ([(header::ETAG, etag(found.mod_revision))], found.value).into_response(),
-        None => absent(),
+    let Some(found) = items.into_iter().next() else {
+        return absent();
+    };
+    let tag = etag(found.mod_revision);
+    let instead = instead_of_value(&headers, &tag);
+    let tag = [(header::ETAG, tag)];
+    match instead {
+        None => (tag, found.value).into_response(),
+        Some(code @ StatusCode::NOT_MODIFIED) => (code, tag).into_response(),
+        Some(code) => (code, tag, "the key has another ETag\n").into_response(),
     }
 }
 
@@ -360,6 +373,9 @@ async fn ready(endpoint: Endpoint, RawQuery(query): RawQuery) -> HttpResponse {
     let Response::Health { healthy, reasons } = response else {
         return refused(response);
     };
+    // Such a node may have its links still, but no client can connect. The reasons name the end.
+    let has_ended = endpoint.site.endpoint.credentials().expires() < SystemTime::now();
+    let healthy = healthy && !has_ended;
     let mut text = String::new();
     let is_verbose = |part: &str| part == "verbose" || part.starts_with("verbose=");
     if query.unwrap_or_default().split('&').any(is_verbose) {
@@ -418,15 +434,39 @@ impl Endpoint {
 
     /// Writes a key if all conditions on it hold.
     async fn write(&self, key: &str, conditions: &[Condition], op: Op) -> Response {
+        let mut present = None;
+        if conditions.iter().any(Condition::has_choice) {
+            match self.revision_of(key).await {
+                Ok(revision) => present = revision,
+                Err(refusal) => return refusal,
+            }
+        }
         let command = match conditions {
             [] => Command::Op(op),
             _ => Command::Txn(Txn {
-                compare: conditions.iter().map(|it| it.compare(key)).collect(),
+                compare: conditions
+                    .iter()
+                    .map(|it| it.compare(key, present))
+                    .collect(),
                 then: vec![op],
                 otherwise: Vec::new(),
             }),
         };
         self.run(&command).await
+    }
+
+    /// The revision of the last write to a key, if it exists.
+    async fn revision_of(&self, key: &str) -> Result<Option<u64>, Response> {
+        let request = Request::Read {
+            consistency: Consistency::Linearizable,
+            query: RangeQuery::key(key.to_owned()),
+            timeout_ms: TIMEOUT_MS,
+        };
+        let response = self.ask(request).await;
+        let Response::Range { result, .. } = response else {
+            return Err(response);
+        };
+        Ok(result.items.first().map(|found| found.mod_revision))
     }
 
     /// Writes without a session. The node never retries such a write, so the reported outcome is

@@ -43,6 +43,39 @@ fn live_page_shows_members_and_events_as_they_are() {
     }
 }
 
+#[test]
+fn page_of_another_origin_runs_no_value_and_learns_no_key() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster
+        .kvctl(&["set", "present", "document.title += ' ran'"])
+        .ok();
+    let script = |key| {
+        format!(
+            "<script src='http://{}/get/{key}' onload='document.title += \" loaded\"' \
+             onerror='document.title += \" failed\"'></script>",
+            cluster.nodes[0].http
+        )
+    };
+    let page = HttpAnswer {
+        code: 200,
+        head: "Content-Security-Policy: base-uri 'none'".to_owned(),
+        body: format!(
+            "<title>keys:</title>{}{}",
+            script("present"),
+            script("absent")
+        )
+        .into(),
+    };
+    let found = open_page(&serve(&page, &Value::Null, &Value::Null));
+    assert!(
+        found.contains("<title>keys: failed failed</title>"),
+        "{found}"
+    );
+}
+
 /// Serves the page of a node with other data: twice, and then as a node that cannot answer.
 fn serve(page: &HttpAnswer, cluster: &Value, events: &Value) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");

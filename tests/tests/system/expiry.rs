@@ -83,3 +83,17 @@ fn renew_again_and_again(cluster: &mut Cluster, load: &Load) {
     }
     println!("{rounds} renewals in {:?}", begun.elapsed());
 }
+
+#[test]
+fn node_whose_certificate_has_ended_is_not_ready() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let node = &cluster.nodes[0];
+    let ready = || node.get("/readyz").expect("it runs");
+    cluster.set_validity(&node.certificate_file(), from_now(Duration::from_secs(15)));
+    eventually("the end", || {
+        ready().text().contains("the certificate ended")
+    });
+    assert_eq!(ready().code, 503);
+    cluster.set_validity(&node.certificate_file(), Validity::days(9));
+    eventually("the node to be ready", || ready().code == 200);
+}

@@ -1,12 +1,12 @@
 //! Who makes a request, and whether it is served.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, Extension, FromRequestParts, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use axum::serve::IncomingStream;
@@ -104,7 +104,10 @@ impl FromRequestParts<Arc<Site>> for Endpoint {
 
 /// Refuses web pages. A browser would send their requests with the rights of its user.
 fn check_headers(headers: &HeaderMap, is_local: bool) -> Result<(), String> {
-    if headers.contains_key(header::ORIGIN) {
+    // Elements such as `<script>` and `<img>` send no `Origin`. The site `none` is the address bar.
+    let mut sites = headers.get_all("sec-fetch-site").iter();
+    let is_foreign = sites.any(|site| site != "same-origin" && site != "none");
+    if is_foreign || headers.contains_key(header::ORIGIN) {
         return Err("requests from web pages are refused\n".to_owned());
     }
     // With TLS the browser has compared the certificate of the node with the name in the address.
@@ -117,12 +120,27 @@ fn check_headers(headers: &HeaderMap, is_local: bool) -> Result<(), String> {
     }
 }
 
+/// Keeps every answer from pages of other origins, also in browsers that do not say who asks.
+pub(super) async fn shield(mut response: HttpResponse) -> HttpResponse {
+    for (name, value) in [
+        ("x-content-type-options", "nosniff"),
+        ("x-frame-options", "DENY"),
+        ("cross-origin-resource-policy", "same-origin"),
+    ] {
+        let value = HeaderValue::from_static(value);
+        response.headers_mut().insert(name, value);
+    }
+    response
+}
+
 fn is_local_host(host: &str) -> bool {
-    let name = match host.parse::<SocketAddr>() {
-        Ok(address) => return address.ip().is_loopback(),
-        Err(_) => host.rsplit_once(':').map_or(host, |(name, _)| name),
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        Some(_) | None => host,
     };
-    name == "localhost" || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    let inner = name.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let address = inner.unwrap_or(name).parse::<IpAddr>();
+    name.eq_ignore_ascii_case("localhost") || address.is_ok_and(|it| it.is_loopback())
 }
 
 #[cfg(test)]
@@ -137,6 +155,8 @@ mod tests {
             "127.0.0.1:7480",
             "127.0.0.1",
             "[::1]:7480",
+            "[::1]",
+            "LOCALHOST:7480",
         ] {
             assert!(is_local_host(host), "{host}");
         }

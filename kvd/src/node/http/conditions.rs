@@ -3,10 +3,13 @@
 //! Unknown ones are refused: ignoring one could do what the client did not want, such as
 //! overwriting a key in spite of `?cas=0`.
 
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use percent_encoding::percent_decode;
 
 use kvd_api::command::{CmpOp, Compare, Test};
+
+/// The tag that every value matches.
+const ANY: &[u8] = b"*";
 
 /// The parsed part of a request, or the reason why it is invalid.
 pub(super) type Parsed<T> = Result<T, String>;
@@ -51,28 +54,43 @@ pub(super) fn unknown(name: &str, known: &str) -> String {
 
 /// What must hold of a key before it is changed, and the status code of the answer if it does not
 /// hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Condition {
     test: Held,
     pub(super) otherwise: StatusCode,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Held {
     Absent,
     Present,
     Version(u64),
-    Revision(u64),
+    /// The key was last changed in one of these revisions. Never empty.
+    Revision(Vec<u64>),
 }
 
 impl Condition {
-    /// The same condition in a transaction.
-    pub(super) fn compare(self, key: &str) -> Compare {
-        let test = match self.test {
+    /// Whether [`compare`](Condition::compare) needs the present revision of the key.
+    pub(super) fn has_choice(&self) -> bool {
+        matches!(&self.test, Held::Revision(revisions) if revisions.len() > 1)
+    }
+
+    /// The same condition in a transaction. That has no "or", so of several revisions it tests the
+    /// one that the key had a moment ago: `present`.
+    pub(super) fn compare(&self, key: &str, present: Option<u64>) -> Compare {
+        let test = match &self.test {
             Held::Absent => Test::Absent,
             Held::Present => Test::Present,
-            Held::Version(version) => Test::Version(CmpOp::Equal, version),
-            Held::Revision(revision) => Test::ModRevision(CmpOp::Equal, revision),
+            Held::Version(version) => Test::Version(CmpOp::Equal, *version),
+            Held::Revision(revisions) => {
+                let listed = present.filter(|present| revisions.contains(present));
+                match listed.unwrap_or(revisions[0]) {
+                    // An absent key counts as revision 0, but no `ETag` matches it. This test
+                    // never holds.
+                    0 => Test::ModRevision(CmpOp::Less, 0),
+                    revision => Test::ModRevision(CmpOp::Equal, revision),
+                }
+            }
         };
         Compare {
             key: key.to_owned().into(),
@@ -98,30 +116,54 @@ pub(super) fn conditions(query: Option<&str>, headers: &HeaderMap) -> Parsed<Vec
             otherwise: StatusCode::CONFLICT,
         });
     }
-    for (name, any) in [
-        (header::IF_MATCH, Held::Present),
-        (header::IF_NONE_MATCH, Held::Absent),
-    ] {
-        for value in headers.get_all(&name) {
-            conditions.push(Condition {
-                test: match value.as_bytes() {
-                    b"*" => any,
-                    tag if name == header::IF_MATCH => Held::Revision(revision_of(tag)?),
-                    _ => return Err("If-None-Match takes only *".to_owned()),
-                },
-                otherwise: StatusCode::PRECONDITION_FAILED,
-            });
+    let matched = match &tags(headers, header::IF_MATCH)[..] {
+        [] => None,
+        [ANY] => Some(Held::Present),
+        tags => {
+            let revisions = tags.iter().copied().map(revision_of);
+            Some(Held::Revision(revisions.collect::<Parsed<_>>()?))
         }
-    }
+    };
+    let unmatched = match &tags(headers, header::IF_NONE_MATCH)[..] {
+        [] => None,
+        [ANY] => Some(Held::Absent),
+        _ => return Err("If-None-Match takes only * in a write".to_owned()),
+    };
+    conditions.extend(matched.into_iter().chain(unmatched).map(|test| Condition {
+        test,
+        otherwise: StatusCode::PRECONDITION_FAILED,
+    }));
     Ok(conditions)
+}
+
+/// The status code that takes the place of a value with this `ETag`, if a condition of the read
+/// says so (RFC 9110, 13.2.2).
+pub(super) fn instead_of_value(headers: &HeaderMap, etag: &str) -> Option<StatusCode> {
+    let matches = |tag: &[u8]| tag == ANY || tag == etag.as_bytes();
+    let wanted = tags(headers, header::IF_MATCH);
+    if !wanted.is_empty() && !wanted.into_iter().any(matches) {
+        return Some(StatusCode::PRECONDITION_FAILED);
+    }
+    // A proxy that compresses marks the tags as weak.
+    let mut held = tags(headers, header::IF_NONE_MATCH).into_iter();
+    let is_held = held.any(|tag| matches(tag.strip_prefix(b"W/").unwrap_or(tag)));
+    is_held.then_some(StatusCode::NOT_MODIFIED)
+}
+
+/// The elements of all headers with this name. An empty header has one, so that it is not ignored.
+fn tags(headers: &HeaderMap, name: HeaderName) -> Vec<&[u8]> {
+    let lists = headers.get_all(name).iter();
+    let tags = lists.flat_map(|list| list.as_bytes().split(|byte| *byte == b','));
+    tags.map(<[u8]>::trim_ascii).collect()
 }
 
 /// The revision in an `ETag` that this endpoint has made.
 fn revision_of(tag: &[u8]) -> Parsed<u64> {
-    let text = std::str::from_utf8(tag).ok();
-    let text = text.and_then(|text| text.strip_prefix('"')?.strip_suffix('"'));
-    text.and_then(|text| text.parse().ok())
-        .ok_or_else(|| "If-Match takes one ETag as GET /get/KEY gives it, or *".to_owned())
+    let text = std::str::from_utf8(tag).unwrap_or_default();
+    let revision = text.trim_matches('"').parse().ok();
+    revision
+        .filter(|revision| etag(*revision) == text)
+        .ok_or_else(|| "If-Match takes ETags as GET /get/KEY gives them, or *".to_owned())
 }
 
 /// The `ETag` of a key that was last changed in this revision.
@@ -133,7 +175,7 @@ pub(super) fn etag(revision: u64) -> String {
 mod tests {
     use super::*;
 
-    fn parse(query: &str, headers: &[(header::HeaderName, &str)]) -> Parsed<Vec<Held>> {
+    fn parse(query: &str, headers: &[(HeaderName, &str)]) -> Parsed<Vec<Held>> {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.clone(), value.parse().expect("a header")))
@@ -150,7 +192,7 @@ mod tests {
         assert_eq!(parse("if%2Dversion=3", &[]), Ok(vec![Held::Version(3)]));
         let own = etag(18204);
         let found = parse("", &[(header::IF_MATCH, &own)]);
-        assert_eq!(found, Ok(vec![Held::Revision(18204)]));
+        assert_eq!(found, Ok(vec![Held::Revision(vec![18204])]));
         let found = parse("", &[(header::IF_NONE_MATCH, "*")]);
         assert_eq!(found, Ok(vec![Held::Absent]));
     }
@@ -168,7 +210,7 @@ mod tests {
             let refusal = parse(query, &[]).expect_err(query);
             assert!(refusal.contains(word), "{query}: {refusal}");
         }
-        for tag in ["18204", "W/\"1\"", "\"1\", \"2\"", "\"x\""] {
+        for tag in ["18204", "W/\"1\"", "\"1\", *", "\"01\"", "", "\"x\""] {
             let refusal = parse("", &[(header::IF_MATCH, tag)]).expect_err(tag);
             assert!(refusal.contains("If-Match"), "{refusal}");
         }

@@ -24,7 +24,6 @@ pub(super) async fn page() -> HttpResponse {
         (header::CONTENT_SECURITY_POLICY, policy),
         (header::CACHE_CONTROL, "no-store".to_owned()),
         (header::REFERRER_POLICY, "no-referrer".to_owned()),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
     ];
     (headers, Html(PAGE.replace("NONCE", &nonce))).into_response()
 }

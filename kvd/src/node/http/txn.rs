@@ -1,16 +1,29 @@
 //! `POST /txn`: runs a transaction in JSON.
 
 use axum::Json;
-use axum::http::StatusCode;
+use axum::extract::RawQuery;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use kvd_api::command::Command;
 use kvd_api::protocol::Response;
 use kvd_client::text::transaction::{from_json, result_json};
 
 use super::body::WholeBody;
+use super::conditions::conditions;
 use super::{Endpoint, bad_request, refused};
 
-pub(super) async fn run(endpoint: Endpoint, WholeBody(body): WholeBody) -> HttpResponse {
+pub(super) async fn run(
+    endpoint: Endpoint,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+    WholeBody(body): WholeBody,
+) -> HttpResponse {
+    if !conditions(query.as_deref(), &headers).is_ok_and(|found| found.is_empty()) {
+        return bad_request(
+            "a transaction takes no parameters, If-Match or If-None-Match: put conditions into its \
+             \"if\"",
+        );
+    }
     let transaction = match from_json(&body) {
         Ok(transaction) => transaction,
         Err(why) => return bad_request(&format!("not a transaction: {why}")),

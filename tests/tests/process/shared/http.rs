@@ -353,3 +353,92 @@ fn transactions_in_json_change_several_keys_or_none() {
         assert!(refused.text().contains(why), "{}", refused.text());
     }
 }
+
+#[test]
+fn pages_of_other_origins_learn_nothing() {
+    let cluster = cluster();
+    post(&cluster, 0, "/set/http-secret", b"alert(1)");
+    for (site, codes) in [
+        ("cross-site", [403, 403, 403]),
+        ("same-site", [403, 403, 403]),
+        ("same-origin", [200, 404, 404]),
+        ("none", [200, 404, 404]),
+    ] {
+        let paths = ["/get/http-secret", "/get/http-no-secret", "/no-path"];
+        for (path, code) in paths.into_iter().zip(codes) {
+            let answer = ask(&cluster, 0, "GET", path, &[("Sec-Fetch-Site", site)], b"");
+            assert_eq!(answer.code, code, "{site} {path}");
+            let header = |name| answer.header(name).unwrap_or_default();
+            assert_eq!(header("X-Content-Type-Options"), "nosniff");
+            assert_eq!(header("Cross-Origin-Resource-Policy"), "same-origin");
+        }
+    }
+}
+
+#[test]
+fn headers_that_a_write_cannot_obey_are_refused() {
+    let cluster = cluster();
+    post(&cluster, 0, "/set/http-whole", b"whole");
+    let txn = br#"{"then": [{"put": {"key": "http-whole", "value": "other"}}]}"#;
+    let writes = [
+        ("PUT", "/set/http-whole"),
+        ("DELETE", "/del/http-whole"),
+        ("POST", "/txn"),
+    ];
+    for (header, code) in [
+        (("Content-Range", "bytes 6-9/10"), 400),
+        (
+            ("If-Unmodified-Since", "Sat, 29 Oct 1994 19:43:31 GMT"),
+            400,
+        ),
+        (("Idempotency-Key", "7"), 400),
+        (("Content-Encoding", "gzip"), 415),
+    ] {
+        for (method, path) in writes {
+            let answer = ask(&cluster, 0, method, path, &[header], txn);
+            assert_eq!(answer.code, code, "{header:?} at {path}");
+            assert!(answer.text().contains(header.0), "{}", answer.text());
+        }
+    }
+    for header in [("If-Match", "\"99\""), ("If-None-Match", "*")] {
+        assert_eq!(ask(&cluster, 0, "POST", "/txn", &[header], txn).code, 400);
+    }
+    assert_eq!(post(&cluster, 0, "/txn?if-absent", txn).code, 400);
+    assert_eq!(get(&cluster, 1, "/get/http-whole").body, b"whole");
+}
+
+#[test]
+fn tags_are_obeyed_in_writes_and_reads() {
+    let cluster = cluster();
+    let put = |tags: &str| {
+        ask(
+            &cluster,
+            0,
+            "PUT",
+            "/set/http-tags",
+            &[("If-Match", tags)],
+            b"v",
+        )
+    };
+    assert_eq!(put("\"0\"").code, 412);
+    assert_eq!(put("\"0\", \"1\"").code, 412);
+    let old = post(&cluster, 0, "/set/http-tags", b"v")
+        .header("ETag")
+        .expect("a tag");
+    let list = format!("\"0\", {old}");
+    let new = put(&list).header("ETag").expect("it was written");
+    assert_eq!(put(&list).code, 412);
+    for (header, code) in [
+        (("If-None-Match", &*format!("{old}, W/{new}")), 304),
+        (("If-None-Match", &old), 200),
+        (("If-Match", &old), 412),
+        (("If-Match", &new), 200),
+    ] {
+        let answer = ask(&cluster, 1, "GET", "/get/http-tags", &[header], b"");
+        assert_eq!(
+            (answer.code, answer.header("ETag")),
+            (code, Some(new.clone())),
+            "{header:?}"
+        );
+    }
+}
