@@ -307,11 +307,14 @@ impl Config {
     pub fn load_text(sources: &Sources, text: String) -> Result<Loaded, ConfigError> {
         let mut problems = Vec::new();
         let mut settings = layer::defaults();
-        layer::add_file(&mut settings, &text, &mut problems);
+        let is_toml = layer::add_file(&mut settings, &text, &mut problems);
         layer::add_environment(&mut settings, &sources.environment, &mut problems);
         layer::add_flags(&mut settings, &sources.flags, &mut problems);
         let base = sources.file.as_deref().and_then(Path::parent);
-        let config = check::understand(&settings, base, &mut problems);
+        let config = match is_toml {
+            true => check::understand(&settings, base, &mut problems),
+            false => None,
+        };
         let mut invalid = Invalid {
             file: sources.file.clone(),
             text,

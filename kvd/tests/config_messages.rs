@@ -244,7 +244,7 @@ value_bytes = \"1PiB\"
 #[test]
 fn contradictions_between_values_are_found_together() {
     let text = format!(
-        "{}[log]\nsegment_bytes = \"1MiB\"\nmax_bytes = \"1MiB\"\n[limits]\nclients = 5\ntxn_ops = 0\nuncommitted_bytes = \"1KiB\"\n[snapshot]\nkeep = 0\n",
+        "{}[log]\nsegment_bytes = \"1MiB\"\nmax_bytes = \"1MiB\"\n[limits]\nclients = 5\nclients_per_identity = 6\ntxn_ops = 0\nuncommitted_bytes = \"1KiB\"\n[snapshot]\nkeep = 0\n",
         MINIMAL.replace("name = \"n1\"", "name = \"n9\"")
     );
     let report = report(&text);
@@ -262,6 +262,32 @@ fn contradictions_between_values_are_found_together() {
             report.contains(expected),
             "missing {expected:?} in\n{report}"
         );
+    }
+}
+
+#[test]
+fn the_default_of_clients_per_identity_follows_clients() {
+    let loaded = load(&format!("{MINIMAL}[limits]\nclients = 1000\n"));
+    assert_eq!(loaded.config.limits.clients_per_identity, 1000);
+    assert!(loaded.show().contains("clients_per_identity = 1000 "));
+}
+
+#[test]
+fn a_value_that_fits_no_request_is_reported_at_its_own_key_with_the_limit() {
+    let text = |bytes| format!("{MINIMAL}[limits]\nvalue_bytes = \"{bytes}\"\n");
+    let report = report(&text("4MiB"));
+    assert!(report.starts_with("error: limits.value_bytes"), "{report}");
+    assert!(report.contains("at most \"4088KiB\""), "{report}");
+    assert_eq!(report.matches("error:").count(), 1, "{report}");
+    load(&text("4088KiB"));
+}
+
+#[test]
+fn a_key_that_could_not_be_read_is_not_called_missing() {
+    let twice = format!("{MINIMAL}[limits]\n[limits]\n");
+    for text in [twice, MINIMAL.replace("\"prod\"", "7")] {
+        let report = report(&text);
+        assert_eq!(report.matches("error:").count(), 1, "{report}");
     }
 }
 

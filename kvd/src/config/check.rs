@@ -100,6 +100,11 @@ pub(crate) fn understand(
         // A configuration may have raised `http_clients` for the sake of its watchers.
         config.http_watchers = config.http_watchers.max(config.http_clients);
     }
+    if reader.is_default("limits.clients_per_identity") {
+        let limits = &mut config.limits;
+        // A `clients` of 0 is reported by itself.
+        limits.clients_per_identity = limits.clients_per_identity.min(limits.clients.max(1));
+    }
     reader.check(&config);
     Some(config)
 }
@@ -122,6 +127,12 @@ impl Reader<'_> {
         self.problem(path, format!("{path} cannot be used"), label.into(), None);
     }
 
+    fn is_reported(&self, path: &str) -> bool {
+        self.problems
+            .iter()
+            .any(|it| it.title.starts_with(&format!("{path} ")))
+    }
+
     /// The text of a setting. If it is missing, the problem says where it usually comes from.
     fn text(&mut self, path: &str) -> Option<String> {
         match self.settings.get(path) {
@@ -129,6 +140,8 @@ impl Reader<'_> {
                 value: Value::Text(text),
                 ..
             }) => Some(text.clone()),
+            // The file has the key, with a value of another type.
+            Some(_) | None if self.is_reported(path) => None,
             Some(_) | None => {
                 let (section, name) = path.split_once('.').unwrap_or((path, path));
                 self.problem(
@@ -520,16 +533,7 @@ impl Reader<'_> {
                 self.wrong(path, format!("is more than the format allows ({most})"));
             }
         }
-        let pair = limits.key_bytes.saturating_add(limits.value_bytes);
-        if limits.request_bytes < pair.saturating_add(RECORD_OVERHEAD_BYTES) {
-            self.wrong(
-                "limits.request_bytes",
-                format!(
-                    "does not hold the longest key and value ({} and 4KiB around them)",
-                    format_bytes(pair)
-                ),
-            );
-        }
+        self.check_longest_pair(limits);
         if limits.request_bytes > REQUEST_BYTES_MAX {
             self.wrong(
                 "limits.request_bytes",
@@ -537,13 +541,55 @@ impl Reader<'_> {
             );
         }
         if limits.uncommitted_bytes < limits.request_bytes {
-            self.wrong(
-                "limits.uncommitted_bytes",
-                "is less than limits.request_bytes: the longest request could never be proposed",
+            let label = format!(
+                "is less than limits.request_bytes ({}): the longest request could never be proposed",
+                format_bytes(limits.request_bytes)
+            );
+            self.wrong("limits.uncommitted_bytes", label);
+        }
+        if limits.clients > 0 && limits.clients_per_identity > limits.clients {
+            let label = format!("is more than limits.clients ({})", limits.clients);
+            self.wrong("limits.clients_per_identity", label);
+        }
+    }
+
+    /// The longest key and value must fit into one request. The problem stands at a key that the
+    /// user has set: the default of `request_bytes` is as large as a request can be.
+    fn check_longest_pair(&mut self, limits: &LimitsConfig) {
+        let pair = limits.key_bytes.saturating_add(limits.value_bytes);
+        let needed = pair.saturating_add(RECORD_OVERHEAD_BYTES);
+        if needed <= limits.request_bytes {
+            return;
+        }
+        let around = format_bytes(RECORD_OVERHEAD_BYTES);
+        if !self.is_default("limits.request_bytes") {
+            let (pair, needed) = (format_bytes(pair), format_bytes(needed));
+            return self.problem(
+                "limits.request_bytes",
+                "limits.request_bytes cannot be used".to_owned(),
+                format!(
+                    "does not hold the longest key and value ({pair} and {around} around them)"
+                ),
+                Some(format!(
+                    "set it to at least \"{needed}\", or lower limits.value_bytes"
+                )),
             );
         }
-        if limits.clients_per_identity > limits.clients {
-            self.wrong("limits.clients_per_identity", "is more than limits.clients");
-        }
+        let (path, other, other_bytes) = match limits.value_bytes >= limits.key_bytes {
+            true => ("limits.value_bytes", "key", limits.key_bytes),
+            false => ("limits.key_bytes", "value", limits.value_bytes),
+        };
+        let most = (REQUEST_BYTES_MAX - RECORD_OVERHEAD_BYTES).saturating_sub(other_bytes);
+        self.problem(
+            path,
+            format!("{path} cannot be used"),
+            format!(
+                "does not fit into a request of {}, with the longest {other} ({}) and {around} \
+                 around them",
+                format_bytes(REQUEST_BYTES_MAX),
+                format_bytes(other_bytes)
+            ),
+            Some(format!("set it to at most \"{}\"", format_bytes(most))),
+        );
     }
 }

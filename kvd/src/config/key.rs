@@ -256,7 +256,7 @@ pub static KEYS: [Key; 32] = [
         "clients_per_identity",
         Kind::Count,
         "1024",
-        "client connections of one certificate name",
+        "client connections of one certificate name; the default is lowered to clients",
     ),
     key(
         "limits",

@@ -51,8 +51,9 @@ fn insert(settings: &mut Settings, key: &'static Key, value: Value, origin: Orig
     settings.insert(key.path(), setting);
 }
 
-/// Adds the settings of the file. Problems are collected, and each is skipped.
-pub(crate) fn add_file(settings: &mut Settings, text: &str, problems: &mut Vec<Problem>) {
+/// Adds the settings of the file. Problems are collected, and each is skipped. Returns false if the
+/// text is not TOML, so that nothing is known of its settings.
+pub(crate) fn add_file(settings: &mut Settings, text: &str, problems: &mut Vec<Problem>) -> bool {
     let (document, errors) = DeTable::parse_recoverable(text);
     for error in &errors {
         problems.push(Problem {
@@ -65,7 +66,7 @@ pub(crate) fn add_file(settings: &mut Settings, text: &str, problems: &mut Vec<P
     if !errors.is_empty() {
         // The parser only guesses what follows a syntax error, and a wrong guess would lead to
         // false problems.
-        return;
+        return false;
     }
     for (name, table) in document.get_ref() {
         let section: &str = name.get_ref();
@@ -78,6 +79,7 @@ pub(crate) fn add_file(settings: &mut Settings, text: &str, problems: &mut Vec<P
             None => problems.push(unknown_section(section, in_file(text, name.span()))),
         }
     }
+    true
 }
 
 fn add_section(

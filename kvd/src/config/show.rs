@@ -29,6 +29,9 @@ impl Loaded {
     fn fitted_default(&self, key: &Key) -> Option<String> {
         match key.path().as_str() {
             "limits.request_bytes" => Some(format_bytes(self.config.limits.request_bytes)),
+            "limits.clients_per_identity" => {
+                Some(self.config.limits.clients_per_identity.to_string())
+            }
             "limits.http_watchers" => Some(self.config.http_watchers.to_string()),
             _ => None,
         }
