@@ -3,58 +3,86 @@
 //! Lines go through a bounded queue to a thread of their own. So a slow reader, a full disk or a
 //! closed terminal only costs lines, which are counted. It neither delays nor ends the node.
 
+mod output;
+mod style;
+
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::SystemTime;
 
 use kvd::cli::LogFormat;
-use kvd::node::name_ids;
+use tracing::{Level, Metadata};
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Registry, reload};
+
+use self::output::Output;
+use self::style::Style;
+
+/// How the names of the modules that log begin.
+const MODULES: [&str; 4] = ["kvd", "raft_", "quinn", "rustls"];
 
 /// Lines that may wait for a slow reader.
 const LINES_MAX: usize = 16_384;
 
 /// The queue to stderr. Dropping it waits a moment until the last lines are written.
 pub(crate) struct Logging {
-    lines: NonBlocking,
+    queue: Queue,
     lost: ErrorCounter,
     reported: AtomicUsize,
     filter: reload::Handle<EnvFilter, Registry>,
+    has_colour: bool,
     _worker: WorkerGuard,
 }
 
 impl Logging {
     /// Starts the thread and directs all log lines to it.
     pub(crate) fn start(filter: &str, format: LogFormat) -> Logging {
+        let style = Style {
+            is_json: format == LogFormat::Json,
+            has_priorities: goes_to_journal(),
+        };
         let builder = NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX);
-        let (lines, worker) = builder.finish(Named(io::stderr()));
+        let (lines, worker) = builder.finish(Output::new(io::stderr(), style));
         let (filter_layer, handle) = reload::Layer::new(EnvFilter::new("info"));
         let logging = Logging {
             lost: lines.error_counter(),
-            lines,
+            queue: Queue {
+                lines,
+                style,
+                level: Level::INFO,
+            },
             reported: AtomicUsize::new(0),
             filter: handle,
+            has_colour: format == LogFormat::Auto && terminal_takes_colour(),
             _worker: worker,
         };
-        if let Err(error) = logging.set_filter(filter) {
-            logging.say(&format!(
-                "warning: log filter {filter}: {error}; using info"
-            ));
+        if let Err(error) = check_first_filter(filter).and_then(|()| logging.set_filter(filter)) {
+            let warning = format!("warning: log filter {filter}: {error}; using info");
+            logging.say(Level::WARN, &warning);
         }
         let registry = tracing_subscriber::registry().with(filter_layer);
         let logger = tracing_subscriber::fmt::layer()
-            .with_writer(logging.lines.clone())
-            .with_ansi(use_colour());
+            .with_writer(logging.queue.clone())
+            .with_ansi(logging.has_colour);
         match format {
             LogFormat::Json => registry.with(logger.json()).init(),
             // The journal adds the time itself.
-            LogFormat::Auto if goes_to_journal() => registry.with(logger.without_time()).init(),
+            LogFormat::Auto if style.has_priorities => registry.with(logger.without_time()).init(),
             LogFormat::Text | LogFormat::Auto => registry.with(logger).init(),
         }
+        if style.is_json {
+            write_panics_in(style);
+        }
         logging
+    }
+
+    /// Whether messages may have colours.
+    pub(crate) fn has_colour(&self) -> bool {
+        self.has_colour
     }
 
     /// Changes what is logged, and returns the filter that was in use.
@@ -65,10 +93,11 @@ impl Logging {
         Ok(filter.to_string())
     }
 
-    /// Writes a line without time and level.
-    pub(crate) fn say(&self, line: &str) {
+    /// Writes a message whatever the filter is. As text it has neither time nor level.
+    pub(crate) fn say(&self, level: Level, message: &str) {
+        let line = self.queue.style.message(level, message, SystemTime::now());
         // The queue accepts each line or counts it as lost.
-        let _ = self.lines.clone().write_all(format!("{line}\n").as_bytes());
+        let _ = self.queue.lines.clone().write_all(&line);
     }
 
     /// Logs how many lines were lost since the last call.
@@ -96,29 +125,66 @@ pub(crate) fn check_levels(filter: &str) -> Result<(), String> {
     }
 }
 
-/// Replaces the ids of nodes by their names.
-struct Named<W>(W);
+/// As [`check_levels`], but `--log` also takes the name of a module alone, for all its lines.
+fn check_first_filter(filter: &str) -> Result<(), String> {
+    let is_module = |part: &str| MODULES.iter().any(|begin| part.starts_with(begin));
+    let needs_level = |part: &&str| part.contains('=') || !(part.is_empty() || is_module(part));
+    filter
+        .split(',')
+        .filter(needs_level)
+        .try_for_each(check_levels)
+}
 
-impl<W: io::Write> io::Write for Named<W> {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let named = name_ids(line);
-        if !is_printed_above_prompt(&named) {
-            self.0.write_all(&named)?;
+/// The way into the queue, for lines of one level.
+#[derive(Clone)]
+struct Queue {
+    lines: NonBlocking,
+    style: Style,
+    level: Level,
+}
+
+impl MakeWriter<'_> for Queue {
+    type Writer = Queue;
+
+    fn make_writer(&self) -> Queue {
+        self.clone()
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Queue {
+        Queue {
+            level: *event.level(),
+            ..self.clone()
         }
+    }
+}
+
+impl io::Write for Queue {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.lines
+            .write_all(&self.style.with_priority(self.level, line))?;
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.lines.flush()
     }
 }
 
-/// On the terminal of a demo's shell, a log line must not destroy the line that is being typed.
-fn is_printed_above_prompt(line: &[u8]) -> bool {
-    io::stderr().is_terminal() && kvd::demo::print_above(String::from_utf8_lossy(line).trim_end())
+/// A panic does not take the queue: the process may end before the queue is empty.
+fn write_panics_in(style: Style) {
+    std::panic::set_hook(Box::new(move |panic| {
+        let trace = std::backtrace::Backtrace::capture();
+        let line = style.message(
+            Level::ERROR,
+            &format!("{panic}\n{trace}"),
+            SystemTime::now(),
+        );
+        // There is no other place for an error.
+        let _ = io::stderr().write_all(&line);
+    }));
 }
 
-pub(crate) fn use_colour() -> bool {
+fn terminal_takes_colour() -> bool {
     io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }
 

@@ -15,8 +15,9 @@ use kvd::config::{Config, ConfigError, Loaded, Sources};
 use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd::recover::RecoverError;
 use raft_log::print::{PrintError, What};
+use tracing::Level;
 
-use crate::logging::{Logging, use_colour};
+use crate::logging::Logging;
 use crate::program::{AnyVerb, LaterVerb, Program};
 use crate::service::Ended;
 
@@ -26,21 +27,24 @@ const REMOVED: u8 = 67;
 
 fn main() -> std::process::ExitCode {
     let program = Program::parse();
-    let filter = program.log.as_deref();
+    let filter = program.log.as_deref().filter(|it| !it.is_empty());
     let filter = filter.unwrap_or(default_filter(&program.command));
     let logging = Logging::start(filter, program.log_format);
     match run(program, &logging) {
         Ok(Ended::Stopped) => std::process::ExitCode::SUCCESS,
         Ok(Ended::Removed) => {
-            logging.say(&format!(
-                "exit {REMOVED}: this node was removed from the cluster; its data directory is \
+            logging.say(
+                Level::WARN,
+                &format!(
+                    "exit {REMOVED}: this node was removed from the cluster; its data directory is \
                  no longer needed"
-            ));
+                ),
+            );
             REMOVED.into()
         }
         Err(failure) => {
             // Always the last line, independent of the log filter.
-            logging.say(&failure.to_string());
+            logging.say(Level::ERROR, &failure.to_string());
             failure.code.into()
         }
     }
@@ -111,14 +115,14 @@ fn sources(args: RunArgs) -> Sources {
 fn load(sources: &Sources, logging: &Logging) -> Result<Loaded, Failure> {
     let loaded = Config::load(sources).map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
-        logging.say(&warning.to_string());
+        logging.say(Level::WARN, &warning.to_string());
     }
     Ok(loaded)
 }
 
 /// Shows all problems with file, line and caret. The failure is the single line after them.
 fn explain(error: &ConfigError, logging: &Logging) -> Failure {
-    logging.say(&error.render(use_colour()).to_string());
+    logging.say(Level::ERROR, &error.render(logging.has_colour()));
     Failure::from(error)
 }
 

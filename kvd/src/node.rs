@@ -56,7 +56,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::config::Config;
 use crate::exit::Failure;
 
-pub use names::name_ids;
+pub use names::{name_ids, name_ids_in_json};
 pub use orders::PendingOrder;
 
 /// A running node: its threads, and a way to talk to it in the same process.

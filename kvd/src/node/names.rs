@@ -12,6 +12,12 @@ const DIGITS_MIN: usize = 17;
 /// The names of all members that any node of this process has known, by id.
 static NAMES: RwLock<Option<HashMap<u64, String>>> = RwLock::new(None);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Syntax {
+    Text,
+    Json,
+}
+
 /// Remembers the names of members.
 pub(super) fn remember(members: &[MemberAddress]) {
     let mut names = NAMES.write().unwrap_or_else(PoisonError::into_inner);
@@ -25,28 +31,48 @@ pub(super) fn remember(members: &[MemberAddress]) {
 /// hexadecimal digits.
 #[must_use]
 pub fn name_ids(line: &[u8]) -> Cow<'_, [u8]> {
+    replace_known(line, Syntax::Text)
+}
+
+/// As [`name_ids`], for a line of JSON. An id that is a number becomes a string.
+#[doc(hidden)]
+#[must_use]
+pub fn name_ids_in_json(line: &[u8]) -> Cow<'_, [u8]> {
+    replace_known(line, Syntax::Json)
+}
+
+fn replace_known(line: &[u8], syntax: Syntax) -> Cow<'_, [u8]> {
     let names = NAMES.read().unwrap_or_else(PoisonError::into_inner);
     match &*names {
-        Some(names) => replace(line, names),
+        Some(names) => replace(line, names, syntax),
         None => Cow::Borrowed(line),
     }
 }
 
-fn replace<'a>(line: &'a [u8], names: &HashMap<u64, String>) -> Cow<'a, [u8]> {
+fn replace<'a>(line: &'a [u8], names: &HashMap<u64, String>, syntax: Syntax) -> Cow<'a, [u8]> {
     let mut named: Vec<u8> = Vec::new();
     let mut copied = 0;
     let mut at = 0;
+    let mut needs_quotes = syntax == Syntax::Json;
     while at < line.len() {
         let word = line[at..]
             .iter()
             .take_while(|byte| byte.is_ascii_alphanumeric());
         let end = at + word.count();
         if let Some(name) = id_in(&line[at..end]).and_then(|id| names.get(&id)) {
+            let quote = if needs_quotes { "\"" } else { "" };
             named.extend_from_slice(&line[copied..at]);
-            named.extend_from_slice(name.as_bytes());
+            named.extend_from_slice([quote, name, quote].concat().as_bytes());
             copied = end;
         }
         at = end + 1;
+        match (syntax, &line[end..]) {
+            (Syntax::Json, [b'"', ..]) => needs_quotes = !needs_quotes,
+            // The letters of an escape belong to no word.
+            (Syntax::Json, [b'\\', b'u', ..]) => at += "uXXXX".len(),
+            (Syntax::Json, [b'\\', ..]) => at += 1,
+            (Syntax::Json | Syntax::Text, _) => {}
+        }
     }
     if copied == 0 {
         return Cow::Borrowed(line);
@@ -74,11 +100,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn json_stays_json() {
+        let id = 17_047_577_487_994_770_569_u64;
+        let names = HashMap::from([(id, "alpha".to_owned())]);
+        let text = |node: &str| format!("a \" {node} \\\n{node}\u{1}{node}");
+        let line = serde_json::json!({ "a": text(&id.to_string()), "peer": id }).to_string();
+        let named = replace(line.as_bytes(), &names, Syntax::Json);
+        let named: serde_json::Value = serde_json::from_slice(&named).expect("JSON");
+        assert_eq!(
+            named,
+            serde_json::json!({ "a": text("alpha"), "peer": "alpha" })
+        );
+    }
+
+    #[test]
     fn ids_become_names_and_everything_else_stays() {
         let id = 17_047_577_487_994_770_569;
         let names = HashMap::from([(id, "n2".to_owned())]);
         let named = |line: &str| {
-            let named = replace(line.as_bytes(), &names).into_owned();
+            let named = replace(line.as_bytes(), &names, Syntax::Text).into_owned();
             String::from_utf8(named).expect("text stays text")
         };
         assert_eq!(

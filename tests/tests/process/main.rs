@@ -34,6 +34,7 @@ mod live_data;
 mod lock_storm;
 mod lock_terminal;
 mod locks;
+mod log_lines;
 mod majority_lost;
 mod member;
 mod metrics;
