@@ -112,6 +112,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Cas(args) => cas::run(args, &session()?).await,
         Verb::Incr(args) => incr::run(args, &session()?).await,
         Verb::Txn(args) if args.explain => txn::explain(&args, &Printer::new(global)),
+        Verb::Txn(args) if args.each => txn::each::run(&args, &session()?).await,
         Verb::Txn(args) => txn::run(args, &session()?).await,
         Verb::Watch(args) => watch::run(args, &session()?).await,
         Verb::History { key } => watch::history(key, &session()?).await,

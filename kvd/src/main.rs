@@ -7,14 +7,13 @@ mod logging;
 mod manual;
 mod program;
 mod service;
+mod wal;
 
-use std::io::{BufWriter, ErrorKind, Write as _};
+use std::io::{ErrorKind, Write as _};
 
-use kvd::cli::{ConfigVerb, RunArgs, Verb, WalDir, WalVerb};
+use kvd::cli::{ConfigVerb, RunArgs, Verb};
 use kvd::config::{Config, ConfigError, Loaded, Sources};
 use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
-use kvd::recover::RecoverError;
-use raft_log::print::{PrintError, What};
 use tracing::Level;
 
 use crate::logging::Logging;
@@ -77,7 +76,7 @@ fn run(program: Program, logging: &Logging) -> Result<Ended, Failure> {
         Verb::Join(args) if program.is_token => kvd::join::run_with_token(&args)?,
         Verb::Join(args) => kvd::join::run(&args)?,
         Verb::Config(args) => config(args.verb, logging)?,
-        Verb::Wal(args) => wal(args.verb)?,
+        Verb::Wal(args) => wal::run(args.verb, program.dump_format)?,
         Verb::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
     }
     Ok(Ended::Stopped)
@@ -124,30 +123,6 @@ fn load(sources: &Sources, logging: &Logging) -> Result<Loaded, Failure> {
 fn explain(error: &ConfigError, logging: &Logging) -> Failure {
     logging.say(Level::ERROR, &error.render(logging.has_colour()));
     Failure::from(error)
-}
-
-fn wal(verb: WalVerb) -> Result<(), Failure> {
-    let (WalDir { dir }, what) = match verb {
-        WalVerb::Inspect(dir) => (dir, What::Inspect),
-        WalVerb::Verify(dir) => (dir, What::Verify),
-        WalVerb::Dump { dir, from, to } => (dir, What::Dump { from, to }),
-    };
-    let log = kvd::data_dir::log_dir(&dir);
-    let dir = if log.is_dir() { log } else { dir };
-    let out = std::io::stdout().lock();
-    raft_log::print::print(&dir, what, &mut BufWriter::new(out)).map_err(failure_of)
-}
-
-fn failure_of(error: PrintError) -> Failure {
-    match error {
-        PrintError::Open(error) => error.into(),
-        PrintError::Read(error) => RecoverError::Read(error).into(),
-        PrintError::Output(error) if error.kind() == ErrorKind::BrokenPipe => {
-            std::process::exit(OUTPUT_CLOSED)
-        }
-        PrintError::Output(error) => Failure::new(ExitCode::StorageIo, format!("output: {error}")),
-        error @ (PrintError::Damaged { .. } | _) => Failure::new(ExitCode::DataDamaged, error),
-    }
 }
 
 fn config(verb: ConfigVerb, logging: &Logging) -> Result<(), Failure> {

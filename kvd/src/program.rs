@@ -21,10 +21,22 @@ pub(crate) struct Program {
     pub(crate) wait_for_data: Duration,
     /// `kvd join --token`: the argument is a token, and not the name of a file.
     pub(crate) is_token: bool,
+    /// `kvd wal dump --output`.
+    pub(crate) dump_format: DumpFormat,
     /// As in [`Cli`].
     pub(crate) log: Option<String>,
     /// As in [`Cli`].
     pub(crate) log_format: LogFormat,
+}
+
+/// The format of `kvd wal dump`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum DumpFormat {
+    /// One JSON object for each entry.
+    #[default]
+    Json,
+    /// The writes that took effect, one transaction a line, for kvctl txn --each.
+    Txn,
 }
 
 /// A command of `kvd`.
@@ -75,7 +87,17 @@ impl Program {
             .long("token")
             .action(clap::ArgAction::SetTrue)
             .help("BUNDLE is a token from `kvctl token create`; `-` reads it from standard input");
+        let output = Arg::new("output")
+            .short('o')
+            .long("output")
+            .value_name("FORMAT")
+            .value_parser(clap::value_parser!(DumpFormat))
+            .default_value("json")
+            .help("Format of the entries");
         let command = command
+            .mut_subcommand("wal", |wal| {
+                wal.mut_subcommand("dump", |dump| dump.arg(output))
+            })
             .mut_subcommand("run", |run| run.arg(wait))
             .mut_subcommand("join", |join| join.arg(token));
         command.mut_subcommand("demo", |demo| {
@@ -96,7 +118,11 @@ impl Program {
         let run = matches.subcommand_matches("run");
         let wait_for_data = run.and_then(|run| run.get_one("wait_for_data").copied());
         let join = matches.subcommand_matches("join");
+        let wal = matches.subcommand_matches("wal");
+        let dump = wal.and_then(|wal| wal.subcommand_matches("dump"));
+        let dump_format = dump.and_then(|dump| dump.get_one("output").copied());
         Program {
+            dump_format: dump_format.unwrap_or_default(),
             command: AnyVerb::from_arg_matches(&matches).unwrap_or_else(fail),
             conditions,
             wait_for_data: wait_for_data.unwrap_or_default(),

@@ -19,6 +19,9 @@ use crate::wal::{Depth, FaultyEntry, Inspection, SegmentInfo, Tail, inspect};
 /// Entries are read in pieces of this size.
 const READ_BYTES: u64 = 1 << 20;
 
+/// Returns further fields of an entry, as names and texts.
+pub type Describe = fn(&StoredEntry) -> Vec<(&'static str, String)>;
+
 /// What to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
@@ -80,20 +83,38 @@ impl PrintError {
 /// # Errors
 /// [`PrintError`]; after [`PrintError::Damaged`] everything was printed.
 pub fn print(dir: &Path, what: What, out: &mut impl Write) -> Result<(), PrintError> {
-    match print_all(dir, what, out) {
+    print_with(dir, what, out, |_| Vec::new())
+}
+
+/// As [`print()`], with further fields for each entry: a program knows what its payloads mean.
+///
+/// # Errors
+/// As for [`print()`].
+pub fn print_with(
+    dir: &Path,
+    what: What,
+    out: &mut impl Write,
+    describe: Describe,
+) -> Result<(), PrintError> {
+    match print_all(dir, what, out, describe) {
         Err(PrintError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         result => result,
     }
 }
 
-fn print_all(dir: &Path, what: What, out: &mut impl Write) -> Result<(), PrintError> {
+fn print_all(
+    dir: &Path,
+    what: What,
+    out: &mut impl Write,
+    describe: Describe,
+) -> Result<(), PrintError> {
     let depth = match what {
         What::Inspect | What::Dump { .. } => Depth::Headers,
         What::Verify => Depth::Records,
     };
     let found = inspect(&OsFs, dir, depth)?;
     if let What::Dump { from, to } = what {
-        print_entries(&found, from, to, out)?;
+        print_entries(&found, from, to, out, describe)?;
         out.flush()?;
         return Ok(());
     }
@@ -120,6 +141,7 @@ fn print_entries(
     from: u64,
     to: u64,
     out: &mut impl Write,
+    describe: Describe,
 ) -> Result<(), PrintError> {
     let reader = found.reader();
     let mut next = from.max(reader.first_index());
@@ -129,7 +151,7 @@ fn print_entries(
         match reader.entries(next..end, READ_BYTES) {
             Ok(entries) => {
                 for entry in &entries {
-                    writeln!(out, "{}", entry_line(entry))?;
+                    writeln!(out, "{}", entry_line(entry, describe))?;
                 }
                 next += entries.len() as u64;
             }
@@ -211,13 +233,15 @@ fn damage_line(index: u64, kind: Option<u8>, corruption: &Corruption) -> String 
         .end()
 }
 
-fn entry_line(entry: &StoredEntry) -> String {
+fn entry_line(entry: &StoredEntry, describe: Describe) -> String {
     let line = Line::new("entry")
         .number("index", entry.index)
         .number("term", entry.term)
         .number("kind", u64::from(entry.kind))
         .number("bytes", entry.payload.len() as u64)
         .text("crc", &format!("{:08x}", entry.payload_crc));
+    let fields = describe(entry).into_iter();
+    let line = fields.fold(line, |line, (name, text)| line.text(name, &text));
     let line = match std::str::from_utf8(&entry.payload) {
         Ok(text) => line.text("text", text),
         Err(_) => {
@@ -324,6 +348,6 @@ mod tests {
             payload_crc: 0xab,
         };
         let line = r#"{"what":"entry","index":7,"term":2,"kind":1,"bytes":3,"crc":"000000ab","hex":"ff007a"}"#;
-        assert_eq!(entry_line(&entry), line);
+        assert_eq!(entry_line(&entry, |_| Vec::new()), line);
     }
 }

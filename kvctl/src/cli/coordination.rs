@@ -147,6 +147,9 @@ pub(crate) struct TxnArgs {
     /// The file; `-` or nothing reads standard input.
     #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) file: Option<PathBuf>,
+    /// Run each line as a transaction of its own, as `kvd wal dump -o txn` prints them.
+    #[arg(long, conflicts_with_all = ["explain", "request_id"])]
+    pub(crate) each: bool,
     /// Run nothing; print how the transaction was understood.
     #[arg(long)]
     pub(crate) explain: bool,
@@ -167,6 +170,7 @@ pub(crate) const TXN_HELP: &str = r#"One condition or step a line; # begins a co
   incr KEY [BY]
   del KEY                     del KEY*           all keys with this prefix
   get KEY                     get KEY*
+  del-range START END         get-range START END    the keys from START up to, but without, END
   del-all                     deletes all keys; del * is refused
   else
 

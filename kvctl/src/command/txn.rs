@@ -1,5 +1,7 @@
 //! `kvctl txn`: changes several keys together, if all conditions hold.
 
+pub(super) mod each;
+
 use std::io::{IsTerminal as _, Read as _};
 use std::path::Path;
 
@@ -72,6 +74,12 @@ fn cut(step: usize) -> Fault {
 }
 
 fn read(file: Option<&Path>) -> Result<Transaction, Fault> {
+    let (name, bytes) = read_text(file)?;
+    transaction::parse(&bytes).map_err(|error| malformed(format!("{name}, {error}")))
+}
+
+/// The name and the content of the input.
+fn read_text(file: Option<&Path>) -> Result<(String, Vec<u8>), Fault> {
     let file = file.filter(|file| file.as_os_str() != "-");
     let name = file.map_or("standard input".into(), |file| file.display().to_string());
     let fault = |error| Fault::usage(format!("{name}: {error}"));
@@ -86,11 +94,13 @@ fn read(file: Option<&Path>) -> Result<Transaction, Fault> {
         }
         None => drop(std::io::stdin().read_to_end(&mut bytes).map_err(fault)?),
     }
-    transaction::parse(&bytes).map_err(|error| {
-        Fault::usage(format!("{name}, {error}"))
-            .with_known("nothing was written")
-            .with_help("kvctl txn --help shows the form of a transaction")
-    })
+    Ok((name, bytes))
+}
+
+fn malformed(what: String) -> Fault {
+    Fault::usage(what)
+        .with_known("nothing was written")
+        .with_help("kvctl txn --help shows the form of a transaction")
 }
 
 /// The result of a transaction, one line for each step.

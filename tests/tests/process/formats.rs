@@ -81,6 +81,7 @@ const LINES: &[&str] = &[
     "elect boss --show",
     "txn steps",
     "txn steps --explain",
+    "txn line --each",
     "compact --max-age 1h",
     "compact --dry-run",
     "compact",
@@ -191,6 +192,7 @@ fn run_all(formats: &[&str]) -> (schema::Printed, forms::Forms) {
     assert!(missing.is_empty(), "lines for {missing:?} are missing here");
 
     std::fs::write(cluster.home().join("pairs.tsv"), "a\t1\nb/c\t2\n").expect("a file");
+    std::fs::write(cluster.home().join("line"), "put a 1\n").expect("a file");
     std::fs::write(cluster.home().join("steps"), "put a 1\nget a\n").expect("a file");
     cluster.kvctl(&["set", "fixed", "1"]).ok();
     let lease = cluster.kvctl_line("lease grant --ttl 1h").ok();

@@ -58,5 +58,6 @@ mod token;
 mod transactions;
 mod transfer;
 mod version;
+mod wal_dump;
 mod watch_clients;
 mod watchers;

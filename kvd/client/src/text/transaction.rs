@@ -149,6 +149,11 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
             range: KeyRange::Prefix(Bytes::new()),
             want_previous: false,
         },
+        [start, end] if verb.is("del-range") => Op::Delete {
+            range: between(start, end),
+            want_previous: false,
+        },
+        [start, end] if verb.is("get-range") => Op::Range(RangeQuery::new(between(start, end))),
         [key] if verb.is("del") => Op::Delete {
             range: range(key),
             want_previous: false,
@@ -174,6 +179,13 @@ fn range(key: &Word) -> KeyRange {
     match key.prefix() {
         Some(prefix) => KeyRange::Prefix(Bytes::copy_from_slice(prefix)),
         None => KeyRange::Key(bytes(key)),
+    }
+}
+
+fn between(start: &Word, end: &Word) -> KeyRange {
+    KeyRange::Between {
+        start: bytes(start),
+        end: bytes(end),
     }
 }
 
@@ -230,21 +242,24 @@ fn condition_text(condition: &Condition) -> String {
 }
 
 fn step_line(step: &Step) -> String {
-    let ranged = |range: &KeyRange| match range {
-        KeyRange::Prefix(prefix) if prefix.is_empty() => "*".to_owned(),
-        KeyRange::Prefix(prefix) => format!("{}*", words::join(prefix)),
-        KeyRange::Key(key) => words::join(key),
-        KeyRange::All => "*".to_owned(),
-        KeyRange::Between { .. } => format!("{range:?}"),
+    let ranged = |verb: &str, range: &KeyRange| match range {
+        KeyRange::Prefix(prefix) if !prefix.is_empty() => {
+            format!("{verb} {}*", words::join(prefix))
+        }
+        KeyRange::Prefix(_) | KeyRange::All if verb == "del" => "del-all".to_owned(),
+        KeyRange::Prefix(_) | KeyRange::All => format!("{verb} *"),
+        KeyRange::Key(key) => format!("{verb} {}", words::join(key)),
+        KeyRange::Between { start, end } => {
+            format!("{verb}-range {} {}", words::join(start), words::join(end))
+        }
     };
     let text = match step {
         Step::Op(op) => match op {
             Op::Put { key, value, .. } => {
                 format!("put {} {}", words::join(key), words::join(value))
             }
-            Op::Delete { range, .. } if ranged(range) == "*" => "del-all".to_owned(),
-            Op::Delete { range, .. } => format!("del {}", ranged(range)),
-            Op::Range(query) => format!("get {}", ranged(&query.range)),
+            Op::Delete { range, .. } => ranged("del", range),
+            Op::Range(query) => ranged("get", &query.range),
             Op::Increment { key, by } => format!("incr {} {by}", words::join(key)),
         },
         Step::PutLeased {
@@ -381,6 +396,12 @@ mod tests {
             let error = parse(text.as_bytes()).unwrap_err();
             assert_eq!(error.line, line, "{text:?}: {}", error.why);
         }
+    }
+
+    #[test]
+    fn ranges_read_back() {
+        let text = "del-range a \"b c\"\nget-range a b\ndel-all\nget *";
+        assert_eq!(explain(&parse(text.as_bytes()).unwrap()), text);
     }
 
     #[test]
