@@ -174,7 +174,6 @@ fn members_that_the_survivor_never_knew_are_refused() {
     // n1 learns of them only from the members that it knows.
     let dir = cluster.nodes[N1].dir.clone();
     let plan = recover(&cluster, "plan", &[&dir], &[]).ok();
-    assert!(plan.contains("n5            answers"), "{plan}");
     for name in ["n2", "n3"] {
         wait_for("the removal", PATIENCE, || {
             let words = ["member", "remove", name, "--confirm", name];
@@ -196,5 +195,6 @@ fn members_that_the_survivor_never_knew_are_refused() {
         assert_eq!(status.code(), Some(76), "{}", node.log_tail());
         assert_shut_out(node);
     }
+    assert!(plan.contains("n5            answers"), "{plan}");
     type_section(&mut cluster, "A lost server comes back");
 }
