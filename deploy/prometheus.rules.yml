@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in less than 30 days"
           description: "Run `kvctl cert renew` where ca.key is. The cluster keeps serving."
+      - alert: KvdBackupOld
+        expr: time() - kvd_backup_last_success_timestamp_seconds > 2 * kvd_backup_interval_seconds + 120 and kvd_backup_interval_seconds > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+          description: "Run `kvctl status`: it says why the backup or its hook fails. Backups that wait for the hook are kept, and fill their disk."
       - alert: KvdTwoVersions
         expr: count(count by (version) (kvd_build_info)) > 1
         for: 1d

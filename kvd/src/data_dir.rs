@@ -7,6 +7,7 @@
 //!  snapshots/   snapshots, and the quarantine mark of a diverged replica
 //!  addresses    where peers were last reached, if not at their addresses in the member table
 //!  freshness    when the node last had every acknowledged write
+//!  backups.json which scheduled backups wait for their hook, and why the last one failed
 //!  refusals     why members were refused, for `status`
 //! ```
 
@@ -24,6 +25,8 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const ADDRESSES: &str = "addresses";
 /// When the node last had every acknowledged write.
 pub(crate) const FRESHNESS: &str = "freshness";
+/// The record of the scheduled backups.
+pub(crate) const BACKUPS: &str = "backups.json";
 /// Why members were refused.
 pub(crate) const REFUSALS: &str = "refusals";
 

@@ -1,65 +1,112 @@
-//! Names of scheduled backups, and what follows from them: when the next backup is due, and which
-//! ones are surplus.
+//! Names of scheduled backups, and which backups of a series are surplus.
 
+use std::cmp::Reverse;
 use std::time::{Duration, SystemTime};
+
+use raft_net::ClusterId;
 
 /// File extension of all backups.
 const ENDING: &str = ".kvdbackup";
 
 /// The backups that one node makes of its cluster, such as
-/// `prod-n1-2026-12-18T04-55-00Z.kvdbackup`.
+/// `prod-n1-2026-12-18T04-55-00Z-c0ffee42.kvdbackup`.
+///
+/// Earlier releases wrote no id into the name, and a restored cluster keeps the names of its
+/// original. So only the content of a file tells whose it is.
 #[derive(Debug, Clone)]
-pub(crate) struct Series {
+pub(super) struct Series {
+    pub(super) cluster: ClusterId,
     prefix: String,
+    suffix: String,
+}
+
+/// A backup of a series.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Backup {
+    pub(super) name: String,
+    /// The time in its name, from a clock that may have been wrong.
+    pub(super) made: SystemTime,
+    /// The last log entry that it includes.
+    pub(super) index: u64,
 }
 
 impl Series {
-    pub(crate) fn new(cluster: &str, node: &str) -> Series {
+    pub(super) fn new(cluster: ClusterId, cluster_name: &str, node: &str) -> Series {
         Series {
-            prefix: format!("{cluster}-{node}-"),
+            cluster,
+            prefix: format!("{cluster_name}-{node}-"),
+            suffix: format!("-{cluster}"),
         }
     }
 
-    /// The name of a backup made at this time.
-    pub(crate) fn name(&self, now: SystemTime) -> String {
-        let time = humantime::format_rfc3339_seconds(now).to_string();
-        format!("{}{}{ENDING}", self.prefix, time.replace(':', "-"))
+    /// The name of a backup made at this time. A clock that was set back repeats its times, so a
+    /// name that is taken gives way to that of the next second.
+    pub(super) fn name(&self, mut now: SystemTime, taken: &[String]) -> String {
+        loop {
+            let time = humantime::format_rfc3339_seconds(now).to_string();
+            let time = time.replace(':', "-");
+            let name = format!("{}{time}{}{ENDING}", self.prefix, self.suffix);
+            if !taken.contains(&name) {
+                return name;
+            }
+            now += Duration::from_secs(1);
+        }
     }
 
-    /// When the backup of this name was made; `None` if the file does not belong to this series.
-    fn made(&self, name: &str) -> Option<SystemTime> {
+    /// The time in a name; `None` if a backup of this series cannot have that name.
+    pub(super) fn made(&self, name: &str) -> Option<SystemTime> {
         let time = name.strip_prefix(&self.prefix)?.strip_suffix(ENDING)?;
+        let time = time.strip_suffix(&self.suffix).unwrap_or(time);
         let (date, clock) = time.split_once('T')?;
         let time = format!("{date}T{}", clock.replace('-', ":"));
         humantime::parse_rfc3339(&time).ok()
     }
 
-    /// Time until the next backup. It depends only on the files, so a restart neither skips a
-    /// backup nor makes an extra one.
-    pub(crate) fn wait(&self, names: &[String], every: Duration, now: SystemTime) -> Duration {
-        let newest = names.iter().filter_map(|name| self.made(name)).max();
-        let age = newest.map(|newest| now.duration_since(newest).unwrap_or_default());
-        age.map_or(Duration::ZERO, |age| every.saturating_sub(age))
+    /// Whether a name has the id of this cluster.
+    pub(super) fn has_id(&self, name: &str) -> bool {
+        let stem = name.strip_suffix(ENDING);
+        stem.is_some_and(|stem| stem.ends_with(&self.suffix))
     }
 
-    /// Whether this is an unfinished backup of a node that was killed: `NAME.PROCESS.tmp`.
-    pub(crate) fn is_unfinished(&self, name: &str) -> bool {
-        let name = name.strip_suffix(".tmp");
-        let name = name.and_then(|name| name.rsplit_once('.'));
-        name.is_some_and(|(name, _)| self.made(name).is_some())
+    /// For `NAME.PROCESS.tmp`, which a killed node leaves, the name that the backup was to get.
+    pub(super) fn unfinished<'a>(&self, name: &'a str) -> Option<&'a str> {
+        let (name, _process) = name.strip_suffix(".tmp")?.rsplit_once('.')?;
+        self.made(name).map(|_| name)
     }
+}
 
-    /// All backups of this series but the newest `keep`.
-    pub(crate) fn surplus(&self, names: Vec<String>, keep: usize) -> Vec<String> {
-        let mut own: Vec<(SystemTime, String)> = names
-            .into_iter()
-            .filter_map(|name| Some((self.made(&name)?, name)))
-            .collect();
-        own.sort();
-        let surplus = own.len().saturating_sub(keep);
-        own.truncate(surplus);
-        own.into_iter().map(|(_, name)| name).collect()
-    }
+/// The names of those `good` backups that are older than the newest `keep` intervals need. `last`
+/// is the backup that was made last, whether it is good or not.
+///
+/// Backups that are closer together than `every` count as one, so extra backups never shorten the
+/// history.
+pub(super) fn surplus(
+    mut good: Vec<&Backup>,
+    last: &Backup,
+    every: Duration,
+    keep: usize,
+) -> Vec<String> {
+    // A backup that seems newer than the last one has its time from another clock, or its index
+    // from a history that was given up. It was made before all that seem older.
+    let is_ahead = |backup: &Backup| backup.made > last.made || backup.index > last.index;
+    good.sort_by_key(|backup| Reverse((!is_ahead(backup), backup.index, backup.made)));
+    // Names have whole seconds, and a backup begins a little late.
+    let gap_min = every - every / 10;
+    let mut counted: Vec<SystemTime> = Vec::new();
+    let older = good.into_iter().skip_while(|backup| {
+        let is_needed = counted.len() < keep;
+        let is_apart = |newer: &SystemTime| distance(*newer, backup.made) >= gap_min;
+        if counted.last().is_none_or(is_apart) {
+            counted.push(backup.made);
+        }
+        is_needed
+    });
+    older.map(|backup| backup.name.clone()).collect()
+}
+
+fn distance(one: SystemTime, other: SystemTime) -> Duration {
+    let since = one.duration_since(other);
+    since.unwrap_or_else(|before| before.duration())
 }
 
 #[cfg(test)]
@@ -69,30 +116,58 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     #[test]
-    fn newest_ones_are_kept_and_files_of_others_are_left_alone() {
-        let series = Series::new("prod", "n1");
-        let begin = SystemTime::UNIX_EPOCH + 500_000 * HOUR;
-        let name = |hours| series.name(begin + hours * HOUR);
-        assert_eq!(name(0), "prod-n1-2027-01-15T08-00-00Z.kvdbackup");
-        let others = [
+    fn names_of_this_release_and_of_earlier_ones_are_read() {
+        let series = Series::new(ClusterId(0xc0ff_ee42), "prod", "n1");
+        let time = SystemTime::UNIX_EPOCH + 500_000 * HOUR;
+        let name = series.name(time, &[]);
+        assert_eq!(name, "prod-n1-2027-01-15T08-00-00Z-c0ffee42.kvdbackup");
+        let released = "prod-n1-2027-01-15T08-00-00Z.kvdbackup";
+        assert_eq!([&name, released].map(|it| series.made(it)), [Some(time); 2]);
+        assert_eq!([&name, released].map(|it| series.has_id(it)), [true, false]);
+        for other in [
             "prod-n12-2020-01-15T08-00-00Z.kvdbackup",
+            "prod-n1-2027-01-15T08-00-00Z-0badcafe.kvdbackup",
             "prod-n1-x.kvdbackup",
             "notes",
-        ];
-        let others = others.map(str::to_owned);
-        let names: Vec<String> = [name(2), name(0), name(1)]
-            .into_iter()
-            .chain(others)
-            .collect();
-        assert_eq!(series.surplus(names.clone(), 2), [name(0)]);
-        assert_eq!(series.surplus(names.clone(), 3), [""; 0]);
-        let wait = |hours| series.wait(&names, 5 * HOUR, begin + hours * HOUR);
-        assert_eq!(
-            (wait(3), wait(7), wait(9)),
-            (4 * HOUR, Duration::ZERO, Duration::ZERO)
-        );
-        assert_eq!(series.wait(&[], HOUR, begin), Duration::ZERO);
-        assert!(series.is_unfinished(&format!("{}.17.tmp", name(0))));
-        assert!(!series.is_unfinished(&name(0)));
+        ] {
+            assert_eq!(series.made(other), None, "{other}");
+            assert_eq!(series.unfinished(&format!("{other}.17.tmp")), None);
+        }
+        assert_eq!(series.unfinished(&format!("{name}.17.tmp")), Some(&*name));
+        assert_eq!(series.unfinished(&name), None);
+        let next = series.name(time, &[name]);
+        assert_eq!(series.made(&next), Some(time + Duration::from_secs(1)));
+    }
+
+    /// Backups by their minute and index; the last one was made last.
+    fn surplus_of(made: &[(u32, u64)], keep: usize) -> Vec<String> {
+        let backup = |&(minute, index): &(u32, u64)| Backup {
+            name: minute.to_string(),
+            made: SystemTime::UNIX_EPOCH + minute * HOUR / 60,
+            index,
+        };
+        let all: Vec<Backup> = made.iter().map(backup).collect();
+        surplus(all.iter().collect(), &all[all.len() - 1], HOUR, keep)
+    }
+
+    #[test]
+    fn backups_within_one_interval_count_as_one() {
+        let burst = [(0, 1), (60, 2), (120, 3), (178, 4), (179, 5), (180, 6)];
+        assert_eq!(surplus_of(&burst, 3), ["0"]);
+        assert_eq!(surplus_of(&burst, 4), [""; 0]);
+    }
+
+    #[test]
+    fn last_backup_stays_although_others_seem_newer() {
+        let clock_was_ahead = [(9000, 7), (9060, 7), (0, 7)];
+        assert_eq!(surplus_of(&clock_was_ahead, 2), ["9000"]);
+        let history_was_given_up = [(0, 9000), (60, 9001), (120, 7)];
+        assert_eq!(surplus_of(&history_was_given_up, 1), ["60", "0"]);
+    }
+
+    #[test]
+    fn index_orders_backups_that_a_late_clock_has_named() {
+        let late = [(9000, 1), (0, 2), (9120, 3)];
+        assert_eq!(surplus_of(&late, 2), ["9000"]);
     }
 }

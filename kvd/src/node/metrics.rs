@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_api::status::{NodeRole, NodeStatus};
 use prometheus_client::collector::Collector;
@@ -15,6 +16,7 @@ use prometheus_client::registry::{Registry, Unit};
 use raft_net::PeerStats;
 
 use super::process::ProcessFacts;
+use super::scheduled_backups::BackupState;
 use super::tally::{OPS, RESULTS, Sums};
 use crate::driver::{Durations, WriteTimes};
 
@@ -39,6 +41,7 @@ struct Counted {
     /// At the last count, at most about a second ago.
     proposals: u64,
     segments: u64,
+    backups: BackupState,
 }
 
 /// The link to another member.
@@ -72,6 +75,10 @@ impl Metrics {
             counted.sums.merge(sums);
             (counted.proposals, counted.segments) = (proposals, segments);
         });
+    }
+
+    pub(super) fn note_backups(&self, state: BackupState) {
+        self.change(|counted| counted.backups = state);
     }
 
     fn change(&self, change: impl FnOnce(&mut Counted)) {
@@ -122,6 +129,7 @@ impl Collector for Scrape {
         self.encode_writes(encoder)?;
         self.encode_requests(encoder)?;
         self.encode_peers(encoder)?;
+        encode_backups(&self.counted.backups, encoder)?;
         match &self.process {
             Some(process) => encode_process(process, encoder),
             None => Ok(()),
@@ -219,7 +227,7 @@ impl Scrape {
             free,
         )?;
         if let Ok(expires) = humantime::parse_rfc3339(&self.status.certificate_expires)
-            && let Ok(since) = expires.duration_since(std::time::UNIX_EPOCH)
+            && let Ok(since) = expires.duration_since(UNIX_EPOCH)
         {
             let help = "When the node's certificate ends, since 1970";
             let name = "kvd_tls_cert_expiry_timestamp";
@@ -337,6 +345,41 @@ impl Scrape {
         }
         Ok(())
     }
+}
+
+fn encode_backups(backups: &BackupState, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let since_1970 = |made: SystemTime| made.duration_since(UNIX_EPOCH).ok();
+    let last_good = backups.last_good.and_then(since_1970).unwrap_or_default();
+    let seconds = Some(&Unit::Seconds);
+    for (name, help, unit, value) in [
+        (
+            "kvd_backup_last_success_timestamp",
+            "When the last good scheduled backup was made, since 1970; 0 if there is none",
+            seconds,
+            last_good.as_secs(),
+        ),
+        (
+            "kvd_backup_interval",
+            "Time between two scheduled backups; 0 if the node takes none",
+            seconds,
+            backups.every.as_secs(),
+        ),
+        (
+            "kvd_backup_failed",
+            "1 from a failed backup or hook until a backup succeeds",
+            None,
+            u64::from(backups.failure.is_some()),
+        ),
+        (
+            "kvd_backup_waiting",
+            "Backups whose hook has not succeeded yet",
+            None,
+            backups.waiting as u64,
+        ),
+    ] {
+        gauge(encoder, name, help, unit, value)?;
+    }
+    Ok(())
 }
 
 fn encode_process(process: &ProcessFacts, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

@@ -95,11 +95,14 @@ impl Shell {
             .limit_coordination(config.watchers, config.leases);
         self.endpoint
             .limit_clients(config.limits.clients, config.limits.clients_per_identity);
-        if self.scheduled.as_ref().map(ScheduledBackups::config) != config.backup.as_ref() {
-            let started = ScheduledBackups::start(config, self.controls.clone());
-            self.driver
-                .note_backup_failure(started.as_ref().err().map(ToString::to_string));
-            self.scheduled = started.unwrap_or_default();
+        match &self.scheduled {
+            Some(scheduled) => scheduled.configure(config),
+            None => {
+                let started = ScheduledBackups::start(config, self.controls.clone());
+                self.driver
+                    .note_backup_failure(started.as_ref().err().map(ToString::to_string));
+                self.scheduled = started.unwrap_or_default();
+            }
         }
     }
 }

@@ -320,6 +320,9 @@ impl Shell {
 
     async fn run(mut self, mut inputs: Inputs) -> Result<(), Failure> {
         let end = self.serve(&mut inputs).await;
+        if let Some(scheduled) = self.scheduled.take() {
+            scheduled.stop().await;
+        }
         if let Err(failure) = &end
             && failure.code == ExitCode::NoIdentity
         {
@@ -457,12 +460,13 @@ impl Shell {
             self.refusals.note(&outsiders.refused);
             self.driver.note_outsiders(outsiders);
             self.driver.note_line(self.line());
-            if let Some(failed) = self
+            if let Some(state) = self
                 .scheduled
                 .as_mut()
-                .and_then(ScheduledBackups::changed_result)
+                .and_then(ScheduledBackups::changed_state)
             {
-                self.driver.note_backup_failure(failed);
+                self.driver.note_backup_failure(state.failure.clone());
+                self.metrics.note_backups(state);
             }
         }
         self.driver.handle(Event::Tick);

@@ -1,6 +1,7 @@
 //! Tests backups of a running cluster, and new clusters that are restored from them.
 
 mod bad;
+mod hooks;
 mod page;
 mod scheduled;
 

@@ -6,7 +6,7 @@ use kvd_tests::{Cluster, eventually};
 use serde_json::Value;
 
 /// The value of a metric, by its name and labels.
-fn value(text: &str, metric: &str) -> Option<f64> {
+pub(crate) fn value(text: &str, metric: &str) -> Option<f64> {
     let line = text
         .lines()
         .find_map(|line| line.strip_prefix(metric)?.strip_prefix(' '));

@@ -1,5 +1,6 @@
 //! Tests full disks, of one node and of a majority.
 
+mod backups;
 mod disks;
 
 use std::time::Duration;

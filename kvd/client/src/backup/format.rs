@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use kvd_store::snapshot::{SnapshotError, SnapshotScan, SnapshotSummary};
+use kvd_store::snapshot::{SnapshotError, SnapshotHeader, SnapshotScan, SnapshotSummary};
 
 /// The first bytes of every backup.
 const MAGIC: [u8; 8] = *b"KVDBACK\0";
@@ -223,6 +223,12 @@ impl BackupScan {
         let state = self.front.push(bytes)?;
         let pushed = self.snapshot.push(state);
         pushed.map_err(|error| self.front.snapshot_error(error))
+    }
+
+    /// The header of the snapshot, with the id of the cluster, once it has been read.
+    #[must_use]
+    pub fn snapshot_header(&self) -> Option<&SnapshotHeader> {
+        self.snapshot.header()
     }
 
     /// The number of keys that were read so far, and the total once the header has been read.

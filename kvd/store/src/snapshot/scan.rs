@@ -58,6 +58,12 @@ impl SnapshotScan {
         blocks.push(bytes, |block| counts.take(block))
     }
 
+    /// The header, once it has been read.
+    #[must_use]
+    pub fn header(&self) -> Option<&SnapshotHeader> {
+        self.counts.header.as_ref()
+    }
+
     /// The number of keys that were read so far.
     #[must_use]
     pub fn keys(&self) -> u64 {
