@@ -62,7 +62,7 @@ fn run(cli: Cli, printer: &Printer, memory: &Memory) -> Result<ExitCode, Fault> 
         .enable_all()
         .build()
         .map_err(|error| internal("the runtime", error))?;
-    let answer = runtime.block_on(command::run(cli, memory));
+    let answer = runtime.block_on(signals::end_as_process_1(command::run(cli, memory)));
     // Does not wait for a name lookup that is still running.
     runtime.shutdown_background();
     let answer = answer?;

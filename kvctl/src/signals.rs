@@ -10,6 +10,7 @@ use nix::errno::Errno;
 use nix::libc::SI_KERNEL;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::exit::ExitCode;
@@ -41,7 +42,7 @@ impl Signals {
     /// Must be called before the program has a second thread, as it has after a name lookup: only
     /// later threads inherit that the signals are blocked.
     pub(crate) fn listen() -> Result<Signals, Fault> {
-        Signals::open().map_err(|error| Fault::new(ExitCode::Internal, format!("signals: {error}")))
+        Signals::open().map_err(failed)
     }
 
     fn open() -> io::Result<Signals> {
@@ -81,6 +82,26 @@ impl Received {
     pub(crate) fn exit_code(self) -> ExitCode {
         ExitCode::Command(128 + self.number)
     }
+}
+
+/// Runs a command that TERM ends even in process 1, as in a container: that process gets no signal
+/// for which it has no handler. The handler never runs for a command that has [`Signals`].
+pub(crate) async fn end_as_process_1<T>(
+    command: impl Future<Output = Result<T, Fault>>,
+) -> Result<T, Fault> {
+    if !rustix::process::getpid().is_init() {
+        return command.await;
+    }
+    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+    let code = ExitCode::Command(128 + Signal::SIGTERM as u8);
+    tokio::select! {
+        done = command => done,
+        _ = terminate.recv() => Err(Fault::new(code, "terminated")),
+    }
+}
+
+fn failed(error: io::Error) -> Fault {
+    Fault::new(ExitCode::Internal, format!("signals: {error}"))
 }
 
 /// Reads signals until nobody wants them.

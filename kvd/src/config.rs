@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_net::ClusterId;
+use raft_net::{Access, ClusterId};
 
 pub use problem::{ConfigError, Invalid, Origin, Problem};
 pub use show::default_file;
@@ -34,6 +34,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// This node on this machine.
     pub node: NodeConfig,
+    /// `node.access`: who may have access to the data directory and to the key.
+    pub access: Access,
     /// Certificates.
     pub tls: TlsConfig,
     /// Times of the protocol.
@@ -168,7 +170,7 @@ pub struct BackupConfig {
     pub dir: PathBuf,
     /// Time between two backups.
     pub every: Duration,
-    /// Number of backups of this node that are kept.
+    /// Number of good backups of this node that are kept.
     pub keep: usize,
     /// Program that is run after each backup.
     pub hook: Option<PathBuf>,

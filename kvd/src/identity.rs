@@ -19,7 +19,7 @@ use std::time::Duration;
 use kvd_api::DecodeError;
 use kvd_api::protocol::MemberAddress;
 use raft_log::{Binding, Fs, IoFault, MirroredFile, MirroredFileError, OpenError, Report};
-use raft_net::ClusterId;
+use raft_net::{Access, ClusterId};
 
 use self::record::{KnownMembers, Record, decode, encode};
 use crate::data_dir::{IDENTITY, LOCK};
@@ -325,13 +325,24 @@ impl<F: Fs> NodeIdentity<F> {
         cluster: ClusterId,
         node: u64,
     ) -> Result<(NodeIdentity<F>, Option<Report>), IdentityError> {
+        NodeIdentity::open_with(fs, data, cluster, node, Access::Owner)
+    }
+
+    /// As [`NodeIdentity::open`], with another rule for the permissions of the directory.
+    pub(crate) fn open_with(
+        fs: &F,
+        data: &Path,
+        cluster: ClusterId,
+        node: u64,
+        access: Access,
+    ) -> Result<(NodeIdentity<F>, Option<Report>), IdentityError> {
         let path = data.join(IDENTITY);
         if !exists(fs, data)? {
             return Err(IdentityError::Missing {
                 dir: data.to_owned(),
             });
         }
-        check_permissions(fs, data)?;
+        check_permissions(fs, data, access)?;
         let lock = lock(fs, data)?;
         let binding = Binding {
             cluster: cluster.0,
@@ -554,9 +565,9 @@ fn lock<F: Fs>(fs: &F, data: &Path) -> Result<F::Lock, IdentityError> {
     })
 }
 
-fn check_permissions<F: Fs>(fs: &F, data: &Path) -> Result<(), IdentityError> {
+fn check_permissions<F: Fs>(fs: &F, data: &Path, access: Access) -> Result<(), IdentityError> {
     let mode = fs.permissions(data).map_err(IdentityError::io(data))?;
-    if mode & 0o077 != 0 {
+    if !access.allows(mode) {
         return Err(IdentityError::WidePermissions {
             dir: data.to_owned(),
             mode,

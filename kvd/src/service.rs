@@ -1,6 +1,7 @@
 //! Runs a node as a service: handles signals, and notifies the service manager.
 
 mod control;
+mod orphans;
 
 use std::io;
 use std::path::Path;
@@ -63,10 +64,13 @@ pub(crate) fn run(
         .build()
         .map_err(|error| Failure::new(ExitCode::CannotStart, error))?;
     let mut signals = runtime.block_on(async { Signals::catch() })?;
+    runtime
+        .block_on(async { orphans::reap_as_process_1() })
+        .map_err(|error| Failure::start("the handler of SIGCHLD", &error))?;
     raise_descriptor_limit();
     let may_start = runtime.block_on(async {
         wait_for_mount(&config.node.data, wait_for_data, &mut signals).await
-            && has_valid_certificate(&config.tls.dir, &mut signals).await
+            && has_valid_certificate(&config, &mut signals).await
     });
     if !may_start {
         return Ok(Ended::Stopped);
@@ -147,9 +151,10 @@ async fn delay_start(status: &str, signals: &mut Signals) -> bool {
 
 /// Waits until the certificate is valid: the clock of a machine may be slow after a boot. Returns
 /// false if a signal ended the wait. The start reports all other problems with certificates.
-async fn has_valid_certificate(dir: &Path, signals: &mut Signals) -> bool {
+async fn has_valid_certificate(config: &Config, signals: &mut Signals) -> bool {
+    let load = || Credentials::load_with(&config.tls.dir, config.access);
     let mut begins = None;
-    while let Err(CredentialError::NotYetValid { not_before, .. }) = Credentials::load(dir) {
+    while let Err(CredentialError::NotYetValid { not_before, .. }) = load() {
         if begins.replace(not_before) != Some(not_before) {
             let shown = |time| humantime::format_rfc3339_seconds(time).to_string();
             let (from, clock) = (shown(not_before), shown(SystemTime::now()));

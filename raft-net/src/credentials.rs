@@ -18,6 +18,29 @@ use crate::identity::{Identity, IdentityError};
 /// The names of the files that [`Credentials::load`] reads. `deny` is optional.
 pub const CREDENTIAL_FILES: [&str; 4] = ["ca.pem", "node.pem", "node.key", "deny"];
 
+/// Who may have access to a secret file or directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Access {
+    /// Only its owner.
+    #[default]
+    Owner,
+    /// Its owner and its group, as on the volumes of a container.
+    Group,
+}
+
+impl Access {
+    /// Whether these permission bits give nobody else access.
+    #[must_use]
+    pub fn allows(self, mode: u32) -> bool {
+        let closed = match self {
+            Access::Owner => 0o077,
+            Access::Group => 0o007,
+        };
+        mode & closed == 0
+    }
+}
+
 /// Why credentials cannot be used. Such errors are found when they are loaded, not at the first
 /// connection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -177,8 +200,17 @@ impl Credentials {
         certificate: &Path,
         key: &Path,
     ) -> Result<Credentials, CredentialError> {
+        Credentials::read_files(ca, certificate, key, Access::Owner)
+    }
+
+    fn read_files(
+        ca: &Path,
+        certificate: &Path,
+        key: &Path,
+        access: Access,
+    ) -> Result<Credentials, CredentialError> {
         let (ca, certificate) = (read(ca)?, read(certificate)?);
-        check_permissions(key)?;
+        check_permissions(key, access)?;
         Credentials::from_pem(&ca, &certificate, &read(key)?)
     }
 
@@ -189,8 +221,17 @@ impl Credentials {
     ///
     /// Any [`CredentialError`].
     pub fn load(dir: &Path) -> Result<Credentials, CredentialError> {
+        Credentials::load_with(dir, Access::Owner)
+    }
+
+    /// As [`Credentials::load`], with another rule for the permissions of the key file.
+    ///
+    /// # Errors
+    ///
+    /// Any [`CredentialError`].
+    pub fn load_with(dir: &Path, access: Access) -> Result<Credentials, CredentialError> {
         let [ca, certificate, key, deny] = CREDENTIAL_FILES.map(|name| dir.join(name));
-        let credentials = Credentials::load_files(&ca, &certificate, &key)?;
+        let credentials = Credentials::read_files(&ca, &certificate, &key, access)?;
         match read(&deny) {
             Ok(text) => {
                 Ok(credentials.with_deny_list(DenyList::parse(&String::from_utf8_lossy(&text))))
@@ -282,11 +323,11 @@ fn read(path: &Path) -> Result<Vec<u8>, CredentialError> {
 }
 
 #[cfg(unix)]
-fn check_permissions(key: &Path) -> Result<(), CredentialError> {
+fn check_permissions(key: &Path, access: Access) -> Result<(), CredentialError> {
     use std::os::unix::fs::PermissionsExt;
     let metadata = fs::metadata(key).map_err(|error| file_error(key, &error))?;
     match metadata.permissions().mode() & 0o7777 {
-        mode if mode & 0o077 != 0 => Err(CredentialError::WidePermissions {
+        mode if !access.allows(mode) => Err(CredentialError::WidePermissions {
             path: key.to_owned(),
             mode,
         }),
@@ -295,7 +336,7 @@ fn check_permissions(key: &Path) -> Result<(), CredentialError> {
 }
 
 #[cfg(not(unix))]
-fn check_permissions(_: &Path) -> Result<(), CredentialError> {
+fn check_permissions(_: &Path, _: Access) -> Result<(), CredentialError> {
     Ok(())
 }
 

@@ -149,7 +149,7 @@ pub mod wire;
 pub use addresses::is_port_closed;
 pub use backoff::Backoff;
 pub use client::{ClientConnection, ClientHandle, ClientStream, connect_client};
-pub use credentials::{CREDENTIAL_FILES, CredentialError, Credentials, DenyList};
+pub use credentials::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList};
 pub use endpoint::Endpoint;
 pub use error::{BindError, CloseReason, ConnectError, ReloadError, SendError, TransferError};
 pub use event::{Lane, NetEvent};

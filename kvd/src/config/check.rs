@@ -9,7 +9,7 @@ use kvd_api::lease::LEASES_MAX;
 use kvd_api::limits::CommandLimits;
 use kvd_api::names::{bracketed, check_address, check_name};
 use raft_log::{OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
-use raft_net::ClusterId;
+use raft_net::{Access, ClusterId};
 
 use super::layer::{Setting, Settings, Value};
 use super::problem::{Origin, Problem};
@@ -67,6 +67,7 @@ pub(crate) fn understand(
     };
     let cluster = reader.cluster();
     let node = reader.node();
+    let access = reader.access();
     let tls = reader.path("tls.dir").map(|dir| TlsConfig { dir });
     let raft = reader.raft();
     let log = reader.log();
@@ -82,6 +83,7 @@ pub(crate) fn understand(
     let mut config = Config {
         cluster: cluster?,
         node: node?,
+        access: access?,
         tls: tls?,
         raft: raft?,
         log: log?,
@@ -266,6 +268,14 @@ impl Reader<'_> {
             listen: listen?,
             data: data?,
             socket: socket?,
+        })
+    }
+
+    fn access(&mut self) -> Option<Access> {
+        self.parse("node.access", |text| match text {
+            "owner" => Ok(Access::Owner),
+            "group" => Ok(Access::Group),
+            _ => Err("is neither \"owner\" nor \"group\"".to_owned()),
         })
     }
 

@@ -121,7 +121,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 32] = [
+pub static KEYS: [Key; 33] = [
     required(
         "cluster",
         "id",
@@ -158,6 +158,13 @@ pub static KEYS: [Key; 32] = [
         Kind::Path,
         "/run/kvd/kvd.sock",
         "admin socket for kvctl on this machine; \"\" turns it off",
+    ),
+    key(
+        "node",
+        "access",
+        Kind::Text,
+        "owner",
+        "\"group\" accepts data and a key that their group may access, as in a container",
     ),
     key(
         "tls",
@@ -312,7 +319,7 @@ pub static KEYS: [Key; 32] = [
         "keep",
         Kind::Count,
         "7",
-        "number of backups of this node that are kept",
+        "number of good backups of this node that are kept",
     ),
     key(
         "backup",

@@ -105,10 +105,22 @@ impl From<ConfigError> for Failure {
     }
 }
 
+/// What to do about a file or directory whose `mode` is too wide.
+fn permissions_help(private: &str, mode: u32) -> String {
+    let help = format!("chmod {private} it, and check who may have read it");
+    match raft_net::Access::Group.allows(mode) {
+        true => {
+            format!("{help}; or set node.access = \"group\" if its group is meant to have access")
+        }
+        false => help,
+    }
+}
+
 impl From<CredentialError> for Failure {
     fn from(error: CredentialError) -> Self {
-        if let CredentialError::WidePermissions { path, .. } = &error {
-            return Failure::new(ExitCode::Permissions, &error).in_file(path);
+        if let CredentialError::WidePermissions { path, mode } = &error {
+            let failure = Failure::new(ExitCode::Permissions, &error).in_file(path);
+            return failure.with_help(permissions_help("600", *mode));
         }
         let failure = Failure::new(ExitCode::Configuration, &error);
         if let CredentialError::Expired { .. } = &error {
@@ -202,9 +214,9 @@ impl From<IdentityError> for Failure {
                 .with_help("a new node needs a new bundle, and an empty directory"),
             IdentityError::InUse { ref dir } => plain(ExitCode::DirectoryInUse).in_file(dir),
             IdentityError::Foreign { ref file, .. } => plain(ExitCode::NoIdentity).in_file(file),
-            IdentityError::WidePermissions { ref dir, .. } => plain(ExitCode::Permissions)
+            IdentityError::WidePermissions { ref dir, mode } => plain(ExitCode::Permissions)
                 .in_file(dir)
-                .with_help("chmod 700 it, and check who may have read it"),
+                .with_help(permissions_help("700", mode)),
             IdentityError::Record { ref file, reason } => {
                 let newer = matches!(reason, DecodeError::NewerVersion { .. });
                 let code = if newer {

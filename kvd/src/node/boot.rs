@@ -50,15 +50,20 @@ pub(super) struct Booted {
 pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failure> {
     // Taken before the files are read: files that change in between are loaded once more.
     let certificate_files = Stamp::of(&config.tls.dir);
-    let credentials = certificates::load(&config.tls.dir)?;
+    let credentials = certificates::load(&config.tls.dir, config.access)?;
     let node = check_certificate(config, credentials.identity())?;
     let cluster = config.cluster.id.0;
     let fs = OsFs;
     if let Some(kept) = lost_quorum::complete(&config.node.data)? {
         tracing::warn!(before = %kept.display(), "an interrupted recovery was completed");
     }
-    let (mut identity, report) =
-        NodeIdentity::open(&fs, &config.node.data, config.cluster.id, node)?;
+    let (mut identity, report) = NodeIdentity::open_with(
+        &fs,
+        &config.node.data,
+        config.cluster.id,
+        node,
+        config.access,
+    )?;
     if let Some(report) = report {
         tracing::warn!(%report, "identity file repaired");
     }

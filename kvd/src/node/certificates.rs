@@ -16,8 +16,8 @@ use kvd_api::control::TrustChange;
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_client::durable_file;
+use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
 use raft_net::pki::replace_certificate;
-use raft_net::{CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
@@ -89,12 +89,18 @@ pub(super) struct Certificates {
 impl Certificates {
     /// Starts the task for the certificates in `dir`; `loaded` is the state of the files that are
     /// in use already.
-    pub(super) fn keep(dir: PathBuf, loaded: Stamp, endpoint: Arc<Endpoint>) -> Certificates {
+    pub(super) fn keep(
+        dir: PathBuf,
+        access: Access,
+        loaded: Stamp,
+        endpoint: Arc<Endpoint>,
+    ) -> Certificates {
         let (orders, inbox) = mpsc::unbounded_channel();
         let (tell_unusable, unusable) = watch::channel(None);
         let keeper = Keeper {
             unusable: tell_unusable,
             dir,
+            access,
             endpoint: endpoint.clone(),
             seen: loaded.clone(),
             refused: None,
@@ -172,6 +178,7 @@ impl Certificates {
 /// The task.
 struct Keeper {
     dir: PathBuf,
+    access: Access,
     endpoint: Arc<Endpoint>,
     /// The files at the last check.
     seen: Stamp,
@@ -248,7 +255,8 @@ impl Keeper {
                     trusted = change.trusted,
                     "change of an authority received"
                 );
-                in_background(&self.dir, move |dir| store_trust(dir, &change)).await?;
+                let access = self.access;
+                in_background(&self.dir, move |dir| store_trust(dir, access, &change)).await?;
                 self.load_stored().await
             }
             _ => Ok(Response::Refused(Refusal::Unsupported)),
@@ -282,7 +290,8 @@ impl Keeper {
     }
 
     async fn load(&mut self) -> Result<(), String> {
-        let load = |dir: &Path| (Stamp::of(dir), Credentials::load(dir));
+        let access = self.access;
+        let load = move |dir: &Path| (Stamp::of(dir), Credentials::load_with(dir, access));
         let (stamp, loaded) = in_background(&self.dir, load).await;
         let loaded = loaded.map_err(|error| (file_of(&error), error.to_string()));
         let used = loaded.and_then(|new| {
@@ -356,9 +365,9 @@ impl Keeper {
 
 /// Adds an authority to `ca.pem`, or removes it. The change is checked against the files, because
 /// the next start reads those.
-fn store_trust(dir: &Path, change: &TrustChange) -> Result<(), String> {
+fn store_trust(dir: &Path, access: Access, change: &TrustChange) -> Result<(), String> {
     let file = dir.join("ca.pem");
-    let stored = Credentials::load(dir)
+    let stored = Credentials::load_with(dir, access)
         .map_err(|error| format!("{}: {error}", dir.join(file_of(&error)).display()))?;
     let present = std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
     let changed = stored
@@ -438,8 +447,8 @@ fn store(dir: &Path, renewal: &Renewal) -> Result<(), String> {
 }
 
 /// Loads the certificates of a node that starts.
-pub(super) fn load(dir: &Path) -> Result<Credentials, Failure> {
-    let loaded = Credentials::load(dir);
+pub(super) fn load(dir: &Path, access: Access) -> Result<Credentials, Failure> {
+    let loaded = Credentials::load_with(dir, access);
     loaded.map_err(|error| {
         let file = dir.join(file_of(&error));
         Failure::from(error).in_file(file)

@@ -264,7 +264,7 @@ impl Shell {
             problems: KnownProblems::default(),
         };
         let (dir, loaded) = (config.tls.dir.clone(), booted.certificate_files);
-        let certificates = Certificates::keep(dir, loaded, endpoint.clone());
+        let certificates = Certificates::keep(dir, config.access, loaded, endpoint.clone());
         let scheduled = ScheduledBackups::start(config, controls.clone())
             .map_err(|error| Failure::start("a thread", &error))?;
         let (data, bytes) = (&config.node.data, config.recorder_bytes);

@@ -22,6 +22,7 @@ mod diverge;
 mod event_source;
 mod examples;
 mod formats;
+mod group_access;
 mod http_ports;
 mod https;
 mod key_files;

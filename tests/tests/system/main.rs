@@ -6,6 +6,7 @@
 mod addresses;
 mod browser;
 mod chromium;
+mod container;
 mod event_source;
 mod examples;
 mod expiry;
