@@ -7,6 +7,7 @@
 
 mod failure;
 mod files;
+mod settings;
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
@@ -18,8 +19,9 @@ use kvd_client::bundle::{Bundle, BundleError, JoinTerms, TOKEN_PREFIX};
 use raft_log::{Binding, CreateError, OpenError, OsFs, Wal};
 use raft_net::{CredentialError, Credentials};
 
+use self::settings::Settings;
 use crate::cli::JoinArgs;
-use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX, Sources, quoted};
+use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX};
 use crate::data_dir::{log_dir, snapshot_dir};
 use crate::exit::{ExitCode, Failure};
 use crate::identity::{self, IdentityError, NewIdentity};
@@ -96,6 +98,14 @@ pub struct Joined {
     pub kept: Option<PathBuf>,
 }
 
+/// The result of a join, with what only its report tells.
+struct Outcome {
+    joined: Joined,
+    /// The copy of the former key and certificates.
+    kept_tls: Option<PathBuf>,
+    notes: Vec<String>,
+}
+
 /// Carries out `kvd join` and prints the result.
 ///
 /// # Errors
@@ -108,10 +118,10 @@ pub fn run(args: &JoinArgs) -> Result<(), Failure> {
             "this is a token: put --token before it",
         ));
     }
-    let (bundle, joined) = join_file(&args.bundle, args.dir.as_deref())?;
+    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref())?;
     let file = args.bundle.display();
     let last = format!("{file} contains a private key and is no longer needed: remove it\n");
-    finish(&(report(&bundle, &joined, args) + &last), args)
+    finish(&(report(&bundle, &outcome, args) + &last), args)
 }
 
 /// Carries out `kvd join --token` and prints the result. `args.bundle` is the token, or `-`.
@@ -125,8 +135,8 @@ pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
         false => args.bundle.to_string_lossy().into_owned(),
     };
     let (bundle, terms) = Bundle::from_token(&token)?;
-    let joined = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
-    finish(&report(&bundle, &joined, args), args)
+    let outcome = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
+    finish(&report(&bundle, &outcome, args), args)
 }
 
 /// Reads one line from a terminal, or all of a pipe or file.
@@ -160,6 +170,10 @@ fn finish(report: &str, args: &JoinArgs) -> Result<(), Failure> {
 /// # Errors
 /// As for [`join`].
 pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Failure> {
+    join_with_file(file, dir).map(|(bundle, outcome)| (bundle, outcome.joined))
+}
+
+fn join_with_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Outcome), Failure> {
     let in_bundle = |error: JoinError| {
         let is_state = matches!(error, JoinError::State(SnapshotDirError::Refused { .. }));
         if is_state {
@@ -176,8 +190,8 @@ pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Fa
     };
     let (bundle, terms, state) =
         restore::open_bundle(file).map_err(|error| in_bundle(error.into()))?;
-    let joined = join_with(&bundle, &terms, dir, state).map_err(in_bundle)?;
-    Ok((bundle, joined))
+    let outcome = join_with(&bundle, &terms, dir, state).map_err(in_bundle)?;
+    Ok((bundle, outcome))
 }
 
 /// Makes this machine the node of a bundle. With `dir`, all files are below that directory.
@@ -186,7 +200,7 @@ pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Fa
 /// # Errors
 /// Any [`JoinError`]. The join can be repeated unless the identity was made.
 pub fn join(bundle: &Bundle, dir: Option<&Path>) -> Result<Joined, JoinError> {
-    join_with(bundle, &JoinTerms::default(), dir, None)
+    join_with(bundle, &JoinTerms::default(), dir, None).map(|outcome| outcome.joined)
 }
 
 fn join_with(
@@ -194,7 +208,7 @@ fn join_with(
     terms: &JoinTerms,
     dir: Option<&Path>,
     state: Option<Carried>,
-) -> Result<Joined, JoinError> {
+) -> Result<Outcome, JoinError> {
     terms.check_time(SystemTime::now())?;
     check_certificate(bundle)?;
     let places = places(dir)?;
@@ -202,13 +216,16 @@ fn join_with(
     if identity::exists(&fs, &places.data)? || lost_quorum::is_interrupted(&places.data) {
         return Err(IdentityError::Exists { dir: places.data }.into());
     }
-    let text = config_text(bundle, &places);
-    let sources = Sources {
-        file: Some(places.config.clone()),
-        ..Sources::default()
-    };
+    let former = files::read_former(&places.config)?;
+    let former = former.as_deref().map(String::from_utf8_lossy);
+    let longest = state.as_ref().map(|it| it.longest).unwrap_or_default();
     // Checked before the first file is written, so that a refusal leaves nothing behind.
-    let config = Config::load_text(&sources, text.clone())?.config;
+    let Settings {
+        text,
+        config,
+        notes,
+    } = Settings::new(bundle, &places, former.as_deref(), longest)?;
+    let kept_tls = files::keep_former_key(&places.tls, bundle)?;
     files::write_certificates(&places.tls, bundle, &terms.denied)?;
     let kept = files::write_config(&places.config, &text)?;
     make_data(&fs, &places.data, bundle, &config)?;
@@ -222,10 +239,15 @@ fn join_with(
     if dir.is_none() {
         files::give_to(USER, &[&places.data])?;
     }
-    Ok(Joined {
+    let joined = Joined {
         places,
         config,
         kept,
+    };
+    Ok(Outcome {
+        joined,
+        kept_tls,
+        notes,
     })
 }
 
@@ -261,43 +283,6 @@ fn places(dir: Option<&Path>) -> Result<Places, JoinError> {
     };
     std::fs::create_dir_all(dir).map_err(io_error)?;
     Ok(Places::below(&dir.canonicalize().map_err(io_error)?))
-}
-
-/// The configuration file, with the keys that this node needs. All others stay at their defaults.
-fn config_text(bundle: &Bundle, places: &Places) -> String {
-    let members: Vec<String> = bundle
-        .members
-        .iter()
-        .map(|member| format!("{} = {}", member.name, quoted(&member.address)))
-        .collect();
-    let path = |path: &Path| quoted(&path.to_string_lossy());
-    // A path that is too long for a unix socket would make the node refuse its own configuration.
-    let socket = if places.socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
-        "\"\"                        # the path below this directory is too long for a socket"
-            .to_owned()
-    } else {
-        path(&places.socket)
-    };
-    let http = bundle
-        .http
-        .map_or_else(String::new, |listen| listen.to_string());
-    [
-        "# Written by `kvd join`. All other keys and their defaults: kvd config default".to_owned(),
-        "[cluster]".to_owned(),
-        format!("id = {}", quoted(&bundle.cluster.to_string())),
-        format!("name = {}", quoted(&bundle.cluster_name)),
-        format!("members = {{ {} }}", members.join(", ")),
-        "[node]".to_owned(),
-        format!("name = {}", quoted(&bundle.node)),
-        format!("listen = {}", quoted(&bundle.listen.to_string())),
-        format!("data = {}", path(&places.data)),
-        format!("socket = {socket}"),
-        "[tls]".to_owned(),
-        format!("dir = {}", path(&places.tls)),
-        "[http]".to_owned(),
-        format!("listen = {}\n", quoted(&http)),
-    ]
-    .join("\n")
 }
 
 /// Makes the data directory with an empty log.
@@ -355,7 +340,8 @@ fn make_identity(fs: &OsFs, data: &Path, bundle: &Bundle) -> Result<(), JoinErro
     Ok(identity::create(fs, data, &new)?)
 }
 
-fn report(bundle: &Bundle, joined: &Joined, args: &JoinArgs) -> String {
+fn report(bundle: &Bundle, outcome: &Outcome, args: &JoinArgs) -> String {
+    let joined = &outcome.joined;
     let mut text = String::new();
     let places = &joined.places;
     let lines = [
@@ -374,6 +360,16 @@ fn report(bundle: &Bundle, joined: &Joined, args: &JoinArgs) -> String {
     }
     if let Some(kept) = &joined.kept {
         let _ = writeln!(text, "  {:30} the former configuration", kept.display());
+    }
+    if let Some(kept) = &outcome.kept_tls {
+        let _ = writeln!(
+            text,
+            "  {:30} the former key and certificates",
+            kept.display()
+        );
+    }
+    for note in &outcome.notes {
+        let _ = writeln!(text, "  {note}");
     }
     if joined.config.node.socket.is_none() {
         let _ = writeln!(

@@ -25,17 +25,21 @@
 //! A bundle with a state consists of the line `kvd-restored VERSION BUNDLE_BYTES INDEX`, the text
 //! of the bundle, and a snapshot that ends with the entry INDEX. `kvd join` puts the snapshot into
 //! the data directory before it makes the identity. The first start of the node installs it like a
-//! snapshot from a leader.
+//! snapshot from a leader. In version 2 the line goes on with the lengths of the longest key and
+//! value, from which `kvd join` sets the limits of the node.
 
 mod command;
+mod draft;
+mod ports;
+mod sizes;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use kvd_client::bootstrap::{BootstrapError, NewCluster, bundle_file};
+use kvd_client::bootstrap::{BootstrapError, NewCluster};
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 use raft_core::{Configuration, EntryId, LogIndex, NodeId, SnapshotMeta, Term};
@@ -48,11 +52,12 @@ use crate::snapshots::{
 };
 
 pub use command::run;
+pub(crate) use sizes::Longest;
 
 /// First word of a bundle with a state.
 const MAGIC: &str = "kvd-restored";
-/// Version of the first line.
-const VERSION: u32 = 1;
+/// Newest version of the first line. A state that the default limits allow is written in version 1.
+const VERSION: u32 = 2;
 /// Maximum length of the first line.
 const LINE_BYTES_MAX: u64 = 80;
 /// Maximum length of the bundle's text.
@@ -83,28 +88,24 @@ impl FirstState {
         &self.0
     }
 
-    /// As [`NewCluster::write`], with the state in each bundle. `dir` must be new or empty.
+    /// As [`NewCluster::write`], with the state in each bundle. `dir` must be new or empty, or
+    /// hold what an interrupted call has left.
     ///
     /// # Errors
     /// As for [`NewCluster::write`]. Nothing is left in the directory, unless it had files before.
     pub fn write(&self, cluster: &NewCluster, dir: &Path) -> Result<Vec<Bundle>, BootstrapError> {
-        let existed = dir.exists();
-        let written = cluster.write_with(dir, |bundle, file| {
-            self.write_bundle(bundle, file)
+        let longest = Longest::of(&self.0);
+        let write_bundle = |bundle: &Bundle, file: &Path| {
+            self.write_bundle(bundle, longest, file)
                 .map_err(|source| BootstrapError::Io {
                     file: file.to_owned(),
                     source,
                 })
-        });
-        if let Err(error) = &written
-            && !matches!(error, BootstrapError::NotEmpty { .. })
-        {
-            clear(cluster, dir, existed);
-        }
-        written
+        };
+        draft::fill(dir, |draft| cluster.write_with(draft, write_bundle))
     }
 
-    fn write_bundle(&self, bundle: &Bundle, file: &Path) -> io::Result<()> {
+    fn write_bundle(&self, bundle: &Bundle, longest: Longest, file: &Path) -> io::Result<()> {
         let text = bundle.encode().map_err(io::Error::other)?;
         let handle = OpenOptions::new()
             .write(true)
@@ -113,7 +114,15 @@ impl FirstState {
             .open(file)?;
         let mut out = BufWriter::new(handle);
         let (bytes, index) = (text.len(), self.0.applied_index());
-        write!(out, "{MAGIC} {VERSION} {bytes} {index}\n{text}")?;
+        let Longest {
+            key_bytes,
+            value_bytes,
+        } = longest;
+        match longest.beyond_defaults().is_empty() {
+            true => writeln!(out, "{MAGIC} 1 {bytes} {index}")?,
+            false => writeln!(out, "{MAGIC} 2 {bytes} {index} {key_bytes} {value_bytes}")?,
+        }
+        out.write_all(text.as_bytes())?;
         let meta = meta_of(bundle, index);
         let context = SnapshotContext {
             term: meta.id.term.0,
@@ -128,20 +137,6 @@ impl FirstState {
         }
         let handle = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         handle.sync_all()
-    }
-}
-
-/// Removes the files that were written before an error.
-fn clear(cluster: &NewCluster, dir: &Path, existed: bool) {
-    let bundles = cluster.nodes().iter();
-    let bundles = bundles.map(|node| bundle_file(dir, &node.name));
-    let keys = ["ca.pem", "admin.pem", "admin.key", "ca.key"].map(|name| dir.join(name));
-    for file in bundles.chain(keys) {
-        // Files that were not written do not exist. The first error is the one to report.
-        let _ = fs::remove_file(file);
-    }
-    if !existed {
-        let _ = fs::remove_dir(dir);
     }
 }
 
@@ -163,6 +158,8 @@ fn meta_of(bundle: &Bundle, index: u64) -> SnapshotMeta {
 pub(crate) struct Carried {
     file: PathBuf,
     index: u64,
+    /// Zero if the default limits allow the state.
+    pub(crate) longest: Longest,
     snapshot: BufReader<File>,
 }
 
@@ -220,7 +217,7 @@ pub(crate) fn open_bundle(
         let file = file.to_owned();
         return Err(BundleError::Permissions { file, mode });
     }
-    let (bytes, index) = parse_numbers(numbers)?;
+    let (bytes, index, longest) = parse_numbers(numbers)?;
     let mut text = Vec::new();
     let mut body = reader.by_ref().take(bytes);
     body.read_to_end(&mut text).map_err(io_error)?;
@@ -228,24 +225,38 @@ pub(crate) fn open_bundle(
     let state = Carried {
         file: file.to_owned(),
         index,
+        longest,
         snapshot: reader,
     };
     Ok((bundle, JoinTerms::default(), Some(state)))
 }
 
-/// Length of the bundle's text and index of the state, from the first line.
-fn parse_numbers(text: &str) -> Result<(u64, u64), BundleError> {
+/// Length of the bundle's text, and index and longest items of the state, from the first line.
+fn parse_numbers(text: &str) -> Result<(u64, u64, Longest), BundleError> {
     let damaged = || BundleError::Damaged {
         why: "its first line is invalid".to_owned(),
     };
     let numbers = text.split_whitespace().map(str::parse::<u64>);
     let numbers = numbers.collect::<Result<Vec<_>, _>>();
     let numbers = numbers.map_err(|_| damaged())?;
-    match numbers[..] {
-        [version, ..] if version > u64::from(VERSION) => Err(BundleError::Newer {
-            found: u32::try_from(version).unwrap_or(u32::MAX),
-        }),
-        [_, bytes, index] if bytes <= BUNDLE_BYTES_MAX && index > 0 => Ok((bytes, index)),
-        _ => Err(damaged()),
+    let (bytes, index, longest) = match numbers[..] {
+        [version, ..] if version > u64::from(VERSION) => {
+            let found = u32::try_from(version).unwrap_or(u32::MAX);
+            return Err(BundleError::Newer { found });
+        }
+        [1, bytes, index] => (bytes, index, Longest::default()),
+        [2, bytes, index, key_bytes, value_bytes] => (
+            bytes,
+            index,
+            Longest {
+                key_bytes,
+                value_bytes,
+            },
+        ),
+        _ => return Err(damaged()),
+    };
+    match bytes <= BUNDLE_BYTES_MAX && index > 0 {
+        true => Ok((bytes, index, longest)),
+        false => Err(damaged()),
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kvd_client::bundle::Bundle;
 use kvd_client::durable_file;
+use raft_net::{Access, CREDENTIAL_FILES};
 
 use super::JoinError;
 
@@ -19,14 +20,19 @@ fn io_error(file: &Path) -> impl FnOnce(io::Error) -> JoinError {
 }
 
 /// Makes a directory of mode 0700, and missing directories above it, durably. An existing one gets
-/// that mode too.
+/// that mode too, unless it is a volume that another user owns and only a group may access.
 pub(super) fn make_private_dir(dir: &Path) -> Result<(), JoinError> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(dir)
         .map_err(io_error(dir))?;
-    fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).map_err(io_error(dir))?;
+    let is_of_group =
+        || fs::metadata(dir).is_ok_and(|it| Access::Group.allows(it.permissions().mode()));
+    match fs::set_permissions(dir, fs::Permissions::from_mode(0o700)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && is_of_group() => {}
+        changed => changed.map_err(io_error(dir))?,
+    }
     sync_names_above(dir)
 }
 
@@ -49,6 +55,48 @@ fn write_file(file: &Path, text: &str, mode: u32) -> Result<(), JoinError> {
     durable_file::replace(file, text.as_bytes(), mode).map_err(io_error(file))
 }
 
+/// The content of a file that a former node may have left.
+pub(super) fn read_former(file: &Path) -> Result<Option<Vec<u8>>, JoinError> {
+    match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(io_error(file)),
+    }
+}
+
+/// `path`, or the first of `path-2`, `path-3`... that does not exist.
+fn free_name(path: PathBuf) -> PathBuf {
+    let numbered = (2..).map(|number| {
+        let mut name = path.clone().into_os_string();
+        name.push(format!("-{number}"));
+        PathBuf::from(name)
+    });
+    let mut names = [path.clone()].into_iter().chain(numbered);
+    let free = names.find(|name| name.symlink_metadata().is_err());
+    free.expect("there are more numbers than files")
+}
+
+/// If `dir` has the key of another node, copies it and its certificates into a new directory, and
+/// returns that. The data of that node is of no use without them. The copy is below `dir`, which may
+/// be a mount point.
+pub(super) fn keep_former_key(dir: &Path, bundle: &Bundle) -> Result<Option<PathBuf>, JoinError> {
+    let key = read_former(&dir.join("node.key"))?;
+    if key.is_none_or(|key| key == bundle.key_pem.as_bytes()) {
+        return Ok(None);
+    }
+    let draft = dir.join("before-join.tmp");
+    make_private_dir(&draft)?;
+    for name in CREDENTIAL_FILES {
+        if let Some(content) = read_former(&dir.join(name))? {
+            let copy = draft.join(name);
+            durable_file::replace(&copy, &content, 0o600).map_err(io_error(&copy))?;
+        }
+    }
+    let kept = free_name(dir.join("before-join"));
+    fs::rename(&draft, &kept).map_err(io_error(&kept))?;
+    sync_names_above(&kept)?;
+    Ok(Some(kept))
+}
+
 /// Writes `ca.pem`, `node.pem`, `node.key` and `deny`. Only the owner can read the key.
 pub(super) fn write_certificates(
     dir: &Path,
@@ -56,28 +104,28 @@ pub(super) fn write_certificates(
     denied: &[String],
 ) -> Result<(), JoinError> {
     make_private_dir(dir)?;
+    // First, so that a repeated join never takes a mix of old and new files for the former ones.
+    write_file(&dir.join("node.key"), &bundle.key_pem, 0o600)?;
     write_file(&dir.join("ca.pem"), &bundle.ca_pem, 0o644)?;
     write_file(&dir.join("node.pem"), &bundle.cert_pem, 0o644)?;
-    write_file(&dir.join("node.key"), &bundle.key_pem, 0o600)?;
     let head = "# Names and serial numbers of certificates that are not served, one per line.\n";
     let lines: String = denied.iter().flat_map(|entry| [entry, "\n"]).collect();
     write_file(&dir.join("deny"), &format!("{head}{lines}"), 0o644)
 }
 
-/// Writes the configuration. An existing one with another content is renamed, and its new name
-/// returned.
+/// Writes the configuration. An existing one with another content is copied, and the name of the
+/// copy returned.
 pub(super) fn write_config(file: &Path, text: &str) -> Result<Option<PathBuf>, JoinError> {
     let dir = file.parent().unwrap_or(Path::new("/"));
     fs::create_dir_all(dir).map_err(io_error(dir))?;
-    let kept = match fs::read_to_string(file) {
-        Ok(old) if old == text => None,
-        Ok(_) => {
-            let kept = file.with_extension("toml.before-join");
-            fs::rename(file, &kept).map_err(io_error(&kept))?;
+    let kept = match read_former(file)?.filter(|former| former != text.as_bytes()) {
+        Some(_) => {
+            let kept = free_name(file.with_extension("toml.before-join"));
+            let copied = fs::copy(file, &kept).and_then(|_| File::open(&kept)?.sync_all());
+            copied.map_err(io_error(&kept))?;
             Some(kept)
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(io_error(file)(error)),
+        None => None,
     };
     write_file(file, text, 0o644)?;
     Ok(kept)
@@ -148,7 +196,8 @@ mod tests {
         assert_eq!(write_config(&file, "a").unwrap(), None);
         assert_eq!(write_config(&file, "a").unwrap(), None);
         let kept = write_config(&file, "b").unwrap().unwrap();
-        assert_eq!(fs::read_to_string(kept).unwrap(), "a");
-        assert_eq!(fs::read_to_string(file).unwrap(), "b");
+        let next = write_config(&file, "c").unwrap().unwrap();
+        let texts = [kept, next, file].map(|file| fs::read_to_string(file).unwrap());
+        assert_eq!(texts, ["a", "b", "c"]);
     }
 }

@@ -13,8 +13,9 @@ use kvd_client::bootstrap::{self, BootstrapError, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
 use kvd_store::{SnapshotReader, Store};
 
-use super::{FirstState, PIECE_BYTES};
+use super::{FirstState, Longest, PIECE_BYTES, ports};
 use crate::cli::RestoreArgs;
+use crate::config::unit::format_bytes;
 use crate::exit::{ExitCode, Failure};
 
 /// Carries out `kvd restore`, and returns a report.
@@ -22,7 +23,13 @@ use crate::exit::{ExitCode, Failure};
 /// # Errors
 /// The failure has the exit code and the text of the last log line. Nothing was made then.
 pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
-    let nodes = plan(&args.members, &args.http)?;
+    let mut nodes = plan(&args.members, &args.http)?;
+    let is_given = |name: &str| {
+        args.http
+            .iter()
+            .any(|it| it.starts_with(&format!("{name}=")))
+    };
+    let moved = ports::avoid_taken(&mut nodes, is_given);
     let context_file = match args.no_context {
         true => None,
         false => Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?),
@@ -67,6 +74,18 @@ pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
         "ca.pem admin.pem admin.key",
         "for kvctl, curl and other tools",
     );
+    for (node, http) in moved {
+        line(
+            &format!("http://{http}"),
+            &format!("of {node}, because the default port is in use here"),
+        );
+    }
+    for (key, bytes) in Longest::of(first.store()).beyond_defaults() {
+        line(
+            &format!("limits.{key} = \"{}\"", format_bytes(bytes)),
+            "needed for the data. kvd join sets it; set it too on nodes that you add later.",
+        );
+    }
     let flag = match &context {
         Some(added) => {
             line(&format!("context {}", added.name), added.meaning());

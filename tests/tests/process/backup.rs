@@ -3,6 +3,7 @@
 mod bad;
 mod hooks;
 mod page;
+mod restore;
 mod scheduled;
 
 use std::path::{Path, PathBuf};
