@@ -4,6 +4,7 @@
 //! them. The other files are those of `deploy`.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -13,6 +14,10 @@ use kvd_client::durable_file;
 /// Where the Debian package has the programs, and where this command puts them.
 const PACKAGED: &str = "/usr/bin/";
 const LOCAL: &str = "/usr/local/bin/";
+
+/// The settings of `50-kvd.conf`, and their value there.
+const BUFFERS: [&str; 2] = ["net.core.rmem_max", "net.core.wmem_max"];
+const BUFFER_BYTES: u64 = 8 << 20;
 
 const FILES: [(&str, &str); 4] = [
     (
@@ -47,10 +52,39 @@ pub(crate) fn run() -> Result<String, Failure> {
     call("systemd-tmpfiles", &["--create", "kvd.conf"])?;
     call("systemctl", &["daemon-reload"])?;
     // A container may not change these settings, and the node works without them.
-    if let Err(failure) = call("/lib/systemd/systemd-sysctl", &["50-kvd.conf"]) {
-        tracing::warn!(reason = failure.what, "the UDP buffers keep their size");
+    for setting in BUFFERS {
+        if let Err(failure) = raise_buffer(setting) {
+            tracing::warn!(
+                setting,
+                reason = failure.what,
+                "the UDP buffers keep their size"
+            );
+        }
     }
     Ok(report + "Next: kvd join BUNDLE --start; after an upgrade: systemctl restart kvd\n")
+}
+
+/// Applies what the machine will have after its next boot, unless that is less than it has.
+/// `deploy/postinst` does the same.
+fn raise_buffer(setting: &str) -> Result<(), Failure> {
+    let file = Path::new("/proc/sys").join(setting.replace('.', "/"));
+    let failed = |error| Failure::storage(&file, &error);
+    let read = || {
+        let text = fs::read_to_string(&file)?;
+        text.trim().parse::<u64>().map_err(io::Error::other)
+    };
+    let before = read().map_err(failed)?;
+    if before >= BUFFER_BYTES {
+        return Ok(());
+    }
+    call(
+        "/lib/systemd/systemd-sysctl",
+        &[&format!("--prefix={setting}")],
+    )?;
+    if read().map_err(failed)? < before {
+        fs::write(&file, format!("{before}\n")).map_err(failed)?;
+    }
+    Ok(())
 }
 
 fn check_machine() -> Result<(), Failure> {

@@ -17,6 +17,7 @@ mod locks;
 mod machines;
 mod model;
 mod namespaces;
+mod package_scripts;
 mod packages;
 mod released;
 mod restart_loop;

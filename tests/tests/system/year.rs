@@ -75,7 +75,7 @@ impl Operator<'_> {
     /// Installs the package, then overwrites its programs and unit file with an older release.
     fn install_released(&mut self, old: &Release) {
         self.follow("Install");
-        let files = "man/man1/kvctl-node-reload.1.gz man/man8/kvd.8.gz bash-completion/completions/kvctl \
+        let files = "doc/kvd/changelog.gz man/man1/kvctl-node-reload.1.gz man/man8/kvd.8.gz bash-completion/completions/kvctl \
                      zsh/vendor-completions/_kvd fish/vendor_completions.d/kvctl.fish ../lib/sysctl.d/50-kvd.conf";
         self.site
             .run("n1", &format!("id kvd; cd /usr/share; ls {files}"))
