@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kvd_api::protocol::MemberAddress;
-use raft_net::{Answer, ClusterId, ConnectError, Credentials, Identity, is_port_closed};
+use raft_net::{Access, Answer, ClusterId, ConnectError, Credentials, Identity, is_port_closed};
 use tokio::task::JoinSet;
 
 use super::answers::{Answers, Reply};
@@ -205,7 +205,8 @@ fn usual_setups(cluster: ClusterId, dirs: &[PathBuf]) -> Vec<Setup> {
 fn find_key(cluster: ClusterId, setups: &[Setup]) -> Result<Credentials, String> {
     let mut why = None;
     for Setup { tls, .. } in setups.iter().filter(|it| it.tls.exists()) {
-        let fault = match Credentials::load(tls) {
+        // Whether the group may have access is for the start of the node to decide.
+        let fault = match Credentials::load_with(tls, Access::Group) {
             Ok(key) => match key.identity() {
                 Identity::Node { cluster: of, .. } if *of == cluster => return Ok(key),
                 other => format!("the certificate in {} is that of {other}", tls.display()),

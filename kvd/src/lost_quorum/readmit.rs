@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use raft_log::fs::OsFs;
+use raft_net::Access;
 
 use super::answers::Reply;
 use super::ask::Inquiry;
@@ -29,7 +30,8 @@ pub(super) fn readmit(dir: &Path, config: Option<&Path>) -> Result<String, Failu
             return Err(refusal(what).with_help("it may have forgotten writes, and stays refused"));
         }
     }
-    let (mut file, _) = NodeIdentity::open(&OsFs, &data, owner.cluster, owner.node)?;
+    let (mut file, _) =
+        NodeIdentity::open_with(&OsFs, &data, owner.cluster, owner.node, Access::Group)?;
     let dirs = [data.clone()];
     let mut answers = Inquiry::prepare(owner.cluster, &owner.members, &dirs, config)?.ask()?;
     answers.leave_out(&[owner.node].into());

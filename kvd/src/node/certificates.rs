@@ -16,8 +16,8 @@ use kvd_api::control::TrustChange;
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_client::durable_file;
-use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
 use raft_net::pki::replace_certificate;
+use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
