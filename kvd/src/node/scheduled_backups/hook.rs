@@ -1,6 +1,6 @@
 //! Runs the hook of a backup in a process group of its own, so that it ends with its children.
 
-use std::io;
+use std::io::{self, BufRead as _, BufReader, PipeWriter, Read as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -42,6 +42,9 @@ pub(super) const GRACE: Duration = Duration::from_secs(1);
 /// How often a running hook is checked.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Longer lines of a hook's output are logged in pieces.
+const LINE_BYTES_MAX: u64 = 4096;
+
 /// A running hook.
 pub(super) struct Hook {
     pub(super) program: PathBuf,
@@ -52,18 +55,22 @@ pub(super) struct Hook {
 impl Hook {
     /// Starts the program, without a shell.
     pub(super) fn start(program: &Path, file: PathBuf) -> Result<Hook, String> {
+        let failed = |error: io::Error| format!("{}: {error}", program.display());
+        let out = logged(|line| tracing::info!(line, "output of the backup hook"));
+        let errors = logged(|line| tracing::warn!(line, "output of the backup hook"));
         let mut command = Command::new(program);
         command
             .arg(&file)
             .env(FILE_VARIABLE, &file)
             .stdin(Stdio::null())
+            .stdout(out.map_err(failed)?)
+            .stderr(errors.map_err(failed)?)
             .process_group(0);
         for name in MANAGER_VARIABLES {
             command.env_remove(name);
         }
-        let child = command.spawn();
         Ok(Hook {
-            child: child.map_err(|error| format!("{}: {error}", program.display()))?,
+            child: command.spawn().map_err(failed)?,
             program: program.to_owned(),
             file,
         })
@@ -106,4 +113,26 @@ impl Hook {
         self.child.kill()?;
         self.child.wait().map(drop)
     }
+}
+
+/// A pipe whose lines go to the log of the node. Written there directly, they would break its
+/// format.
+fn logged(log: fn(&str)) -> io::Result<PipeWriter> {
+    let (reader, writer) = io::pipe()?;
+    let mut reader = BufReader::new(reader);
+    let copy = move || {
+        loop {
+            let mut line = Vec::new();
+            match (&mut reader)
+                .take(LINE_BYTES_MAX)
+                .read_until(b'\n', &mut line)
+            {
+                Ok(0) => return,
+                Ok(_) => log(String::from_utf8_lossy(&line).trim_end()),
+                Err(error) => return tracing::warn!(%error, "output of the backup hook not read"),
+            }
+        }
+    };
+    let thread = std::thread::Builder::new().name("kvd-hook".to_owned());
+    thread.spawn(copy).map(|_| writer)
 }

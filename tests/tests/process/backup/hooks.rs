@@ -175,3 +175,17 @@ fn hook_has_its_own_process_group_and_no_variable_of_the_service_manager() {
     let names = ["NOTIFY_SOCKET=", "WATCHDOG_USEC=", "BUCKET=ours"];
     assert_eq!(names.map(has), [false, false, true]);
 }
+
+#[test]
+fn output_of_a_hook_does_not_break_the_json_log() {
+    let mut uploader = Uploader::new("1h", r#"echo 'sent "it"'; printf 'no\tend' >&2"#);
+    let node = &mut uploader.0.nodes[0];
+    node.start_with(&["--log-format", "json"]);
+    node.wait_logged(r#""line":"sent \"it\"""#);
+    node.wait_logged(r#""line":"no\tend""#);
+    node.stop();
+    for line in node.log().lines() {
+        let parsed = serde_json::from_str::<serde_json::Value>(line);
+        assert!(parsed.is_ok(), "not JSON: {line}");
+    }
+}
