@@ -124,6 +124,11 @@ impl Printer {
         }
     }
 
+    /// Whether the output is plain records.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.format == Format::Plain || self.format == Format::Auto && !io::stdout().is_terminal()
+    }
+
     /// Prints the output of a command.
     pub(crate) fn print(&self, view: &dyn View) -> Result<(), Fault> {
         write(&self.render(view, io::stdout().is_terminal()))

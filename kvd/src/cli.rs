@@ -105,6 +105,9 @@ pub enum RecoverCommand {
         /// The data directory of the node.
         #[arg(value_name = "DIR")]
         dir: PathBuf,
+        /// Go on although these members could not be asked.
+        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+        abandon: Vec<String>,
         /// Where the key is.
         #[command(flatten)]
         key: AskingKey,

@@ -80,18 +80,26 @@ impl Survivors {
 
     /// Asks the members, and corrects the plan by their answers.
     fn ask(&mut self) -> Result<(), Failure> {
-        let given = self.plan.survivors.iter().map(|it| it.node).collect();
+        let mut off = self.plan.newest().lineage.known.left_behind();
+        off.extend(self.plan.survivors.iter().map(|it| it.node));
         self.answers = self.inquiry.ask()?;
-        self.answers.leave_out(&given);
+        self.answers.leave_out(&off);
         self.answers.correct(&mut self.plan);
         Ok(())
+    }
+
+    /// What speaks against a recovery, or against starting the directories if they are a majority.
+    fn obstacle_in_plan(&self) -> Option<Obstacle> {
+        let concerns_a_start = |it: &Obstacle| matches!(it, Obstacle::OtherLine | Obstacle::Copy);
+        let obstacle = self.answers.obstacle(&self.plan);
+        obstacle.filter(|it| !self.plan.has_quorum || concerns_a_start(it))
     }
 
     /// What speaks against the recovery, unless all members that may run are abandoned.
     fn obstacle(&self) -> Option<Obstacle> {
         let is_abandoned = |name: &&str| self.abandoned.iter().any(|it| it == name);
         let is_overridden = self.answers.to_abandon().iter().all(is_abandoned);
-        self.answers.obstacle(&self.plan).filter(|_| !is_overridden)
+        self.obstacle_in_plan().filter(|_| !is_overridden)
     }
 
     fn refusal(&self, obstacle: Obstacle) -> Failure {
@@ -213,7 +221,7 @@ fn check_same_cluster(first: &Survivor, next: &Survivor) -> Result<(), Failure> 
 ///
 /// # Errors
 /// The nodes of the sound directories are a majority, so no recovery is needed. The members that
-/// answer have a leader, can elect one or belong to another line, and are not
+/// answer have a leader, can elect one, have more writes or belong to another line, and are not
 /// [abandoned](Survivors::abandon). Or the new state cannot be made or written.
 pub fn recover(survivors: Survivors) -> Result<PathBuf, Failure> {
     if survivors.plan.has_quorum {

@@ -35,6 +35,12 @@ pub(super) async fn run(args: StatusArgs, session: &Session) -> Result<Answer, F
     let status = Status::ask(&client).await;
     client.close().await;
     status.check_reached(began.elapsed())?;
+    // Plain rows have no place for it.
+    if let Some(alarm) = &status.summary.two_lines
+        && session.printer.is_plain()
+    {
+        session.printer.note(format_args!("warning: {alarm}"));
+    }
     let Some(name) = args.node else {
         return Ok(Answer::done(status));
     };

@@ -35,7 +35,9 @@ pub fn create(file: &Path, content: &[u8], mode: u32) -> io::Result<()> {
 /// The error of the system, also if the owner cannot be kept. The old content stays.
 pub fn replace(file: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let file = target_of(file)?;
-    let temporary = file.with_added_extension("tmp");
+    let mut temporary = file.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let temporary = std::path::PathBuf::from(temporary);
     match fs::remove_file(&temporary) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}

@@ -31,10 +31,7 @@ pub(crate) fn meet(own: Party<'_>, other: Party<'_>, has_served: bool) -> Meetin
     let (Some(own_line), Some(other_line)) = (&own.standing.line, &other.standing.line) else {
         return Meeting::SameLine;
     };
-    // A member that ran a release without lineage learns the marks of its line on its first link.
-    let is_uninformed = own_line.is_initial() && other.standing.lists(own.id)
-        || other_line.is_initial() && own.standing.lists(other.id);
-    if own_line == other_line || is_uninformed {
+    if own_line == other_line || is_uninformed(own, other) || is_uninformed(other, own) {
         return Meeting::SameLine;
     }
     // A halted line may be the mistaken one, so its word ends nobody.
@@ -45,6 +42,17 @@ pub(crate) fn meet(own: Party<'_>, other: Party<'_>, has_served: bool) -> Meetin
     } else {
         Meeting::GoOn
     }
+}
+
+/// Whether `one` is a member of the other's line that has no marks yet: it ran a release without
+/// lineage, and learns them on its first link. The survivor's directory from before the recovery is
+/// listed there too, but it still lists the members that were left behind.
+fn is_uninformed(one: Party<'_>, other: Party<'_>) -> bool {
+    let (Some(line), Some(later)) = (&one.standing.line, &other.standing.line) else {
+        return false;
+    };
+    let mut members = one.standing.members.iter();
+    line.is_initial() && other.standing.lists(one.id) && !members.any(|it| later.has_left(it.id))
 }
 
 #[cfg(test)]
@@ -105,12 +113,16 @@ mod tests {
             meeting(&Standing::default(), &later, false),
             Meeting::SameLine
         );
-        later.members.push(MemberAddress {
-            name: "n4".to_owned(),
-            id: 4,
+        let member = |id| MemberAddress {
+            name: format!("n{id}"),
+            id,
             address: String::new(),
-        });
-        let upgraded = standing(&[], false);
-        assert_eq!(meeting(&upgraded, &later, false), Meeting::SameLine);
+        };
+        later.members.push(member(4));
+        let mut own = standing(&[], false);
+        assert_eq!(meeting(&own, &later, false), Meeting::SameLine);
+        // The survivor's directory from before the recovery.
+        own.members.push(member(2));
+        assert_eq!(meeting(&own, &later, false), Meeting::End);
     }
 }

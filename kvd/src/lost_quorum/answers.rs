@@ -37,6 +37,11 @@ impl Reply {
         }
     }
 
+    /// Whether the member may serve, without having said so.
+    pub(super) fn is_unknown(&self) -> bool {
+        matches!(self, Reply::NotAsked(_) | Reply::OlderRelease)
+    }
+
     pub(super) fn is_running(&self) -> bool {
         matches!(self, Reply::OlderRelease | Reply::Answered(_))
     }
@@ -47,10 +52,14 @@ impl Reply {
 pub(super) enum Obstacle {
     /// Members of another line run.
     OtherLine,
+    /// The node of a given directory runs, so that directory is a copy.
+    Copy,
     /// The members that answer have a leader.
     Leader,
     /// The members that answer are a majority, alone or with the nodes of the given directories.
     Majority,
+    /// A member that answers has committed entries that the newest directory lacks.
+    Ahead,
     /// Nobody knows whether some members serve.
     Unknown,
 }
@@ -68,10 +77,11 @@ impl Answers {
         }
     }
 
-    /// Drops the members whose directories are at hand, unless they run with another one.
-    pub(super) fn leave_out(&mut self, given: &BTreeSet<u64>) {
+    /// Drops members that are expected to be off, unless they run: those whose directories are at
+    /// hand, and those that were left behind before.
+    pub(super) fn leave_out(&mut self, off: &BTreeSet<u64>) {
         self.0
-            .retain(|id, (_, reply)| reply.is_running() || !given.contains(id));
+            .retain(|id, (_, reply)| reply.is_running() || !off.contains(id));
     }
 
     /// Name and reply of each member, by name.
@@ -115,20 +125,33 @@ impl Answers {
         ahead.map(|(id, _)| &self.0[&id].0[..]).collect()
     }
 
+    /// The members that run although a directory of theirs is given.
+    pub(super) fn copied(&self, plan: &Plan) -> Vec<&str> {
+        let is_given = |id: &u64| plan.survivors.iter().any(|it| it.node == *id);
+        let given = self.0.iter().filter(|(id, _)| is_given(id));
+        let running = given.filter(|(_, (_, reply))| reply.is_running());
+        running.map(|(_, (name, _))| &name[..]).collect()
+    }
+
     /// The weightiest reason against a recovery, if there is one.
     pub(super) fn obstacle(&self, plan: &Plan) -> Option<Obstacle> {
         let replies = || self.0.values().map(|(_, reply)| reply);
         let line = plan.newest().line();
         let mut lines = replies().filter_map(|reply| reply.standing()?.line.as_ref());
-        let is_unknown = |reply| matches!(reply, &Reply::NotAsked(_) | &Reply::OlderRelease);
         if lines.any(|other| *other != line) {
             Some(Obstacle::OtherLine)
+        } else if !self.copied(plan).is_empty() {
+            Some(Obstacle::Copy)
         } else if self.of_line(plan).any(|(_, it)| it.has_leader) {
             Some(Obstacle::Leader)
         } else if self.can_elect(plan) {
             Some(Obstacle::Majority)
+        } else if !self.ahead(plan).is_empty() {
+            Some(Obstacle::Ahead)
         } else {
-            replies().any(is_unknown).then_some(Obstacle::Unknown)
+            replies()
+                .any(Reply::is_unknown)
+                .then_some(Obstacle::Unknown)
         }
     }
 

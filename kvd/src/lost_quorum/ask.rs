@@ -139,6 +139,9 @@ async fn ask_all(mut places: Vec<Place>, key: &Credentials) -> Answers {
             }
             Err(ConnectError::TimedOut { .. }) => Reply::Silent,
             Err(ConnectError::Resolve { .. }) if place.is_hint => Reply::Silent,
+            Err(ConnectError::Resolve { address, reason }) => {
+                Reply::NotAsked(format!("{address}: {reason}"))
+            }
             Err(error) => Reply::NotAsked(format!("{}: {error}", member.address)),
         };
         answers.note(member.id, &member.name, reply);
@@ -203,14 +206,14 @@ fn usual_setups(cluster: ClusterId, dirs: &[PathBuf]) -> Vec<Setup> {
 
 /// The first credentials of a node of the cluster, or the first reason why some cannot be used.
 fn find_key(cluster: ClusterId, setups: &[Setup]) -> Result<Credentials, String> {
+    let is_of_a_node =
+        |it: &Identity| matches!(it, Identity::Node { .. }) && it.cluster() == cluster;
     let mut why = None;
     for Setup { tls, .. } in setups.iter().filter(|it| it.tls.exists()) {
         // Whether the group may have access is for the start of the node to decide.
         let fault = match Credentials::load_with(tls, Access::Group) {
-            Ok(key) => match key.identity() {
-                Identity::Node { cluster: of, .. } if *of == cluster => return Ok(key),
-                other => format!("the certificate in {} is that of {other}", tls.display()),
-            },
+            Ok(key) if is_of_a_node(key.identity()) => return Ok(key),
+            Ok(key) => format!("{} has the key of {}", tls.display(), key.identity()),
             Err(error) => format!("the key in {} cannot be used: {error}", tls.display()),
         };
         why.get_or_insert(fault);

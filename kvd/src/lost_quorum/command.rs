@@ -54,15 +54,15 @@ pub fn run_command(
             }
             apply(survivors, print)
         }
-        RecoverCommand::Readmit { dir, key } => print(&readmit(&dir, key.config.as_deref())?),
+        RecoverCommand::Readmit { dir, abandon, key } => {
+            print(&readmit(&dir, &abandon, key.config.as_deref())?)
+        }
     }
 }
 
 fn check_members(survivors: &Survivors) -> Result<(), Failure> {
-    match survivors.obstacle() {
-        Some(obstacle) if !survivors.plan().has_quorum => Err(survivors.refusal(obstacle)),
-        Some(_) | None => Ok(()),
-    }
+    let obstacle = survivors.obstacle();
+    obstacle.map_or(Ok(()), |obstacle| Err(survivors.refusal(obstacle)))
 }
 
 /// Checks the name of the cluster, so that a wrong directory does not cost another cluster its

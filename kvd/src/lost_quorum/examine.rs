@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use kvd_api::limits::StoreLimits;
+use kvd_api::members::MemberState;
 use kvd_api::protocol::MemberAddress;
 use kvd_store::machine::Machines;
 use kvd_store::store::{Applied, ApplyRefusal, Store};
@@ -44,9 +45,17 @@ pub(super) struct Examined {
 }
 
 impl Examined {
-    /// The members in its identity and in its state, which may be newer.
+    /// The members in its identity and in its state, which may be newer, and those that its line
+    /// has left behind.
     pub(super) fn members(&self) -> Vec<MemberAddress> {
-        let table = self.state.iter().flat_map(|it| it.members().addresses());
+        let line = self.survivor.line();
+        let table = self.state.iter().flat_map(|it| it.members().iter());
+        let table = table.filter(|(id, it)| it.state != MemberState::Removed || line.has_left(*id));
+        let table = table.map(|(id, it)| MemberAddress {
+            name: it.name.clone(),
+            id,
+            address: it.address.clone(),
+        });
         self.owner.members.iter().cloned().chain(table).collect()
     }
 }

@@ -154,12 +154,15 @@ impl Plan {
     fn next(&self) -> String {
         let newest = self.newest();
         let apply = format!("kvd recover apply {}", newest.dir.display());
+        let is_left = |it: &&Survivor| it.was_left_behind() && it.line() == newest.line();
         if self.has_quorum {
             "start these nodes: they are a majority, and need no recovery".to_owned()
-        } else if newest.was_left_behind() {
+        } else if let Some(left) = self.survivors.iter().find(is_left) {
             format!(
-                "none: the cluster was recovered from another node and continues there. Only if \
-                 that is lost as well: {apply}"
+                "none: the cluster was recovered from another node and continues there. If that \
+                 was a mistake: kvd recover readmit {}. Only if that line and the majority of this \
+                 one are lost: {apply}",
+                left.dir.display()
             )
         } else if newest.was_refused_as_older() {
             format!(
@@ -300,7 +303,7 @@ impl Survivors {
     /// The plan with the answers of the members, as one object for scripts.
     #[must_use]
     pub fn json(&self) -> Value {
-        let obstacle = self.answers.obstacle(&self.plan);
+        let obstacle = self.obstacle_in_plan();
         let mut json = self.plan.json();
         json["members"] = self.answers.json().into();
         json["obstacle"] = json!(obstacle.map(|it| self.explain(it)));
@@ -313,9 +316,16 @@ impl Survivors {
             Obstacle::OtherLine => format!("another line of this cluster runs ({running})"),
             Obstacle::Leader => format!("the members that answer have a leader ({running})"),
             Obstacle::Majority => format!("the members that answer can elect a leader ({running})"),
+            Obstacle::Copy => {
+                let copied = list(&self.answers.copied(&self.plan));
+                format!("a given directory is a copy, and its original runs ({copied})")
+            }
+            Obstacle::Ahead => {
+                let ahead = list(&self.answers.ahead(&self.plan));
+                format!("a member that answers has writes that are missing here ({ahead})")
+            }
             Obstacle::Unknown => {
-                let is_unknown = |it: &Reply| *it != Reply::Silent && it.standing().is_none();
-                let unknown = list(&self.answers.names(is_unknown));
+                let unknown = list(&self.answers.names(Reply::is_unknown));
                 format!("it is not known whether the cluster still serves on {unknown}")
             }
         }
@@ -323,18 +333,16 @@ impl Survivors {
 
     fn next(&self) -> String {
         let (plan, newest) = (&self.plan, self.plan.newest());
-        let Some(obstacle) = self.answers.obstacle(plan).filter(|_| !plan.has_quorum) else {
-            return match &self.answers.ahead(plan)[..] {
-                [_, ..] if plan.has_quorum => plan.next(),
-                [] => plan.next(),
-                ahead => format!(
-                    "stop {} and compare the directories: there are more entries than here",
-                    list(ahead)
-                ),
-            };
+        let Some(obstacle) = self.obstacle_in_plan() else {
+            return plan.next();
         };
         let way_on = match obstacle {
-            Obstacle::OtherLine => "Add this machine to that line as a new node".to_owned(),
+            Obstacle::OtherLine => {
+                "This directory may have writes that it lacks: docs/recovery.md, \"Two lines\""
+                    .to_owned()
+            }
+            Obstacle::Copy => "Do not start the copy".to_owned(),
+            Obstacle::Ahead => "Stop it, and give its directory too".to_owned(),
             Obstacle::Leader | Obstacle::Majority if plan.sound().is_empty() => format!(
                 "Put a new node in the place of this one: kvctl member replace {} NEW=ADDR \
                  --bundle NEW.kvd",

@@ -16,22 +16,22 @@ use crate::exit::{ExitCode, Failure};
 use crate::identity::{self, NodeIdentity};
 use crate::lineage::{Incarnation, Lacks, Line, Lineage};
 
-/// Removes the stored refusal, and returns the text for the operator.
-pub(super) fn readmit(dir: &Path, config: Option<&Path>) -> Result<String, Failure> {
+/// Removes the stored refusal, and returns the text for the operator. The members in `abandoned`
+/// need not be asked.
+pub(super) fn readmit(
+    dir: &Path,
+    abandoned: &[String],
+    config: Option<&Path>,
+) -> Result<String, Failure> {
     let data = data_dir(dir)?;
     let refusal = |what: String| Failure::new(ExitCode::Usage, what).in_file(&data);
     let owner = identity::look(&OsFs, &data)?;
     let (name, start) = (&owner.name, start_command(&data));
-    match owner.lineage.refused.map(|refused| refused.why) {
-        None => return Ok(format!("{name} is not refused; nothing was changed\n")),
-        Some(Lacks::Start(Incarnation::LEFT_BEHIND)) => {}
-        Some(why) => {
-            let what = format!("no recovery has left {name} behind: {why}");
-            return Err(refusal(what).with_help("it may have forgotten writes, and stays refused"));
-        }
+    let lacks = owner.lineage.refused.map(|refused| refused.why);
+    if let Some(why) = lacks.filter(|why| *why != Lacks::Start(Incarnation::LEFT_BEHIND)) {
+        let what = format!("no recovery has left {name} behind: {why}");
+        return Err(refusal(what).with_help("it may have forgotten writes, and stays refused"));
     }
-    let (mut file, _) =
-        NodeIdentity::open_with(&OsFs, &data, owner.cluster, owner.node, Access::Group)?;
     let dirs = [data.clone()];
     let mut answers = Inquiry::prepare(owner.cluster, &owner.members, &dirs, config)?.ask()?;
     answers.leave_out(&[owner.node].into());
@@ -45,6 +45,24 @@ pub(super) fn readmit(dir: &Path, config: Option<&Path>) -> Result<String, Failu
         let what = format!("the recovered line still runs on {}", list(&others));
         return Err(refusal(what).with_help("stop all its nodes first; nothing was changed"));
     }
+    if lacks.is_none() {
+        return Ok(format!("{name} is not refused; nothing was changed\n"));
+    }
+    let mut unknown = answers.names(Reply::is_unknown);
+    unknown.retain(|name| !abandoned.iter().any(|it| it == name));
+    if !unknown.is_empty() {
+        let what = format!(
+            "it is not known whether the recovered line runs on {}",
+            list(&unknown)
+        );
+        let help = format!(
+            "kvd recover plan says why. If it does not run there, add: --abandon {}",
+            answers.names(Reply::is_unknown).join(",")
+        );
+        return Err(refusal(what).with_help(help));
+    }
+    let opened = NodeIdentity::open_with(&OsFs, &data, owner.cluster, owner.node, Access::Group);
+    let (mut file, _) = opened?;
     file.record_lineage(Lineage {
         refused: None,
         ..file.lineage().clone()

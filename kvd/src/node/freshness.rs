@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{KeyRange, RangeQuery};
@@ -28,6 +28,8 @@ pub(super) struct FreshnessKeeper {
     asked: Option<(u64, oneshot::Receiver<Response>)>,
     /// Confirmed by a quorum, but the local log may not be durable up to there yet.
     answered: Option<Moment>,
+    /// When the last read was asked that a quorum has confirmed, in milliseconds since 1970.
+    confirmed_ms: Option<u64>,
     /// Whether a write is under way: a hanging disk does not get a second one.
     is_writing: Arc<AtomicBool>,
 }
@@ -39,8 +41,16 @@ impl FreshnessKeeper {
             known: Freshness::default(),
             asked: None,
             answered: None,
+            confirmed_ms: None,
             is_writing: Arc::default(),
         }
+    }
+
+    /// Whether a quorum has confirmed a read that was asked within this time. It goes by the wall
+    /// clock, which also runs while the process is paused or its machine is suspended.
+    pub(super) fn had_quorum_within(&self, time: Duration) -> bool {
+        let age = |at_ms: u64| Duration::from_millis(now_ms().abs_diff(at_ms));
+        self.confirmed_ms.is_some_and(|at_ms| age(at_ms) < time)
     }
 
     /// Takes the answer, if it has arrived.
@@ -52,6 +62,7 @@ impl FreshnessKeeper {
             Ok(Response::Range { applied, .. }) => {
                 let index = applied;
                 self.answered = Some(Moment { at_ms, index });
+                self.confirmed_ms = Some(at_ms);
             }
             Err(TryRecvError::Empty) => self.asked = Some((at_ms, answer)),
             // Without a quorum there is no answer, and the last known moment stays.
@@ -72,6 +83,11 @@ impl FreshnessKeeper {
             is_writing.store(false, Ordering::Release);
         });
     }
+}
+
+fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
 }
 
 /// Overwrites the file, without a sync.
@@ -98,10 +114,8 @@ impl Shell {
         if self.freshness.asked.is_some() || self.is_stopping() || self.driver.leader().is_none() {
             return;
         }
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        let at_ms = since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0));
         let (answer, answered) = oneshot::channel();
-        self.freshness.asked = Some((at_ms, answered));
+        self.freshness.asked = Some((now_ms(), answered));
         let query = RangeQuery {
             count_only: true,
             ..RangeQuery::new(KeyRange::Key("freshness".into()))

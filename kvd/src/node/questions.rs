@@ -23,6 +23,8 @@ const PATIENCE: Duration = Duration::from_millis(1_500);
 /// Ticks without a leader after which a node counts as one without a quorum. Longer than an
 /// election takes.
 const SERVED_TICKS: u64 = 5_000 / TICK_MS;
+/// Age at which the word of a quorum stops counting. A node asks for it once a second.
+const PROOF_LASTS: Duration = Duration::from_secs(3);
 /// Ticks for which `status` shows another line after its last answer.
 const SEEN_TICKS: u64 = 3 * ROUND_TICKS;
 
@@ -62,7 +64,11 @@ impl Shell {
     /// Takes answers, and asks again when it is time. To be called with each tick.
     pub(super) fn follow_questions(&mut self) {
         let now = self.driver.ticks();
-        if self.has_leader() {
+        if self
+            .questions
+            .halted
+            .unwrap_or_else(|| self.driver.has_leader())
+        {
             self.questions.led_at = Some(now);
         }
         while let Ok((address, answer)) = self.questions.answers.try_recv() {
@@ -173,11 +179,12 @@ impl Shell {
         if meeting != Meeting::SameLine {
             self.questions.excluded_by.take_if(|(by, _)| *by == from);
         }
-        let alarm = || two_lines([&own, other].map(line_with_members));
+        let alarm = || two_lines([line_beside(&own, other), line_beside(other, &own)]);
         match meeting {
             Meeting::End => self.admission.leave_behind(from),
             Meeting::Halt => self.halt(&alarm()),
-            Meeting::GoOn if other.is_halted && !own.is_halted => {
+            // A halted node of an earlier line without a leader is about to end.
+            Meeting::GoOn if other.is_halted && !own.is_halted && !own.follows(other) => {
                 let now = self.driver.ticks();
                 if self.questions.other_line_at.replace(now).is_none() {
                     tracing::error!("{}", alarm());
@@ -192,8 +199,10 @@ impl Shell {
     fn obey_exclusion(&mut self, by: u64) {
         self.questions.excluded_by = None;
         if self.has_served() {
+            let mut own = self.standing();
+            own.members.retain(|member| member.id != by);
             let other = ("unknown".to_owned(), vec![self.driver.name_of(NodeId(by))]);
-            self.halt(&two_lines([line_with_members(&self.standing()), other]));
+            self.halt(&two_lines([line_beside(&own, &own), other]));
         } else {
             self.admission.leave_behind(by);
         }
@@ -206,9 +215,11 @@ impl Shell {
         }
     }
 
+    /// What this node tells others. A node that wakes from a pause still believes in its leader,
+    /// and must not halt a line with that: only the recent word of a quorum counts.
     fn has_leader(&self) -> bool {
-        let halted = self.questions.halted;
-        halted.unwrap_or_else(|| self.driver.has_leader())
+        let is_proven = || self.freshness.had_quorum_within(PROOF_LASTS);
+        self.questions.halted.unwrap_or_else(is_proven)
     }
 
     fn has_served(&self) -> bool {
@@ -238,8 +249,11 @@ impl Shell {
     }
 }
 
-fn line_with_members(standing: &Standing) -> (String, Vec<String>) {
+/// The name of a line and those of its nodes. The survivor from which `other` was recovered is
+/// still in the table of this line, but runs in the other one.
+fn line_beside(standing: &Standing, other: &Standing) -> (String, Vec<String>) {
     let line = standing.line.clone().unwrap_or_default();
-    let names = standing.members.iter().map(|member| member.name.clone());
-    (line.to_string(), names.collect())
+    let has_stayed = |it: &&MemberAddress| !(other.follows(standing) && other.lists(it.id));
+    let names = standing.members.iter().filter(has_stayed);
+    (line.to_string(), names.map(|it| it.name.clone()).collect())
 }

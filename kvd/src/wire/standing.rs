@@ -21,7 +21,7 @@ pub(crate) struct Standing {
     pub(crate) start: Incarnation,
     /// Its line; `None` until it belongs to a founded cluster.
     pub(crate) line: Option<Line>,
-    /// Whether it has a leader, or had one when it halted.
+    /// Whether a quorum has just confirmed its leader, or had when it halted.
     pub(crate) has_leader: bool,
     /// Whether it has stopped serving because it met another line.
     pub(crate) is_halted: bool,
@@ -44,6 +44,12 @@ impl Standing {
             2 * voters.iter().filter(|id| is_present(**id)).count() > voters.len()
         };
         !self.voters.is_empty() && self.voters.iter().all(is_majority)
+    }
+
+    /// Whether its line was recovered from that of `other`.
+    pub(crate) fn follows(&self, other: &Standing) -> bool {
+        let lines = self.line.as_ref().zip(other.line.as_ref());
+        lines.is_some_and(|(own, other)| own.follows(other))
     }
 
     pub(crate) fn lists(&self, member: u64) -> bool {

@@ -25,7 +25,9 @@ pub(super) async fn run(
     let status = client.cluster_status().await;
     let checked = async {
         check_answered(&status, session.options.timeout)?;
-        check::check_is_client(&args.who, &files, &client, &status).await
+        let seen = check::check_is_client(&args.who, &files, &client, &status).await?;
+        check_client_or_serial(&args.who).map_err(Fault::usage)?;
+        Ok::<_, Fault>(seen)
     };
     let seen = match checked.await {
         Ok(seen) => seen,
@@ -74,7 +76,7 @@ pub(super) async fn run(
 async fn tell(client: &Client, node: &NodeReport, args: &RevokeArgs) -> Result<(), String> {
     node.status.as_ref().map_err(ToString::to_string)?;
     if args.dry_run {
-        return check_client_or_serial(&args.who);
+        return Ok(());
     }
     let denied = client.deny(node, &args.who).await;
     denied.map_err(|why| why.to_string())

@@ -68,3 +68,16 @@ fn member_that_could_not_be_asked_is_not_silent() {
         assert_eq!(answers.obstacle(&plan()), Some(Obstacle::Unknown));
     }
 }
+
+#[test]
+fn member_with_more_writes_and_the_original_of_a_directory_stop_a_recovery() {
+    let ahead = Standing {
+        commit: 91,
+        ..leaderless()
+    };
+    let ahead = answers([Reply::Answered(ahead)]);
+    assert_eq!(ahead.obstacle(&plan()), Some(Obstacle::Ahead));
+    let mut original = Answers::default();
+    original.note(1, "n1", Reply::Answered(leaderless()));
+    assert_eq!(original.obstacle(&plan()), Some(Obstacle::Copy));
+}

@@ -23,11 +23,17 @@ use crate::node::backup_series::{Backup, Series, surplus};
 /// Pause after a failure, unless the interval is shorter; and the least time that a hook is given.
 const RETRY: Duration = Duration::from_secs(60);
 
+/// Names of missing backups that are remembered.
+const MISSING_KEPT: usize = 4096;
+
 /// What a restart must not forget.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     /// The last good backup and all that wait for the hook, in the order in which they were made.
     backups: Vec<Noted>,
+    /// Backups that were gone when the hook was to get them. Their folder may only have been away.
+    #[serde(default)]
+    missing: BTreeSet<String>,
     /// Why the last backup failed, until one succeeds.
     pub(super) failure: Option<String>,
 }
@@ -185,6 +191,7 @@ impl Schedule {
     /// Notes a backup before its file exists, so that no crash leaves a file that seems good.
     pub(super) fn on_saving(&mut self, name: String) {
         self.record.backups.retain(|noted| noted.name != name);
+        self.record.missing.remove(&name);
         self.record.backups.push(Noted {
             name,
             is_good: false,
@@ -209,6 +216,7 @@ impl Schedule {
     /// Returns the names of the backups in the `folder` that are surplus from here on.
     pub(super) fn on_hook_succeeded(&mut self, folder: &[Backup], now: Duration) -> Vec<String> {
         let name = self.end_hook(now);
+        self.take_back_missing(folder);
         let backups = &mut self.record.backups;
         for noted in backups.iter_mut() {
             noted.is_good |= noted.name == name;
@@ -245,6 +253,25 @@ impl Schedule {
         let name = self.end_hook(now);
         self.record.backups.retain(|noted| noted.name != name);
         self.is_oldest_stuck = false;
+        self.record.missing.insert(name);
+        if self.record.missing.len() > MISSING_KEPT {
+            self.record.missing.pop_first();
+        }
+    }
+
+    /// Lets missing backups that are back wait for the hook again, so that they do not count as
+    /// good.
+    fn take_back_missing(&mut self, folder: &[Backup]) {
+        let Record {
+            backups, missing, ..
+        } = &mut self.record;
+        let back = folder.iter().filter_map(|it| missing.take(&it.name));
+        let back: BTreeSet<String> = back.collect();
+        let waiting = back.into_iter().map(|name| Noted {
+            name,
+            is_good: false,
+        });
+        backups.splice(..0, waiting);
     }
 
     /// Something beside saving and the hook has failed. It shows until the next success.

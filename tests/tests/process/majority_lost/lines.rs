@@ -1,8 +1,7 @@
-//! Tests what happens when two lines of one cluster meet. A paused process stands for one behind a
-//! cut.
+//! Tests what happens when two lines of one cluster meet.
 
 use kvd_tests::older_disk::{N1, N2, N3, set};
-use kvd_tests::{Cluster, PATIENCE, dump, eventually, wait_for};
+use kvd_tests::{Cluster, NodeProcess, PATIENCE, dump, eventually, wait_for};
 
 use super::page::type_section;
 use super::{assert_refused, assert_shut_out, recover};
@@ -35,23 +34,42 @@ fn assert_alarm(cluster: &Cluster, nodes: [&str; 2]) {
     assert!(!warnings.contains("kvd recover plan"), "{status}");
 }
 
-/// n1 is recovered and started while n2 and n3 are paused, and is left paused itself.
+/// Cuts n1 off from n2 and n3, or heals the cut. The nodes refuse each other's certificates, so
+/// `kvctl` still reaches all of them.
+fn set_cut(cluster: &Cluster, is_cut: bool) {
+    for (node, others) in cluster.nodes.iter().zip(["n2\nn3\n", "n1\n", "n1\n"]) {
+        let denied = if is_cut { others } else { "" };
+        std::fs::write(node.dir.join("tls/deny"), denied).expect("the test owns the directory");
+        if node.is_started() {
+            let reloads = || node.log().matches("certificates reloaded").count();
+            let before = reloads();
+            node.hang_up();
+            eventually("the reload", || reloads() > before);
+        }
+    }
+}
+
+/// n1 is recovered while n2 and n3 are silent, and both lines serve.
 fn recovered_behind_a_cut() -> Cluster {
     let mut cluster = Cluster::start();
     set(&cluster, "before");
     cluster.wait_converged();
     cluster.nodes[N1].stop();
-    cluster.nodes[N2].pause();
-    cluster.nodes[N3].pause();
+    set_cut(&cluster, true);
+    cluster.nodes[N2..].iter().for_each(NodeProcess::pause);
     apply(&cluster, N1);
+    cluster.nodes[N2..].iter().for_each(NodeProcess::resume);
+    set_at(&cluster, N2, "majority");
     cluster.nodes[N1].start();
     set_at(&cluster, N1, "recovered");
-    cluster.nodes[N1].pause();
-    cluster.nodes[N2].resume();
-    cluster.nodes[N3].resume();
-    set_at(&cluster, N2, "majority");
-    set_at(&cluster, N3, "majority");
+    wait_until_proven(&cluster.nodes[N1]);
     cluster
+}
+
+/// Waits until a recovered node has had the word of its quorum, which it stores.
+fn wait_until_proven(node: &NodeProcess) {
+    let file = node.data_dir().join("freshness");
+    eventually("the word of a quorum", || file.exists());
 }
 
 fn assert_majority_has_gone_on(cluster: &Cluster) {
@@ -63,12 +81,16 @@ fn assert_majority_has_gone_on(cluster: &Cluster) {
 #[test]
 fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() {
     let mut cluster = recovered_behind_a_cut();
-    cluster.nodes[N1].resume();
+    assert_alarm(&cluster, ["(n1)", "line initial (n2, n3)"]);
+    let piped = cluster.kvctl(&["status"]);
+    assert!(piped.stderr.contains(ALARM), "{piped:?}");
+    set_cut(&cluster, false);
     for node in &mut cluster.nodes {
-        eventually("the alarm", || {
+        eventually("the halt", || {
             node.assert_alive();
-            node.log().contains(ALARM)
+            node.log().contains("stopped serving")
         });
+        assert!(node.log().contains("line initial (n2, n3)"));
     }
     assert_alarm(&cluster, ["(n1)", "line initial (n2, n3)"]);
     for node in [N1, N2, N3] {
@@ -87,9 +109,11 @@ fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() 
 
     let printed = type_section(&mut cluster, "A recovery behind a cut");
     assert!(printed.contains("n2 is not refused"), "{printed}");
-    cluster.nodes.remove(N1);
+    let given_up = cluster.nodes.remove(N1);
     cluster.wait_converged();
     assert_majority_has_gone_on(&cluster);
+    let plan = recover(&cluster, "plan", &[&given_up.dir.join("data.old")], &[]).ok();
+    assert!(plan.contains("no recovery: another line"), "{plan}");
 }
 
 /// The majority is down when the cut heals, so its nodes meet the recovered line without a leader.
@@ -98,19 +122,24 @@ fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
     let mut cluster = recovered_behind_a_cut();
     cluster.nodes[N2].kill();
     cluster.nodes[N3].kill();
-    cluster.nodes[N1].resume();
+    set_cut(&cluster, false);
     for node in [N2, N3] {
         assert_shut_out(&mut cluster.nodes[node]);
     }
     let (n1, n2) = (cluster.nodes[N1].dir.clone(), cluster.nodes[N2].dir.clone());
     let early = recover(&cluster, "readmit", &[&n2], &[]);
     assert_refused(early, 2, &["still runs on n1"]);
+    let (tls, away) = (n2.join("tls"), n2.join("tls.away"));
+    std::fs::rename(&tls, &away).expect("the test owns the directory");
+    let unasked = recover(&cluster, "readmit", &[&n2], &[]);
+    assert_refused(unasked, 2, &["not known", "--abandon n1,n3"]);
+    std::fs::rename(&away, &tls).expect("the test owns the directory");
     let second = recover(&cluster, "apply", &[&n2], &["--confirm", "test"]);
     assert_refused(second, 2, &["another line", "--abandon n1"]);
 
     cluster.nodes[N1].stop();
     let plan = recover(&cluster, "plan", &[&n2], &[]).ok();
-    assert!(plan.contains("was recovered from another node"), "{plan}");
+    assert!(plan.contains("a mistake: kvd recover readmit"), "{plan}");
     let plan = recover(&cluster, "plan", &[&n2, &n1], &[]).ok();
     assert!(plan.contains("n1/data (n1)"), "{plan}");
     assert!(plan.contains("of an earlier line"), "{plan}");
@@ -136,6 +165,7 @@ fn two_survivors_that_were_both_recovered_raise_the_alarm() {
     apply(&cluster, N2);
     cluster.nodes[N1].start();
     set_at(&cluster, N1, "first");
+    wait_until_proven(&cluster.nodes[N1]);
     cluster.nodes[N2].start();
     cluster.nodes[N2].wait_listening();
     assert_alarm(&cluster, ["(n1)", "(n2)"]);
@@ -156,6 +186,25 @@ fn two_survivors_that_were_both_recovered_raise_the_alarm() {
     ];
     let both = recover(&cluster, "plan", &[&dirs[0], &dirs[1]], &[]);
     assert_refused(both, 2, &["each has writes that the other lacks"]);
+}
+
+/// The leader hangs, and is taken for lost. When it wakes, it believes for a moment that it leads.
+#[test]
+fn lost_leader_that_wakes_alone_ends_and_halts_nobody() {
+    let mut cluster = Cluster::start();
+    let leader = cluster.leader();
+    let (survivor, lost) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.nodes[leader].pause();
+    cluster.nodes[lost].kill();
+    cluster.nodes[survivor].kill();
+    apply(&cluster, survivor);
+    cluster.nodes[survivor].start();
+    set_at(&cluster, survivor, "recovered");
+    wait_until_proven(&cluster.nodes[survivor]);
+    cluster.nodes[leader].resume();
+    assert_eq!(cluster.nodes[leader].wait_exit(PATIENCE).code(), Some(76));
+    set_at(&cluster, survivor, "after");
+    assert!(!cluster.nodes[survivor].log().contains(ALARM));
 }
 
 /// n1 is down while n4 and n5 take the places of n2 and n3.

@@ -113,6 +113,9 @@ impl Machine {
     }
 
     fn start_hook(&mut self, name: String) {
+        if !self.names().contains(&name) {
+            return self.schedule.on_file_gone(self.now);
+        }
         self.tried.push(name.clone());
         self.pass(Duration::from_millis(10));
         let fails = match &self.hook {
@@ -239,4 +242,19 @@ fn hook_has_its_turn_although_saving_takes_longer_than_the_interval() {
     machine.run_for(10 * MINUTE);
     assert!(machine.uploaded.len() > 100, "{:?}", machine.uploaded);
     assert!(machine.folder.len() <= KEEP + 1, "{:?}", machine.names());
+}
+
+#[test]
+fn backups_whose_folder_was_away_still_reach_the_hook() {
+    let mut machine = Machine::after_a_good_week();
+    machine.hook = Hook::Fails;
+    machine.run_for(20 * HOUR);
+    let waiting = machine.names().split_off(KEEP);
+    let away = std::mem::take(&mut machine.folder);
+    machine.run_for(5 * MINUTE);
+    machine.folder = away;
+    machine.hook = Hook::Succeeds;
+    machine.run_for(7 * HOUR);
+    assert_eq!(waiting.len(), 4);
+    assert!(waiting.iter().all(|name| machine.uploaded.contains(name)));
 }
