@@ -180,7 +180,8 @@ impl<F: Fs> Preparer<F> {
         let Some(number) = self.reserve_number() else {
             return Ok(false);
         };
-        let result = allocate(&self.fs, &self.dir, &self.options, number);
+        let options = self.shared.headroom.added_to(&self.options);
+        let result = allocate(&self.fs, &self.dir, &options, number);
         self.shared.take_spare(result)?;
         Ok(true)
     }

@@ -10,6 +10,7 @@ use crate::error::{Corruption, IoContext, IoFault, ReadError, WalError};
 use crate::fs::Fs;
 use crate::segment::{Pool, Segment};
 use crate::terms::Terms;
+use crate::wal::Headroom;
 
 /// State that the writer, its readers and its preparers share.
 #[derive(Debug)]
@@ -19,6 +20,7 @@ pub(crate) struct Shared<F: Fs> {
     pub(crate) pool: Mutex<Pool<F>>,
     /// Total size of all segments and spares.
     pub(crate) bytes: AtomicU64,
+    pub(crate) headroom: Headroom,
     pub(crate) poisoned: AtomicBool,
 }
 

@@ -22,9 +22,11 @@ use crate::view::{Listed, Places, Shared};
 mod large;
 mod open;
 mod repair;
+mod reserve;
 mod shrink;
 
 pub use open::{Depth, FaultyEntry, Inspection, Opened, SegmentInfo, Tail, inspect};
+pub(crate) use reserve::Headroom;
 
 /// A log on a full disk counts as full when less than this part of a segment is left.
 const RESERVED_SHARE: u64 = 8;
@@ -57,6 +59,8 @@ pub struct Wal<F: Fs> {
     options: Options,
     /// See [`Wal::accept_large_entries`].
     accepts_large: bool,
+    /// See [`Wal::use_reserve`].
+    uses_reserve: bool,
     shared: Arc<Shared<F>>,
     control: Control<F>,
     hard_state: HardState<F>,
@@ -379,7 +383,7 @@ impl<F: Fs> Wal<F> {
         }
         let is_large = |bytes: &u64| *bytes > self.options.segment_bytes;
         let (large, usual): (Vec<u64>, Vec<u64>) = sizes.into_iter().partition(is_large);
-        let limit = match (large.first(), self.shared.limit(&self.options)) {
+        let limit = match (large.first(), self.size_limit()) {
             (None, limit) => limit,
             // A large entry may be larger than the limit itself.
             (Some(_), limit) if self.size_bytes() <= limit => u64::MAX,
@@ -390,13 +394,17 @@ impl<F: Fs> Wal<F> {
                 });
             }
         };
-        self.reserve_spares(usual.len(), limit)?;
-        self.allocate_large(&large)
+        if large.is_empty() && self.shared.pool().ready.len() >= usual.len() {
+            return Ok(Vec::new()); // The usual case needs no look at the disk.
+        }
+        let options = self.append_options();
+        self.reserve_spares(usual.len(), limit, &options)?;
+        self.allocate_large(&large, &options)
     }
 
     /// Makes sure that at least `count` spares are ready, and allocates those that the preparer has
     /// not, as long as the log stays within `limit` bytes.
-    fn reserve_spares(&mut self, count: usize, limit: u64) -> Result<(), WalError> {
+    fn reserve_spares(&self, count: usize, limit: u64, options: &Options) -> Result<(), WalError> {
         loop {
             let number = {
                 let mut pool = self.shared.pool();
@@ -411,7 +419,7 @@ impl<F: Fs> Wal<F> {
                 }
                 pool.reserve()
             };
-            let spare = allocate(&self.fs, &self.dir, &self.options, number);
+            let spare = allocate(&self.fs, &self.dir, options, number);
             self.shared.take_spare(spare)?;
         }
     }

@@ -41,12 +41,16 @@ impl<F: Fs> Wal<F> {
     }
 
     /// Allocates segments of these sizes: all of them or, on an error, none.
-    pub(super) fn allocate_large(&mut self, sizes: &[u64]) -> Result<Vec<Spare<F>>, WalError> {
+    pub(super) fn allocate_large(
+        &self,
+        sizes: &[u64],
+        options: &Options,
+    ) -> Result<Vec<Spare<F>>, WalError> {
         let mut spares = Vec::new();
         for &segment_bytes in sizes {
             let options = Options {
                 segment_bytes,
-                ..self.options.clone()
+                ..options.clone()
             };
             let number = self.shared.pool().take_number();
             match allocate(&self.fs, &self.dir, &options, number) {
@@ -69,10 +73,10 @@ impl<F: Fs> Wal<F> {
     pub(super) fn take_spare_for_copies(&mut self, bytes: u64) -> Result<Spare<F>, WalError> {
         let size = self.segment_bytes_for(bytes);
         let spare = if size == self.options.segment_bytes {
-            self.reserve_spares(1, u64::MAX)?;
+            self.reserve_spares(1, u64::MAX, &self.options)?;
             self.shared.pool().ready.pop()
         } else {
-            self.allocate_large(&[size])?.pop()
+            self.allocate_large(&[size], &self.options)?.pop()
         };
         Ok(spare.expect("one was reserved or allocated"))
     }

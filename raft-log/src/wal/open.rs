@@ -17,6 +17,7 @@ use crate::pending::Buffer;
 use crate::repair_files::RepairFiles;
 use crate::segment::{Pool, Spare, TailSegment};
 use crate::view::{Shared, View};
+use crate::wal::Headroom;
 
 mod find;
 mod look;
@@ -303,6 +304,7 @@ impl<F: Fs> Parts<'_, F> {
             options: self.options,
             shared: Arc::new(shared),
             accepts_large: false,
+            uses_reserve: false,
             control: self.control,
             hard_state: self.hard_state,
             tail,
@@ -351,6 +353,7 @@ impl<F: Fs> Parts<'_, F> {
             view: Mutex::new(view),
             pool: Mutex::new(pool),
             bytes: AtomicU64::new(bytes),
+            headroom: Headroom::default(),
             poisoned: AtomicBool::new(false),
         }
     }

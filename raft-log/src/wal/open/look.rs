@@ -16,6 +16,7 @@ use crate::options::Binding;
 use crate::reader::Reader;
 use crate::segment::Pool;
 use crate::view::Shared;
+use crate::wal::Headroom;
 
 /// How often to read a directory again if its owner changes it meanwhile.
 const ATTEMPTS: usize = 5;
@@ -183,6 +184,7 @@ fn attempt<F: Fs>(fs: &F, dir: &Path, depth: Depth) -> Result<Inspection<F>, Ope
             view: Mutex::new(view),
             pool: Mutex::new(Pool::empty()),
             bytes: AtomicU64::new(0),
+            headroom: Headroom::default(),
             poisoned: AtomicBool::new(false),
         }),
     })
