@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use kvd_api::protocol::{MemberLine, MemberPlace, MemberRequest, Quorum};
 use kvd_client::client::{Client, MemberList};
+use raft_net::ClusterId;
 use serde_json::{Value, json};
 
 use super::{Answer, context};
@@ -174,9 +175,12 @@ async fn join(
     let table = client.member_list().await?;
     let mut new = new_node::plan(nodes, args, global, &table).await?;
     new_node::identify(&mut new, identity)?;
+    new_node::resume(&mut new, ClusterId(client.connect().await?.cluster), &table);
     let changes = || new.iter().map(|it| it.request(replaces.as_ref())).collect();
     // A dry run first: if the change is refused, no bundle with a private key is written.
-    let (before, after) = client.change_members(changes(), true).await?;
+    let planned = client.change_members(changes(), true).await;
+    let (before, after) = planned.map_err(|error| new_node::name_resumed(&new, error.into()))?;
+    new_node::check_files(&new)?;
     let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
     let mut changed = Changed {
         done: format!(

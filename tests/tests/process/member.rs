@@ -254,3 +254,34 @@ fn two_nodes_join_five_at_once_and_two_leave_at_once_under_load() {
     load.finish().check(&kvd_tests::dump(&cluster));
     cluster.wait_converged();
 }
+
+/// The first run may end before or after the cluster has taken the change.
+#[test]
+fn replace_that_is_repeated_goes_on_with_its_bundle() {
+    let mut cluster = Cluster::start();
+    cluster.leader();
+    let replace = |address: &str| {
+        cluster.kvctl_line(&format!("member replace n3 n4={address} --bundle n4.kvd"))
+    };
+    let file = cluster.home().join("n4.kvd");
+    std::fs::write(&file, "notes").unwrap();
+    let refused = replace("127.0.0.1:7004").expect_code(2).stderr;
+    assert!(refused.contains("move the file away"), "{refused}");
+    assert_eq!(std::fs::read(&file).unwrap(), b"notes");
+    assert_eq!(state_of(&cluster, "n4"), None);
+
+    std::fs::remove_file(&file).unwrap();
+    replace("127.0.0.1:7004").ok();
+    let bundle = std::fs::read(&file).unwrap();
+    let repeated = replace("127.0.0.1:7004").ok();
+    assert!(repeated.contains("n4.kvd"), "{repeated}");
+
+    cluster.kvctl_line("member remove n4 --confirm n4").ok();
+    let refused = replace("127.0.0.1:7004").expect_code(7).stderr;
+    assert!(
+        refused.contains("n4.kvd is from an earlier run"),
+        "{refused}"
+    );
+    replace("127.0.0.1:7005").expect_code(2);
+    assert_eq!(std::fs::read(&file).unwrap(), bundle);
+}

@@ -5,8 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kvd_api::members::MemberState;
 use kvd_api::names::check_address;
-use kvd_api::protocol::{MemberAddress, MemberRequest};
+use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest};
 use kvd_client::bootstrap;
 use kvd_client::bundle::{Bundle, JoinTerms};
 use kvd_client::client::{Client, ClientOptions, MemberList, NodeError};
@@ -29,9 +30,16 @@ pub(super) struct NewNode {
     pub(super) node: bootstrap::NewNode,
     /// The file for its bundle; `None` if it gets a token, or has a certificate from elsewhere.
     pub(super) bundle: Option<PathBuf>,
+    /// An earlier run of the same command has written the bundle.
+    pub(super) is_resumed: bool,
 }
 
 impl NewNode {
+    /// The file for the bundle, if this run is to write it.
+    fn new_bundle(&self) -> Option<&PathBuf> {
+        self.bundle.as_ref().filter(|_| !self.is_resumed)
+    }
+
     pub(super) fn member(&self) -> MemberAddress {
         self.node.member()
     }
@@ -92,7 +100,11 @@ pub(super) async fn plan(
             None => ports.next(node.host()),
         };
         node.http = Some(listen);
-        planned.push(NewNode { node, bundle: None });
+        planned.push(NewNode {
+            node,
+            bundle: None,
+            is_resumed: false,
+        });
     }
     match given.keys().next() {
         Some(name) => Err(Fault::usage(format!(
@@ -117,6 +129,61 @@ pub(super) fn identify(nodes: &mut [NewNode], args: &IdentityArgs) -> Result<(),
         new.node.id = args.id.get(at).copied().unwrap_or(new.node.id);
     }
     Ok(())
+}
+
+/// Takes over the bundles that an interrupted run has written for the same nodes. The cluster may
+/// know their ids already.
+pub(super) fn resume(nodes: &mut [NewNode], cluster: ClusterId, table: &MemberList) {
+    for new in nodes {
+        // `check_files` reports a file that is no such bundle.
+        let Some(Ok(bundle)) = new.bundle.as_deref().map(Bundle::read_file) else {
+            continue;
+        };
+        let member = MemberAddress {
+            id: bundle.node_id,
+            ..new.member()
+        };
+        let has_joined =
+            |it: &MemberLine| it.address.id == member.id && it.state == MemberState::Voter;
+        if bundle.cluster == cluster
+            && bundle.later
+            && bundle.members.contains(&member)
+            && !table.members.iter().any(has_joined)
+        {
+            new.node.id = bundle.node_id;
+            new.is_resumed = true;
+        }
+    }
+}
+
+/// Refuses to write a bundle over another file.
+pub(super) fn check_files(nodes: &[NewNode]) -> Result<(), Fault> {
+    let taken = nodes.iter().find_map(|new| {
+        let file = new
+            .new_bundle()
+            .filter(|file| file.symlink_metadata().is_ok())?;
+        Some((file.display(), new.member()))
+    });
+    let Some((file, MemberAddress { name, address, .. })) = taken else {
+        return Ok(());
+    };
+    Err(Fault::usage(format!(
+        "{file} exists, and is not a bundle for {name} at {address} in this cluster"
+    ))
+    .with_known("nothing was changed")
+    .with_help("move the file away, or name another one with --bundle"))
+}
+
+/// Adds to a refusal which bundles were taken over, because their ids may be the cause.
+pub(super) fn name_resumed(nodes: &[NewNode], fault: Fault) -> Fault {
+    let resumed = nodes.iter().filter(|new| new.is_resumed);
+    let files = resumed.filter_map(|new| new.bundle.as_ref());
+    files.fold(fault, |fault, file| {
+        fault.with_known(format!(
+            "{} is from an earlier run; move it away to get a new node",
+            file.display()
+        ))
+    })
 }
 
 /// Issues certificates and makes the bundles. This happens before the cluster adds the nodes, so
@@ -172,14 +239,16 @@ pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
     Ok(terms)
 }
 
-/// Writes all bundles, or none.
+/// Writes all bundles that do not exist yet, or none.
 pub(super) fn write_bundles(
     new: &[NewNode],
     bundles: &[Bundle],
     terms: &JoinTerms,
 ) -> Result<(), Fault> {
     for (at, (node, bundle)) in new.iter().zip(bundles).enumerate() {
-        let Some(file) = &node.bundle else { continue };
+        let Some(file) = node.new_bundle() else {
+            continue;
+        };
         if let Err(error) = bundle.write_file_with(file, terms) {
             return Err(remove_bundles(&new[..at], Fault::from(error)));
         }
@@ -187,10 +256,10 @@ pub(super) fn write_bundles(
     Ok(())
 }
 
-/// Removes the bundles after a refused change, because the nodes never became members. If the
-/// outcome is unknown, the bundles stay.
+/// Removes the bundles of this run after a refused change, because the nodes never became members.
+/// If the outcome is unknown, the bundles stay.
 pub(super) fn remove_bundles(new: &[NewNode], fault: Fault) -> Fault {
-    let bundles = new.iter().filter_map(|node| node.bundle.as_ref());
+    let bundles = new.iter().filter_map(NewNode::new_bundle);
     let unknown = fault.code == ExitCode::Unknown;
     bundles.fold(fault, |fault, file| {
         let shown = file.display();
