@@ -10,7 +10,7 @@ use kvd_api::protocol::{
 use kvd_api::status::NodeStatus;
 use tokio::task::JoinSet;
 
-use super::dial::{Dial, Greeting, Target, ask, reach};
+use super::dial::{Dial, Greeting, Target, ask, is_socket, reach};
 use super::error::{Evidence, Finding, Reachability};
 use super::seeds::Seeds;
 
@@ -21,7 +21,7 @@ pub struct NodeReport {
     pub name: Option<String>,
     /// Its id, if any node reported it.
     pub id: Option<u64>,
-    /// Its address.
+    /// Its address: the one in the table of members, unless it has answered only at another one.
     pub address: String,
     /// Its status, or why it did not answer.
     pub status: Result<NodeStatus, Reachability>,
@@ -97,7 +97,7 @@ type Asked = (Target, Result<(Greeting, Box<NodeStatus>), Reachability>);
 /// How long to wait for seeds once all members and endpoints have answered or failed.
 const SEED_SILENCE_MAX: Duration = Duration::from_millis(200);
 
-/// Asks the endpoints and the seeds, then each member that they name and that has not answered yet.
+/// Asks the endpoints and the seeds, then each member that they name at its listed address.
 pub(crate) async fn cluster_status(
     dial: Arc<dyn Dial>,
     endpoints: &[String],
@@ -127,12 +127,7 @@ pub(crate) async fn cluster_status(
         if let Ok((greeting, _)) = &one.1 {
             for member in &greeting.members {
                 members.insert(member.id, member.clone());
-                let answered =
-                    |asked: &Asked| asked.1.as_ref().is_ok_and(|(g, _)| g.node_id == member.id);
-                if member.id != greeting.node_id
-                    && !asked.iter().any(answered)
-                    && !dialled.contains(&member.address)
-                {
+                if !dialled.contains(&member.address) {
                     dialled.push(member.address.clone());
                     let target = Target {
                         address: member.address.clone(),
@@ -169,7 +164,8 @@ async fn next_until<T: 'static>(
 }
 
 /// Whether all endpoints and members have answered or failed. The remaining addresses are seeds
-/// that are not members any more, and may have been switched off long ago.
+/// that are not members any more, or are listed for members that answer elsewhere. Their machines
+/// may have been switched off long ago.
 fn only_seeds_are_left(
     endpoints: &[String],
     members: &BTreeMap<u64, MemberAddress>,
@@ -330,12 +326,17 @@ fn summarise(asked: Vec<Asked>, members: &BTreeMap<u64, MemberAddress>) -> Clust
                 summary
                     .cluster
                     .get_or_insert((greeting.cluster, greeting.cluster_name.clone()));
+                let listed = members.get(&greeting.node_id).map(|it| &it.address);
+                let is_listed = listed == Some(&target.address);
+                if !is_listed && by_id.contains_key(&greeting.node_id) {
+                    continue;
+                }
+                // An admin socket is no address of a member.
+                let listed = listed.filter(|_| is_socket(&target.address));
                 let report = NodeReport {
                     name: Some(greeting.node),
                     id: Some(greeting.node_id),
-                    address: members
-                        .get(&greeting.node_id)
-                        .map_or(target.address, |member| member.address.clone()),
+                    address: listed.cloned().unwrap_or(target.address),
                     status: Ok(*status),
                 };
                 by_id.insert(greeting.node_id, report);
