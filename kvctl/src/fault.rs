@@ -198,7 +198,7 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
             fault.with_help("try again later, or with fewer requests at a time")
         }
         Refusal::NoSpace => {
-            fault.with_help("free disk space on the nodes; then writes resume automatically")
+            fault.with_help("free disk space on the nodes, or delete keys and run kvctl compact; writes then resume by themselves")
         }
         Refusal::Unsupported => {
             fault.with_help("kvctl and kvd are of different versions (kvctl version, kvctl status)")
@@ -216,7 +216,7 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
             fault.with_help("try again in a moment; kvctl member list shows what is under way")
         }
         Refusal::QuorumAtRisk { .. } => fault.with_help(
-            "start the nodes that are missing first, or remove those that will never come back",
+            "start or mend those nodes first, or remove those that will never come back",
         ),
         Refusal::NotLeader { .. }
         | Refusal::NoLeader { .. }

@@ -35,6 +35,7 @@ mod reads;
 mod repair;
 mod replica;
 mod requests;
+mod reserve;
 mod results;
 mod shutdown;
 mod snapshots;
@@ -43,6 +44,7 @@ mod standstill;
 mod status;
 mod syncs;
 mod views;
+mod voters;
 mod watches;
 mod writes;
 
@@ -290,6 +292,8 @@ pub struct Driver {
     /// the last scheduled backup failed.
     certificate_warnings: Vec<String>,
     backup_failure: Option<String>,
+    /// The last entry that the log on the disk has dropped.
+    durable_floor: LogIndex,
     /// [`Effect::Halt`] was returned; nothing happens any more.
     halted: bool,
 }
@@ -325,6 +329,7 @@ impl Driver {
             facts: Facts::default(),
             certificate_warnings: Vec::new(),
             backup_failure: None,
+            durable_floor: log.floor.index,
             halted: false,
             replica: replica::Replica::new(options, node, store, log),
         };
@@ -616,6 +621,23 @@ impl Driver {
         std::mem::take(&mut self.reads.backups)
     }
 
+    /// Whether the log is to take the space that should stay free, see
+    /// [`LogWorker::work_in_reserve`](crate::log_worker::LogWorker::work_in_reserve). To be taken
+    /// after each [`Driver::turn`].
+    pub fn take_reserve_order(&mut self) -> bool {
+        let is_ordered = std::mem::take(&mut self.replica.reserve.is_ordered);
+        if is_ordered {
+            // Without a purge, entries that free nothing could use up the disk.
+            self.snapshots.want_room();
+        }
+        is_ordered
+    }
+
+    /// The last entry that the log on the disk has dropped.
+    pub(crate) fn durable_floor(&self) -> LogIndex {
+        self.durable_floor
+    }
+
     /// Addresses that an administrator has told this node since the last call. The shell dials
     /// them.
     pub fn take_suggested_addresses(&mut self) -> Vec<(NodeId, String)> {
@@ -636,11 +658,12 @@ impl Driver {
         replica.node.report_sync_age(age);
         replica.space.tick(replica.now, self.snapshots.is_writing());
         replica.report_room();
+        replica.unblock();
         // A removed node that lacks the entry which says so would stand for election for ever.
         if !replica.is_removed() && replica.second_history.is_none() {
             replica.node.tick();
         }
-        self.peers.watch_progress(replica);
+        replica.watch_progress();
         self.standstill.tick(!self.writes.is_idle(), replica);
         self.writes.expire(replica);
         self.reads.expire(replica);
@@ -685,6 +708,10 @@ impl Driver {
                 self.checkpoints
                     .handle_state_ask(from, agreed, covering, replica);
             }
+            PeerMessage::UseReserve if replica.leader == Some(from) => {
+                replica.store_waiting_entries();
+            }
+            PeerMessage::UseReserve => {}
             // Handled by the admission, before the driver.
             PeerMessage::Lineage(_) => {}
             // Handled by the shell, which dials.
@@ -754,6 +781,7 @@ impl Driver {
         }
         replica.report_room();
         self.facts.log_bytes = report.size_bytes;
+        self.durable_floor = report.floor.index;
         if let Some(id) = report.repaired {
             replica.node.on_repaired(id);
             replica.node.on_covered(id);

@@ -52,7 +52,8 @@ pub struct LogReport {
     /// The entry before the first one of the log.
     pub floor: EntryId,
     /// Whether the log should get nothing new: parts wait for space and are tried again at the next
-    /// call, or the disk is full and [little is left](Wal::runs_out_of_space).
+    /// call, or the disk is full and [little is left](Wal::runs_out_of_space). A caller that has a
+    /// clock also sets it while the disk [lacks free space](Wal::lacks_free_space).
     pub full: bool,
     /// How long the work took. Set by a caller that has a clock.
     pub sync_us: Option<u32>,
@@ -135,6 +136,32 @@ impl<F: Fs> LogWorker<F> {
             self.repair_early()?;
         }
         Ok(self.report(full))
+    }
+
+    /// As [`work`](LogWorker::work), but takes the space that should stay free: for the parts that
+    /// wait, or for one spare segment if none waits. To be called when
+    /// [`Driver::take_reserve_order`](crate::driver::Driver::take_reserve_order) says so.
+    ///
+    /// # Errors
+    /// As for [`work`](LogWorker::work).
+    pub fn work_in_reserve(&mut self) -> Result<LogReport, WalError> {
+        self.wal.use_reserve(true);
+        let prepared = match self.persists.is_empty() {
+            true => self.wal.prepare_spare(),
+            false => Ok(()),
+        };
+        let report = match prepared {
+            // The report shows that nothing was prepared.
+            Ok(()) | Err(WalError::NoSpace { .. }) => self.work(),
+            Err(error) => Err(error),
+        };
+        self.wal.use_reserve(false);
+        report
+    }
+
+    /// Whether the disk has less free space than the log must leave.
+    pub(crate) fn lacks_free_space(&self) -> Result<bool, WalError> {
+        self.wal.lacks_free_space()
     }
 
     /// Syncs the lazy parts of the control file. To be called some 50 ms after the last append.

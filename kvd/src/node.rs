@@ -30,6 +30,7 @@ mod process;
 mod questions;
 mod recent;
 mod recorder;
+mod room;
 mod refusals;
 mod scheduled_backups;
 mod scrub_thread;

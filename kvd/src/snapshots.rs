@@ -22,6 +22,7 @@ mod file;
 mod load;
 mod quarantine;
 mod receive;
+mod room;
 mod send;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,7 +74,8 @@ pub struct SnapshotOptions {
     pub members: Vec<MemberAddress>,
     /// How many snapshots are kept; at least one.
     pub keep: usize,
-    /// Bytes of the file system that stay free. A snapshot that would leave less is abandoned.
+    /// Bytes of the file system that stay free. A snapshot that would leave less is abandoned,
+    /// unless it is to be the [only one](SnapshotOrder::only_one).
     pub reserve_bytes: u64,
     /// Size limit for received snapshots.
     pub received_bytes_max: u64,
@@ -98,7 +100,7 @@ pub struct SnapshotOrder {
     /// What the snapshot covers.
     pub meta: SnapshotMeta,
     /// Whether to keep only this snapshot: the log is full or damaged, and must not be kept for an
-    /// older one.
+    /// older one. Such a snapshot may use the reserve.
     pub only_one: bool,
 }
 
@@ -139,6 +141,8 @@ struct State {
     damaged: BTreeSet<Name>,
     /// The newest snapshot that was written here or that this node was started from.
     horizon: u64,
+    /// The approximate size of a snapshot of the present state.
+    next_bytes: u64,
     next_temporary: u64,
     /// Whether the directory is quarantined: no snapshot may be sent.
     is_quarantined: bool,
@@ -251,7 +255,8 @@ impl<F: Fs> SnapshotDir<F> {
     /// Writes a snapshot of this view, reads it back and makes it durable.
     ///
     /// `meta` describes the view, which is the state after `meta.id` was applied. It must not be
-    /// ahead of the synced log.
+    /// ahead of the synced log. If the disk has no room for it, all snapshots but the newest are
+    /// removed first.
     ///
     /// # Errors
     /// No new snapshot is visible then. See [`SnapshotDirError::is_fatal`].
@@ -262,6 +267,15 @@ impl<F: Fs> SnapshotDir<F> {
         &self,
         view: &Store,
         meta: &SnapshotMeta,
+    ) -> Result<SnapshotInfo, SnapshotDirError> {
+        self.write_file(view, meta, false)
+    }
+
+    fn write_file(
+        &self,
+        view: &Store,
+        meta: &SnapshotMeta,
+        may_use_reserve: bool,
     ) -> Result<SnapshotInfo, SnapshotDirError> {
         assert_eq!(
             view.applied_index(),
@@ -277,7 +291,11 @@ impl<F: Fs> SnapshotDir<F> {
             cluster: self.options.cluster,
             cluster_version: CLUSTER_VERSION,
         };
-        let mut draft = Draft::begin(self)?;
+        let reserve_bytes = match may_use_reserve {
+            true => self.reserve_to_make_room(view, &context)?,
+            false => self.options.reserve_bytes,
+        };
+        let mut draft = Draft::begin(self, reserve_bytes)?;
         for block in SnapshotWriter::new(view.clone(), context) {
             draft.push(&block)?;
         }
@@ -301,21 +319,27 @@ impl<F: Fs> SnapshotDir<F> {
         view: &Store,
         meta: &SnapshotMeta,
     ) -> Result<(), SnapshotDirError> {
-        let name = Name::of(meta.id);
-        if self.complete()?.contains(&name) {
-            match self.verify(name) {
-                Ok(_) => {
-                    // It may have been received. This node would write the same state, so it counts
-                    // as its own.
-                    let mut state = self.state();
-                    state.horizon = state.horizon.max(name.index);
-                    return Ok(());
-                }
-                Err(SnapshotDirError::Damaged { .. } | SnapshotDirError::Removed { .. }) => {}
-                Err(error) => return Err(error),
-            }
+        if !self.adopt(Name::of(meta.id))? {
+            self.write(view, meta)?;
         }
-        self.write(view, meta).map(drop)
+        Ok(())
+    }
+
+    /// Whether this snapshot exists and is good. It may have been received. This node would write
+    /// the same state, so it counts as its own from then on.
+    fn adopt(&self, name: Name) -> Result<bool, SnapshotDirError> {
+        if !self.complete()?.contains(&name) {
+            return Ok(false);
+        }
+        match self.verify(name) {
+            Ok(_) => {
+                let mut state = self.state();
+                state.horizon = state.horizon.max(name.index);
+                Ok(true)
+            }
+            Err(SnapshotDirError::Damaged { .. } | SnapshotDirError::Removed { .. }) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Carries out an order of the driver: writes the snapshot and removes those that are no longer
@@ -327,7 +351,9 @@ impl<F: Fs> SnapshotDir<F> {
     /// # Panics
     /// As for [`SnapshotDir::write`].
     pub fn carry_out(&self, order: &SnapshotOrder) -> Result<WrittenSnapshot, SnapshotDirError> {
-        self.write_unless_good(&order.view, &order.meta)?;
+        if !self.adopt(Name::of(order.meta.id))? {
+            self.write_file(&order.view, &order.meta, order.only_one)?;
+        }
         let oldest_kept = if order.only_one {
             self.prune_to(1)?
         } else {

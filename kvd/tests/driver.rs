@@ -10,6 +10,7 @@ mod disk;
 mod door;
 mod durability;
 mod ends;
+mod freeing;
 mod full_disk;
 mod hashes;
 mod histories;

@@ -8,6 +8,7 @@ mod cache;
 mod crash;
 mod recover;
 mod repair;
+mod room;
 mod snapshots;
 mod support;
 mod suspect;

@@ -32,7 +32,9 @@ async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Resu
         return Ok(Answer::done(said));
     }
     name_cluster(client, &session.printer, "compacting").await?;
-    client.change_history(change).await?;
+    if let Some(change) = change {
+        client.change_history(change).await?;
+    }
     said.text.push_str(" are dropped");
     Ok(Answer::confirmed(said, &session.printer))
 }
@@ -58,11 +60,11 @@ async fn present_limits(
     limits
 }
 
-/// The change, and which revisions it drops.
+/// The change, and which revisions it drops. None is needed if no change is kept at all.
 async fn plan_compaction(
     revision: Option<u64>,
     client: &Client,
-) -> Result<(HistoryChange, Sentence), ClientError> {
+) -> Result<(Option<HistoryChange>, Sentence), ClientError> {
     let (newest, oldest) = (
         client.newest_revision().await?,
         client.oldest_revision().await?,
@@ -80,11 +82,13 @@ async fn plan_compaction(
         text: format!("{count} revisions before {revision}"),
         facts: json!({ "oldest": revision, "dropped": count }),
     };
-    Ok((HistoryChange::Compact { revision }, dropped))
+    let is_empty = revision == newest && oldest > newest;
+    let change = (!is_empty).then_some(HistoryChange::Compact { revision });
+    Ok((change, dropped))
 }
 
 /// The change, and which revisions it drops from then on.
-fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (HistoryChange, Sentence) {
+fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (Option<HistoryChange>, Sentence) {
     let age = args
         .max_age
         .unwrap_or(Duration::from_millis(present.max_age_ms));
@@ -103,5 +107,5 @@ fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (HistoryChange, Se
         ),
         facts: json!({ "max_age_ms": limits.max_age_ms, "max_bytes": limits.max_bytes }),
     };
-    (HistoryChange::Keep(limits), dropped)
+    (Some(HistoryChange::Keep(limits)), dropped)
 }

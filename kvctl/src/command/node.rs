@@ -5,7 +5,7 @@ mod outage;
 use std::time::Duration;
 
 use kvd_api::control::{NodeOrder, Reloaded};
-use kvd_client::client::{Client, NodeError, NodeReport};
+use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
 use serde_json::{Value, json};
 
 use super::Answer;
@@ -50,16 +50,16 @@ pub(super) async fn run(
 /// The named members. Without names: the node at the only endpoint, or else all members.
 async fn targets(
     names: &[String],
+    status: &ClusterStatus,
     client: &Client,
     session: &Session,
 ) -> Result<Vec<(String, NodeReport)>, Fault> {
+    check_answered(status, session.options.timeout)?;
     let names = match (names, &session.options.endpoints[..]) {
         ([], [_]) => vec![client.connect().await?.node],
         _ => names.to_vec(),
     };
-    let status = client.cluster_status().await;
-    check_answered(&status, session.options.timeout)?;
-    let members = chosen(&status, &names)?.into_iter();
+    let members = chosen(status, &names)?.into_iter();
     Ok(members
         .map(|(name, node)| (name.to_owned(), node.clone()))
         .collect())
@@ -73,7 +73,8 @@ async fn tell(
 ) -> Result<Answer, Fault> {
     let client = session.client();
     let mut nodes = Vec::new();
-    for (name, node) in targets(names, &client, session).await? {
+    let status = client.cluster_status().await;
+    for (name, node) in targets(names, &status, &client, session).await? {
         let result = match &node.status {
             Ok(_) => client.control(&node, order.clone()).await,
             Err(why) => Err(NodeError::Unreachable(why.clone())),

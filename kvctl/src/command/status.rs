@@ -59,7 +59,7 @@ pub(super) struct Summary {
     pub(super) leader: Option<String>,
     pub(super) term: Option<u64>,
     pub(super) voters: usize,
-    /// Voters that answer and report no problem.
+    /// Voters that can take a write: they answer, and no problem of theirs is known.
     pub(super) voters_healthy: usize,
     /// Members with a problem, by name, and what the problem is.
     pub(super) unhealthy: BTreeMap<String, String>,
@@ -160,7 +160,9 @@ fn unhealthy(cluster_status: &ClusterStatus, concerns: &[Concern]) -> BTreeMap<S
             Err(found) => Some(format!(
                 "{found}; journalctl -u kvd on that machine says why"
             )),
-            Ok(status) => storage_trouble(status).or_else(|| status.state_hash.alarm.clone()),
+            Ok(status) => storage_trouble(status)
+                .or_else(|| status.state_hash.alarm.clone())
+                .or_else(|| without_leader(status, cluster_status)),
         };
         if let Some(why) = why {
             unhealthy.insert(name.to_owned(), why);
@@ -170,6 +172,13 @@ fn unhealthy(cluster_status: &ClusterStatus, concerns: &[Concern]) -> BTreeMap<S
         unhealthy.insert(member.clone(), text.clone());
     }
     unhealthy
+}
+
+/// A member that does not hear the leader takes no write, although it answers here.
+fn without_leader(status: &NodeStatus, cluster_status: &ClusterStatus) -> Option<String> {
+    let leader = leader(cluster_status).filter(|leader| leader.name != status.name)?;
+    let is_cut_off = status.leader.is_none() && status.role != NodeRole::Removed;
+    is_cut_off.then(|| format!("it does not hear the leader {}", leader.name))
 }
 
 fn storage_trouble(status: &NodeStatus) -> Option<String> {
@@ -441,6 +450,7 @@ mod tests {
                 name: name.to_owned(),
                 role,
                 term,
+                leader: Some("n1".to_owned()).filter(|_| role != NodeRole::PreCandidate),
                 voters: ["n1", "n2", "n3"].map(str::to_owned).to_vec(),
                 ..NodeStatus::default()
             }),
@@ -464,6 +474,17 @@ mod tests {
             notes: Vec::new(),
             cluster_status,
         }
+    }
+
+    #[test]
+    fn voter_that_answers_but_is_cut_off_from_the_leader_does_not_count() {
+        let status = status(vec![
+            node("n1", NodeRole::Leader, 3),
+            node("n2", NodeRole::Follower, 3),
+            node("n3", NodeRole::PreCandidate, 3),
+        ]);
+        assert_eq!(status.summary.voters_healthy, 2);
+        assert_eq!(status.warnings(), ["n3: it does not hear the leader n1"]);
     }
 
     #[test]

@@ -332,8 +332,9 @@ impl Command {
             Command::Members(_) => MEMBERS_VERSION,
             Command::StateHash(_) => STATE_HASH_VERSION,
             Command::Custom(_) => CUSTOM_VERSION,
+            Command::StrictTransaction(_)
+            | Command::History(HistoryChange::CompactThrough { .. }) => STRICT_VERSION,
             Command::Transaction(_) | Command::Lease(_) | Command::History(_) => HISTORY_VERSION,
-            Command::StrictTransaction(_) => STRICT_VERSION,
         }
     }
 

@@ -43,6 +43,12 @@ pub enum HistoryChange {
         /// The oldest revision that is kept.
         revision: u64,
     },
+    /// As [`HistoryChange::Compact`], but drops the changes of this revision too, with the values
+    /// that it has replaced or deleted. The present state can always be read. Command version 6.
+    CompactThrough {
+        /// The last revision whose changes are dropped.
+        revision: u64,
+    },
 }
 
 /// A place in the sequence of all changes: everything before it was received.

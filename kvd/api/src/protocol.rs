@@ -430,21 +430,22 @@ pub struct MemberLine {
     pub reachable: bool,
 }
 
-/// The size of the quorum, and how many voters the answering node reaches.
+/// The size of the quorum, and how many voters are available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Quorum {
     /// The number of voters.
     pub voters: u32,
     /// The number of voters that must agree.
     pub quorum: u32,
-    /// The number of voters that the answering node reaches, including itself.
+    /// The number of voters that can take a write, as far as the answering node knows: it reaches
+    /// them, and their disks neither are full nor hang.
     pub reachable: u32,
     /// The number of members that do not vote, or not yet.
     pub learners: u32,
 }
 
 impl Quorum {
-    /// The number of reachable voters that may fail before writes stop.
+    /// The number of available voters that may fail before writes stop.
     pub fn spare(&self) -> u32 {
         self.reachable.saturating_sub(self.quorum)
     }
@@ -460,7 +461,7 @@ impl fmt::Display for Quorum {
             count => write!(f, " and {count} learners")?,
         }
         if self.reachable < self.voters {
-            write!(f, ", {} of them reached", self.reachable)?;
+            write!(f, ", {} of them available", self.reachable)?;
         }
         write!(
             f,
@@ -792,14 +793,14 @@ pub enum Refusal {
     /// After the change, too few voters would be reachable.
     #[error(
         "the change would lose the quorum: {reachable} of the {quorum} voters needed afterwards \
-         can be reached: {detail}"
+         can take a write: {detail}"
     )]
     QuorumAtRisk {
-        /// Voters of the new configuration that the leader reaches, including itself.
+        /// Voters of the new configuration that can take a write.
         reachable: u32,
         /// Voters that would have to agree.
         quorum: u32,
-        /// Which voters are not reachable.
+        /// Which voters cannot, and why.
         detail: String,
     },
     /// The node does not have the state machine, or only a lower version of it.

@@ -1,12 +1,12 @@
 //! What a leader does for the history of the store: it starts it, and drops what exceeds the limits.
 
-use kvd_api::command::{Command, HISTORY_VERSION};
+use kvd_api::command::{Command, HISTORY_VERSION, STRICT_VERSION};
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
 use raft_core::{EntryId, LogIndex};
 
 use super::TICK_MS;
-use super::replica::Replica;
+use super::replica::{INTERNAL_ENTRY_BYTES, Replica};
 
 /// Ticks between two looks at the limits.
 const LOOK_TICKS: u64 = 1_000 / TICK_MS;
@@ -27,11 +27,13 @@ pub(super) struct History {
 impl History {
     /// Proposes what is due, if this node leads. Returns whether it has proposed anything.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
-        if self.proposed.is_some()
-            || !replica.is_leader()
-            || replica.is_quarantined
-            || !replica.has_room_for_internal()
-        {
+        if self.proposed.is_some() || !replica.is_leader() || replica.is_quarantined {
+            return false;
+        }
+        if self.drop_newest_changes(replica) {
+            return true;
+        }
+        if !replica.has_room_for_internal() {
             return false;
         }
         let change = match replica.store.has_history() {
@@ -48,6 +50,26 @@ impl History {
             _ => return false,
         };
         self.proposed = replica.propose_internal(&Command::History(change)).ok();
+        self.proposed.is_some()
+    }
+
+    /// Completes a compaction on a full disk; returns whether it has proposed that.
+    ///
+    /// A compaction keeps the changes of the newest revision. After a deletion these hold all the
+    /// deleted values, and no write can follow.
+    fn drop_newest_changes(&mut self, replica: &mut Replica) -> bool {
+        let revision = replica.store.oldest_change();
+        replica
+            .compacted_for_room
+            .take_if(|asked| *asked < revision);
+        if replica.compacted_for_room != Some(revision)
+            || !replica.every_member_knows(STRICT_VERSION)
+            || !replica.has_room_to_compact()
+        {
+            return false;
+        }
+        let command = Command::History(HistoryChange::CompactThrough { revision });
+        self.proposed = replica.propose_internal(&command).ok();
         self.proposed.is_some()
     }
 
@@ -68,6 +90,24 @@ impl History {
 }
 
 impl Replica {
+    /// Notes whether a client's command compacts everything while a disk is full.
+    pub(super) fn note_compaction(&mut self, command: &Command) {
+        if let Command::History(HistoryChange::Compact { revision }) = command
+            && *revision == self.store.revision()
+            && self.is_leader()
+            && self.knows_of_a_full_disk()
+        {
+            self.compacted_for_room = Some(*revision);
+        }
+    }
+
+    fn has_room_to_compact(&mut self) -> bool {
+        match self.node.quorum_has_room() {
+            true => self.has_room_for_internal(),
+            false => self.room_to_free(INTERNAL_ENTRY_BYTES) > 0,
+        }
+    }
+
     /// The refusal of requests that need the history, as long as the cluster has none.
     pub(super) fn without_history(&self) -> Option<Refusal> {
         if self.store.has_history() {

@@ -17,7 +17,7 @@ mod addresses;
 mod plan;
 mod reconcile;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use kvd_api::command::Command;
 use kvd_api::members::{MemberState, MemberUpdate};
@@ -25,6 +25,7 @@ use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Quorum, Refusa
 use kvd_store::store::Applied;
 use raft_core::{Configuration, ConfigurationChange, EntryId, LogIndex, NodeId, Term};
 
+use self::addresses::Moves;
 use self::plan::{check_quorum, founded_table, refusal_of};
 use self::reconcile::due_edits;
 use super::replica::Replica;
@@ -52,8 +53,7 @@ pub(super) struct Members {
     reconciled: Option<(u64, LogIndex)>,
     /// When learners were last looked at.
     looked_at_tick: u64,
-    /// Members that have left their address in the table, and where they are found.
-    moved: BTreeMap<NodeId, (String, String)>,
+    moves: Moves,
     /// Addresses from an administrator that the shell has not taken yet.
     suggested: Vec<(NodeId, String)>,
 }

@@ -7,18 +7,19 @@ use kvd_api::auth::{Principal, Role as ClientRole};
 use kvd_api::command::{Command, command_crc};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::lease::LEASES_MAX;
-use kvd_api::protocol::{MemberAddress, Quorum, Refusal, Response, ResponseFrame};
+use kvd_api::protocol::{MemberAddress, Refusal, Response, ResponseFrame};
 use kvd_api::status::RepairProgress;
 use kvd_store::store::Store;
 use raft_core::{
-    Configuration, EntryId, LogIndex, Node, NodeId, Proposal, ProposeError, Role, Storage as _,
-    Term, quorum_size,
+    EntryId, LogIndex, Node, NodeId, Proposal, ProposeError, Role, Storage as _, Term, quorum_size,
 };
 
 use super::leases::STAMP_MS;
+use super::reserve::Reserve;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
+use super::voters::Laggards;
 use super::{ClientId, DriverOptions, Effect, TICK_MS};
 use crate::lineage::{Line, Outsiders};
 use crate::log_cache::LogCache;
@@ -34,7 +35,7 @@ const REQUEST_BYTES_MAX: u64 = raft_net::limits::CLIENT_FRAME_BYTES_MAX as u64;
 
 /// Room in the log that an entry needs which the leader proposes by itself, except for a change of
 /// the members.
-const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
+pub(super) const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
 
 /// This node as every part of the driver sees it.
 pub(super) struct Replica {
@@ -86,7 +87,12 @@ pub(super) struct Replica {
     /// The alarm about another line that runs but has halted.
     pub(super) other_line: Option<String>,
     pub(super) space: LogSpace,
+    pub(super) reserve: Reserve,
+    /// The newest revision, if a client has compacted up to it while a disk was full. Its own
+    /// changes are to be dropped too.
+    pub(super) compacted_for_room: Option<u64>,
     pub(super) syncs: Syncs,
+    pub(super) laggards: Laggards,
     pub(super) stopping: Option<Stopping>,
     /// What the shell must do after this turn, in order.
     pub(super) effects: Vec<Effect>,
@@ -122,7 +128,10 @@ impl Replica {
             line: None,
             other_line: None,
             space: LogSpace::new(log),
+            reserve: Reserve::default(),
+            compacted_for_room: None,
             syncs: Syncs::default(),
+            laggards: Laggards::default(),
             stopping: None,
             effects: Vec::new(),
             watchers_max: WATCHERS_MAX,
@@ -248,14 +257,11 @@ impl Replica {
         if let Some(detail) = self.bootstrap_text() {
             return Refusal::NoLeader { detail };
         }
-        let Quorum {
-            voters,
-            quorum,
-            reachable,
-            ..
-        } = self.quorum_of(self.node.configuration());
+        let voters = &self.node.configuration().voters;
+        let linked = voters.iter().filter(|id| self.reaches(**id)).count();
+        let (voters, quorum) = (voters.len(), quorum_size(voters.len()));
         Refusal::NoLeader {
-            detail: format!("{reachable} of {voters} voters have a link here, quorum is {quorum}"),
+            detail: format!("{linked} of {voters} voters have a link here, quorum is {quorum}"),
         }
     }
 
@@ -417,23 +423,6 @@ impl Replica {
         id == self.id || self.links.contains(&id)
     }
 
-    pub(super) fn reached(&self, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        let reached = voters.iter().copied().filter(|id| self.reaches(*id));
-        reached.collect()
-    }
-
-    /// How many voters a decision takes, and how many of them this node reaches.
-    pub(super) fn quorum_of(&self, configuration: &Configuration) -> Quorum {
-        let count = |ids: &BTreeSet<NodeId>| u32::try_from(ids.len()).unwrap_or(u32::MAX);
-        let voters = &configuration.voters;
-        Quorum {
-            voters: count(voters),
-            quorum: u32::try_from(quorum_size(voters.len())).unwrap_or(u32::MAX),
-            reachable: count(&self.reached(voters)),
-            learners: count(&configuration.learners),
-        }
-    }
-
     /// The held index of each member: up to there the entries are committed and durable in its log.
     /// Empty unless this node leads.
     pub(super) fn held_indexes(&self) -> BTreeMap<NodeId, LogIndex> {
@@ -471,7 +460,7 @@ impl Replica {
     pub(super) fn alone() -> Replica {
         let id = NodeId(1);
         let initial = raft_core::InitialState {
-            configuration: Configuration::new([id]),
+            configuration: raft_core::Configuration::new([id]),
             ..raft_core::InitialState::default()
         };
         let cache = LogCache::new(initial, EntryId::default(), None, 1 << 20);

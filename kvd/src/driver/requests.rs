@@ -200,7 +200,7 @@ impl Driver {
                 replica.answer(client, id, response);
             }
             Request::DiscardLog => {
-                self.snapshots.want();
+                self.snapshots.want_discard(replica);
                 replica.answer(client, id, Response::Done);
             }
             Request::Scrub => replica.effects.push(Effect::Scrub { client, id }),

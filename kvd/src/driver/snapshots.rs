@@ -30,6 +30,9 @@ const STORED_OVERHEAD_BYTES: u64 = 88;
 /// Ticks to wait after a snapshot that could not be written: the disk may be full for a while.
 const RETRY_TICKS: u64 = 100;
 
+/// A state has shrunk when it has lost an eighth of its size, and at least this many bytes.
+const SHRUNK_BYTES_MIN: u64 = 64 << 10;
+
 /// When the next snapshot is due.
 #[derive(Debug)]
 pub(super) struct Snapshots {
@@ -39,6 +42,15 @@ pub(super) struct Snapshots {
     wanted: bool,
     /// The log has become full: a snapshot may make room.
     wants_room: bool,
+    /// A disk is full, and a snapshot is wanted in place of all older ones and of the log. A full
+    /// follower is then sent this snapshot, and not the entries that it has no room for.
+    wants_only_one: bool,
+    /// The snapshot that is being written was wanted for that reason.
+    writes_only_one: bool,
+    /// The state has shrunk, and no disk was known to be full since then.
+    has_shrunk: bool,
+    /// The largest size of the state since it last shrank.
+    peak_bytes: u64,
     /// The log is damaged at this entry: a snapshot that covers it is wanted, and the log only from
     /// there on.
     instead_of: Option<LogIndex>,
@@ -60,6 +72,10 @@ impl Snapshots {
             writing: false,
             wanted: false,
             wants_room: false,
+            wants_only_one: false,
+            writes_only_one: false,
+            has_shrunk: false,
+            peak_bytes: 0,
             instead_of: None,
             not_before: 0,
             offered: None,
@@ -116,6 +132,29 @@ impl Snapshots {
         self.wanted = true;
     }
 
+    /// An administrator wants the log discarded.
+    pub(super) fn want_discard(&mut self, replica: &Replica) {
+        self.wanted = true;
+        self.wants_only_one |= replica.knows_of_a_full_disk();
+    }
+
+    /// Gives the room of deleted data back if a disk is full. A node may learn that only later: when
+    /// it has become the leader, or when a full member returns.
+    fn watch_size(&mut self, replica: &Replica) {
+        let bytes = replica.store.snapshot_bytes();
+        self.peak_bytes = self.peak_bytes.max(bytes);
+        let shrinks = self.peak_bytes - bytes >= SHRUNK_BYTES_MIN.max(self.peak_bytes / 8);
+        if shrinks {
+            self.peak_bytes = bytes;
+            self.has_shrunk = true;
+        }
+        let looks = shrinks || self.has_shrunk && replica.now.is_multiple_of(RETRY_TICKS);
+        if looks && replica.knows_of_a_full_disk() {
+            self.has_shrunk = false;
+            self.wants_only_one = true;
+        }
+    }
+
     /// Orders a snapshot when one is due.
     ///
     /// Only entries that are synced here are covered, so that the log goes on from the snapshot. A
@@ -126,6 +165,7 @@ impl Snapshots {
         if replica.is_quarantined || applied > replica.node.commit_index() {
             return;
         }
+        self.watch_size(replica);
         // A log without room holds up all writes, and so also the bytes after which a snapshot
         // would be due. If the disk is full for another reason, a snapshot makes no room: then one
         // is written, and not one after each entry.
@@ -138,7 +178,8 @@ impl Snapshots {
         let first = replica.node.storage().first_index();
         self.instead_of.take_if(|index| *index < first); // Purged meanwhile.
         let damaged = self.instead_of.is_some_and(|index| index <= applied);
-        if !(due && new || starved || damaged)
+        let only_one = starved || damaged || self.wants_only_one && applied > LogIndex(0);
+        if !(due && new || only_one)
             || self.writing
             || replica.now < self.not_before
             || applied > replica.node.persisted_index() && !starved
@@ -162,13 +203,14 @@ impl Snapshots {
         self.writing = true;
         self.wanted = false;
         self.wants_room = false;
+        self.writes_only_one = std::mem::take(&mut self.wants_only_one);
         self.bytes_since = 0;
         replica
             .effects
             .push(Effect::WriteSnapshot(Box::new(SnapshotOrder {
                 view: replica.store.clone(),
                 meta,
-                only_one: starved || damaged,
+                only_one,
             })));
     }
 
@@ -181,6 +223,7 @@ impl Snapshots {
         let Some(written) = written else {
             self.wanted = true;
             self.wants_room = true;
+            self.wants_only_one |= self.writes_only_one;
             self.not_before = replica.now + RETRY_TICKS;
             return;
         };

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A leader that lacks room hands over, and a follower tells its leader. Writes wait for that as
-//! long as a quorum has room; else they are refused before they are proposed. See
-//! `docs/design/008`.
+//! long as a quorum has room; else they are refused before they are proposed, unless they free
+//! space (`reserve.rs`). See `docs/design/008`.
 
 use std::collections::VecDeque;
 
@@ -23,6 +23,10 @@ use crate::log_worker::LogReport;
 /// padding.
 pub(super) const ENTRY_OVERHEAD_BYTES: u64 = 256;
 
+/// Room in the log that not even entries which free space may take: enough for the first entries of
+/// some leaders.
+const ELECTION_BYTES: u64 = 16 * ENTRY_OVERHEAD_BYTES;
+
 /// Ticks after which missing room is more than a segment that is just being prepared.
 const STARVED_TICKS: u64 = 100;
 
@@ -33,6 +37,10 @@ const FULL_TICKS: u64 = 20;
 /// Ticks after which a part that a full log has been given waits for room, and not just for its
 /// sync.
 const BLOCKED_TICKS: u32 = 20;
+
+/// Ticks for which a log still counts as full lately. The first step of a compaction may free just
+/// enough for some writes, and the room of the next steps is to be given back all the same.
+const LATELY_TICKS: u64 = 6_000;
 
 /// Space in the log that was prepared and is not spoken for (a leader proposes nothing beyond it).
 #[derive(Debug)]
@@ -52,6 +60,8 @@ pub(super) struct LogSpace {
     overdue_ticks: u64,
     /// Writes have waited for room in vain, and none has come since then.
     lacks_room: bool,
+    /// The last tick at which the log was short of room.
+    short_at: Option<u64>,
     /// What the core knows.
     reported_lack: bool,
 }
@@ -67,6 +77,7 @@ impl LogSpace {
             starved_since: None,
             overdue_ticks: 0,
             lacks_room: false,
+            short_at: None,
             reported_lack: false,
         }
     }
@@ -107,6 +118,9 @@ impl LogSpace {
 
     /// One tick has gone by.
     pub(super) fn tick(&mut self, now: u64, is_writing_snapshot: bool) {
+        if self.is_short() {
+            self.short_at = Some(now);
+        }
         if !is_writing_snapshot {
             self.full_ticks += u64::from(self.full);
             self.overdue_ticks += u64::from(self.has_starved(now));
@@ -143,6 +157,10 @@ impl LogSpace {
         self.full || self.lacks_room
     }
 
+    pub(super) fn was_short_lately(&self, now: u64) -> bool {
+        self.is_short() || self.short_at.is_some_and(|at| now < at + LATELY_TICKS)
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.full
     }
@@ -152,12 +170,21 @@ impl LogSpace {
         self.full && age_ticks >= BLOCKED_TICKS
     }
 
-    /// What may still be proposed. The rest of a full log is kept for what the nodes need to elect
-    /// a leader: without the first entry of its term it could not answer reads.
+    /// What may still be proposed. The rest of a full log is kept for entries that free space.
     pub(super) fn left(&self) -> u64 {
-        if self.full {
-            return 0;
+        match self.full {
+            true => 0,
+            false => self.unspent(),
         }
+    }
+
+    /// What may still be proposed of entries that free space. Some is kept for what the nodes need
+    /// to elect a leader: without the first entry of its term it could not answer reads.
+    pub(super) fn left_to_free(&self) -> u64 {
+        self.unspent().saturating_sub(ELECTION_BYTES)
+    }
+
+    fn unspent(&self) -> u64 {
         let spent: u64 = self.spent.iter().map(|(_, bytes)| bytes).sum();
         self.prepared.saturating_sub(spent + self.proposed)
     }
@@ -167,11 +194,10 @@ impl Replica {
     /// The refusal of a write whose time ended while it waited for room. *No space* is final for a
     /// client, so it is not said while a snapshot may still make room.
     pub(super) fn no_room(&self) -> Refusal {
-        if self.space.lacks_room(0) {
-            return Refusal::NoSpace;
+        match self.space.lacks_room(0) {
+            true => Refusal::NoSpace,
+            false => making_room(),
         }
-        let detail = "the leader is making room in its log".into();
-        Refusal::NoLeader { detail }
     }
 
     /// Tells the core whether the log has room: at each tick, and when the log has reported.
@@ -193,4 +219,10 @@ impl Replica {
         }
         self.node.report_room(!lacks_room);
     }
+}
+
+/// The refusal of a write that may get room soon. Clients try again.
+pub(super) fn making_room() -> Refusal {
+    let detail = "the leader is making room in its log".into();
+    Refusal::NoLeader { detail }
 }

@@ -31,7 +31,8 @@ use times::Stopwatch;
 pub(crate) use times::WriteTimes;
 
 use super::replica::Replica;
-use super::space::ENTRY_OVERHEAD_BYTES;
+use super::reserve::frees_space;
+use super::space::{ENTRY_OVERHEAD_BYTES, making_room};
 use super::{ClientId, TICK_MS};
 use crate::wire::peer::{ForwardedWrite, PeerMessage};
 
@@ -111,6 +112,8 @@ struct Ticket {
     /// one is a *failed*.
     in_doubt: bool,
     is_grant: bool,
+    /// It is proposed even if no quorum has room.
+    frees_space: bool,
 }
 
 impl Ticket {
@@ -240,7 +243,10 @@ impl Writes {
         replica: &mut Replica,
     ) {
         match self.check(&write, replica) {
-            Ok(command) => self.add(origin, principal, write, check::is_grant(&command), replica),
+            Ok(command) => {
+                replica.note_compaction(&command);
+                self.add(origin, principal, write, &command, replica);
+            }
             Err(refusal) => self.conclude(origin, Response::Refused(refusal), replica),
         }
     }
@@ -250,7 +256,7 @@ impl Writes {
         origin: Origin,
         principal: Principal,
         write: ForwardedWrite,
-        is_grant: bool,
+        command: &Command,
         replica: &mut Replica,
     ) {
         self.last += 1;
@@ -264,10 +270,11 @@ impl Writes {
             arrived_us: replica.clock_us.saturating_sub(replica.waited_us),
             stage: Stage::Waiting,
             in_doubt: false,
-            is_grant,
+            is_grant: check::is_grant(command),
+            frees_space: frees_space(command),
         };
         self.bytes += ticket.bytes();
-        self.grants += usize::from(is_grant);
+        self.grants += usize::from(ticket.is_grant);
         self.deadlines.insert((deadline, id));
         self.waiting.insert(id);
         self.tickets.insert(id, ticket);
@@ -280,10 +287,10 @@ impl Writes {
             return;
         }
         if replica.is_leader() && !replica.node.quorum_has_room() {
-            self.refuse_for_want_of_room(replica);
+            self.route_without_room(replica);
         } else if replica.is_leader() {
             self.refuse_newer_commands(replica);
-            while self.propose_batch(replica) {}
+            while self.propose_batch(replica.space.left(), replica) {}
             let starved = self.next_without_room(replica);
             replica.space.note_starved(starved, replica.now);
         } else if let Some(leader) = replica.leader
@@ -302,18 +309,33 @@ impl Writes {
         }
     }
 
-    /// No quorum could store these writes. They are refused before they are proposed, so that the
-    /// outcome is definite and known at once.
-    fn refuse_for_want_of_room(&mut self, replica: &mut Replica) {
-        for id in std::mem::take(&mut self.waiting) {
-            self.finish(id, Response::Refused(Refusal::NoSpace), replica);
-        }
+    /// No quorum has room. Only writes that free space are proposed. The others are refused before
+    /// that, so that the outcome is definite and known at once.
+    fn route_without_room(&mut self, replica: &mut Replica) {
         replica.space.note_starved(false, replica.now);
+        self.refuse_for_want_of_room(|ticket| !ticket.frees_space, replica);
+        self.refuse_newer_commands(replica);
+        let Some(next) = self.waiting.first() else {
+            return;
+        };
+        let left = replica.room_to_free(self.tickets[next].bytes());
+        self.propose_batch(left, replica);
+        if replica.is_reserve_used_up() {
+            self.refuse_for_want_of_room(|_| true, replica);
+        }
     }
 
-    /// Proposes what fits into one batch; whether there may be more to do.
-    fn propose_batch(&mut self, replica: &mut Replica) -> bool {
-        let (ids, proposals, bytes) = self.next_batch(replica);
+    fn refuse_for_want_of_room(&mut self, is_refused: fn(&Ticket) -> bool, replica: &mut Replica) {
+        let waiting = self.waiting.iter().copied();
+        let refused: Vec<TicketId> = waiting.filter(|id| is_refused(&self.tickets[id])).collect();
+        for id in refused {
+            self.finish(id, Response::Refused(Refusal::NoSpace), replica);
+        }
+    }
+
+    /// Proposes what fits into one batch and into `left` bytes; whether there may be more to do.
+    fn propose_batch(&mut self, left: u64, replica: &mut Replica) -> bool {
+        let (ids, proposals, bytes) = self.next_batch(left, replica);
         if ids.is_empty() {
             return false;
         }
@@ -346,8 +368,7 @@ impl Writes {
     }
 
     /// The next tickets that fit, their proposals, and the bytes that these take in the log.
-    fn next_batch(&self, replica: &Replica) -> (Vec<TicketId>, Vec<Proposal>, u64) {
-        let left = replica.space.left();
+    fn next_batch(&self, left: u64, replica: &Replica) -> (Vec<TicketId>, Vec<Proposal>, u64) {
         let count_max = UNCOMMITTED_COUNT_MAX.saturating_sub(self.uncommitted_count(replica));
         let mut bytes = 0;
         let mut ids = Vec::new();
@@ -547,6 +568,9 @@ impl Writes {
             let waits_for_room = replica.space.is_short() || replica.space.has_starved(replica.now);
             let response = match ticket.may_have_effect() {
                 true => unknown("no quorum has confirmed it in time; it may still take effect"),
+                false if ticket.frees_space && !replica.node.quorum_has_room() => {
+                    Response::Refused(making_room())
+                }
                 false if replica.is_leader() && waits_for_room => {
                     Response::Refused(replica.no_room())
                 }

@@ -26,6 +26,9 @@ use crate::wire::peer::{self, LINEAGE_PROTOCOL, PeerMessage};
 /// Longer than one check takes.
 const CHECK_TICKS: u64 = 10_000 / TICK_MS;
 
+/// Ticks between two checks whether this node still listens on its own address in the table.
+const OWN_CHECK_TICKS: u64 = 1_000 / TICK_MS;
+
 /// A peer with a link.
 #[derive(Clone, Copy, Debug)]
 struct Linked {
@@ -129,7 +132,8 @@ impl Shell {
         };
         self.addresses.linked.insert(peer, linked);
         let newest = self.addresses.book.newest();
-        let others = newest.filter(|(member, _)| *member != peer);
+        let own = self.driver.node().id().0;
+        let others = newest.filter(|(member, _)| ![peer, own].contains(member));
         let others: Vec<FoundAt> = others
             .map(|(member, address)| found_at(member, address))
             .collect();
@@ -185,6 +189,9 @@ impl Shell {
         if self.driver.ticks().is_multiple_of(CHECK_TICKS) {
             self.find_moved_members();
         }
+        if self.driver.ticks().is_multiple_of(OWN_CHECK_TICKS) {
+            self.find_own_move();
+        }
     }
 
     /// Forgets removed members, and lets the network try known addresses of new ones: other nodes
@@ -210,6 +217,43 @@ impl Shell {
             return;
         }
         self.driver.note_moved(NodeId(member), listed, address);
+    }
+
+    /// Notices the move of the only member, which no peer can report.
+    ///
+    /// The address book says where this node last listened on its listed address. Without that
+    /// note nothing changes: behind address translation a node never listens there.
+    fn find_own_move(&mut self) {
+        let own = self.driver.node().id();
+        let Some(listed) = self.listed_address(own.0) else {
+            return;
+        };
+        if self.is_here(&listed) {
+            if self.addresses.book.learn(own.0, &listed) {
+                self.addresses.save();
+            }
+        } else if self.driver.members().len() == 1
+            && self.addresses.book.of(own.0).first() == Some(&listed)
+            && let Some(address) = self.own_address(&listed)
+            && may_replace(&listed, address)
+        {
+            self.driver.note_moved(own, &listed, &address.to_string());
+        }
+    }
+
+    /// Where this node listens instead of `listed`. If it listens on all addresses, only the
+    /// configuration can say which one of another machine is meant.
+    fn own_address(&self, listed: &str) -> Option<SocketAddr> {
+        let local = self.endpoint.local_addr();
+        let parse = |address: &str| address.parse::<SocketAddr>().ok();
+        let configured = self.addresses.configured.get(&self.driver.node().id().0);
+        let candidates = [
+            Some(local).filter(|it| !it.ip().is_unspecified()),
+            configured.and_then(|address| parse(address)),
+            parse(listed).map(|it| SocketAddr::new(it.ip(), local.port())),
+        ];
+        let mut candidates = candidates.into_iter().flatten();
+        candidates.find(|address| self.is_here(&address.to_string()))
     }
 
     /// Whether this node listens on an address, as far as this machine can tell.

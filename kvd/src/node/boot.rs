@@ -71,7 +71,7 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
         let by = identity.name_of(refused.by);
         return Err(Failure::of_refused(identity.name(), refused, &by));
     }
-    let recovered = recover(&fs, &config.node.data, &recover_options(config, &identity))?;
+    let mut recovered = recover(&fs, &config.node.data, &recover_options(config, &identity))?;
     tracing::info!(log = %recovered.opened, "log recovered");
     for (name, version) in machines.iter() {
         tracing::info!(name, version, "state machine");
@@ -81,6 +81,7 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
     }
     // The directory is locked, so no other process can increment the boot counter.
     let (boot_counter, boot_id) = identity.begin_incarnation(&fs)?;
+    super::room::keep_for_snapshots(&mut recovered, &config.log);
     let reader = recovered.wal.reader();
     let mut worker = LogWorker::new(recovered.wal);
     let mut space = worker.work()?;

@@ -22,8 +22,13 @@ const CONTROL_SYNC_DELAY: Duration = Duration::from_millis(50);
 /// How long to wait before a full log is tried again.
 const FULL_RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// Time between two looks at the free space while there is enough of it.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(10);
+
 enum Order {
     Job(LogJob),
+    /// Take the space that should stay free.
+    UseReserve,
     /// A segment was prepared: report how much space there is.
     Look,
     Close,
@@ -82,6 +87,8 @@ impl LogThread {
                         reports: reports.clone(),
                         spares,
                         delay: waits,
+                        uses_reserve: false,
+                        had_space_at: None,
                     },
                     &inbox,
                 );
@@ -106,6 +113,12 @@ impl LogThread {
     pub(super) fn push(&self, job: LogJob) {
         // A log thread that has ended has reported the reason, and the loop acts on that.
         let _ = self.orders.send(Order::Job(job));
+    }
+
+    /// Lets the next work take the space that should stay free.
+    pub(super) fn use_reserve(&self) {
+        // A log thread that has ended has reported the reason, and the loop acts on that.
+        let _ = self.orders.send(Order::UseReserve);
     }
 
     /// Finishes all pushed jobs, syncs everything and closes the log. Blocks.
@@ -143,6 +156,10 @@ struct Loop<F: Fs> {
     reports: UnboundedSender<FromLog>,
     spares: PreparerThread,
     delay: DiskDelay,
+    /// Whether the next work may take the space that should stay free.
+    uses_reserve: bool,
+    /// When the free space was measured last, if there was enough of it.
+    had_space_at: Option<Instant>,
 }
 
 impl<F: Fs> Loop<F> {
@@ -208,6 +225,7 @@ impl<F: Fs> Loop<F> {
                     *writes |= !matches!(job, LogJob::NoteCommit(_));
                     self.worker.push(job);
                 }
+                Order::UseReserve => self.uses_reserve = true,
                 Order::Look => {}
                 Order::Close => return Next::End(End::Close),
                 Order::Abandon => return Next::End(End::Abandon),
@@ -219,12 +237,30 @@ impl<F: Fs> Loop<F> {
 
     /// Writes what was taken. `begun`: when the disk began to work on it.
     fn work(&mut self, begun: Instant) -> Result<bool, Failure> {
-        let mut report = self.worker.work()?;
+        let mut report = match std::mem::take(&mut self.uses_reserve) {
+            true => self.worker.work_in_reserve()?,
+            false => self.worker.work()?,
+        };
         report.sync_us = Some(u32::try_from(begun.elapsed().as_micros()).unwrap_or(u32::MAX));
+        report.full |= self.lacks_free_space()?;
         let full = report.full;
         self.spares.top_up(report.prepared_bytes);
         let _ = self.reports.send(FromLog::Report(report));
         Ok(full)
+    }
+
+    /// The state grows with the entries in segments that are allocated already. So the room for its
+    /// snapshot may be gone before the next allocation fails.
+    fn lacks_free_space(&mut self) -> Result<bool, WalError> {
+        if self
+            .had_space_at
+            .is_some_and(|at| at.elapsed() < MEASURE_INTERVAL)
+        {
+            return Ok(false);
+        }
+        let lacks = self.worker.lacks_free_space()?;
+        self.had_space_at = (!lacks).then(Instant::now);
+        Ok(lacks)
     }
 }
 

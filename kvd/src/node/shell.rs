@@ -120,11 +120,11 @@ pub(super) struct Shell {
     pub(super) driver: Driver,
     pub(super) endpoint: Arc<Endpoint>,
     network: mpsc::Receiver<NetEvent>,
-    log: LogThread,
+    pub(super) log: LogThread,
     _scrub: ScrubThread,
     reports: mpsc::UnboundedReceiver<FromLog>,
     inbox: mpsc::Receiver<Queued>,
-    tasks: SnapshotTasks,
+    pub(super) tasks: SnapshotTasks,
     pub(super) reader: raft_log::Reader<OsFs>,
     clients: Clients,
     http_watchers: WatcherPlaces,
@@ -410,6 +410,7 @@ impl Shell {
         self.follow_admission()?;
         let effects = self.driver.turn();
         let done = self.carry_out(effects)?;
+        self.follow_room();
         for order in self.driver.take_backup_orders() {
             if let Err((client, refusal)) = self.backups.follow(order) {
                 self.answer(client, refusal);

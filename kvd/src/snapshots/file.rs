@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use raft_log::fs::{File, Fs};
 
-use super::error::{Damage, SnapshotDirError, fault};
+use super::error::{Damage, SnapshotDirError};
 use super::{Name, SnapshotDir, SnapshotInfo, TEMPORARY};
 
 /// Files are read in pieces of this size.
 const READ_BYTES: usize = 1 << 20;
-/// After this many bytes the file is synced and the free space checked again. A single sync of
-/// gigabytes at the end would delay the syncs of the log.
+/// After at most this many bytes the file is synced and the free space checked again. A single sync
+/// of gigabytes at the end would delay the syncs of the log.
 const STEP_BYTES: u64 = 8 << 20;
 
 /// Length and checksum of a good file.
@@ -29,12 +29,18 @@ pub(super) struct Draft<F: Fs> {
     file: F::File,
     bytes: u64,
     crc: crc32fast::Hasher,
+    /// Bytes of the file system that stay free.
+    reserve_bytes: u64,
+    /// The length up to which the file may grow before the next check.
     next_step: u64,
     named: bool,
 }
 
 impl<F: Fs> Draft<F> {
-    pub(super) fn begin(dir: &SnapshotDir<F>) -> Result<Draft<F>, SnapshotDirError> {
+    pub(super) fn begin(
+        dir: &SnapshotDir<F>,
+        reserve_bytes: u64,
+    ) -> Result<Draft<F>, SnapshotDirError> {
         dir.check_usable()?;
         let number = {
             let mut state = dir.state();
@@ -42,7 +48,7 @@ impl<F: Fs> Draft<F> {
             state.next_temporary
         };
         let path = dir.dir.join(format!("{number}{TEMPORARY}"));
-        check_space(dir)?;
+        let room = dir.make_room(1, reserve_bytes)?;
         let file = dir
             .fs
             .create_new(&path)
@@ -53,7 +59,8 @@ impl<F: Fs> Draft<F> {
             file,
             bytes: 0,
             crc: crc32fast::Hasher::new(),
-            next_step: STEP_BYTES,
+            reserve_bytes,
+            next_step: room.min(STEP_BYTES),
             named: false,
         })
     }
@@ -63,16 +70,17 @@ impl<F: Fs> Draft<F> {
     }
 
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), SnapshotDirError> {
+        let len = bytes.len() as u64;
+        if self.bytes + len > self.next_step {
+            let synced = self.file.sync_data();
+            synced.map_err(|source| self.dir.fail(&self.path, "sync", source))?;
+            let room = self.dir.make_room(len, self.reserve_bytes)?;
+            self.next_step = self.bytes + room.min(STEP_BYTES);
+        }
         let written = self.file.write_at(bytes, self.bytes);
         written.map_err(|source| self.dir.fail(&self.path, "write", source))?;
         self.crc.update(bytes);
-        self.bytes += bytes.len() as u64;
-        if self.bytes >= self.next_step {
-            self.next_step = self.bytes + STEP_BYTES;
-            let synced = self.file.sync_data();
-            synced.map_err(|source| self.dir.fail(&self.path, "sync", source))?;
-            check_space(&self.dir)?;
-        }
+        self.bytes += len;
         Ok(())
     }
 
@@ -107,17 +115,6 @@ impl<F: Fs> Drop for Draft<F> {
             let _ = self.dir.fs.remove(&self.path);
         }
     }
-}
-
-/// Checks that another step can be written without using the reserve.
-fn check_space<F: Fs>(dir: &SnapshotDir<F>) -> Result<(), SnapshotDirError> {
-    let available = dir.fs.available_bytes(&dir.dir);
-    let available =
-        available.map_err(|source| SnapshotDirError::Read(fault(&dir.dir, "measure", source)))?;
-    if available < dir.options.reserve_bytes.saturating_add(STEP_BYTES) {
-        return Err(dir.no_space());
-    }
-    Ok(())
 }
 
 /// Reads a whole file in order.

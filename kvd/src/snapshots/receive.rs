@@ -30,7 +30,7 @@ impl<F: Fs> SnapshotDir<F> {
         Ok(Incoming {
             dir: self.clone(),
             announced: announced.clone(),
-            draft: Draft::begin(self)?,
+            draft: Draft::begin(self, self.options.reserve_bytes)?,
             reader: SnapshotReader::new(StoreLimits::default()),
         })
     }

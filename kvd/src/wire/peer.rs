@@ -54,6 +54,8 @@ pub const HISTORY_PROTOCOL: u16 = 4;
 /// From this protocol version on, nodes know strict transactions.
 const STRICT_PROTOCOL: u16 = 5;
 
+/// Version that introduced [`PeerMessage::UseReserve`].
+pub(crate) const RESERVE_VERSION: u8 = 5;
 /// Version that introduced [`LineageBody::StatementWithLog`] and calls.
 const CALL_VERSION: u8 = 5;
 
@@ -114,6 +116,9 @@ pub enum PeerMessage {
     ReportAsk,
     /// What the sender reports of itself. Version 3.
     Report(Box<MemberReport>),
+    /// The leader can commit nothing without the receiver, whose disk is full. The receiver stores
+    /// the entries that wait in the space that should stay free. Version 5.
+    UseReserve,
 }
 
 impl PeerMessage {
@@ -218,6 +223,7 @@ enum Head<'a> {
     Addresses(#[serde(deserialize_with = "vec_at_most::<_, _, FOUND_CEILING>")] Vec<FoundAt>),
     ReportAsk,
     Report(Box<MemberReport>),
+    UseReserve,
 }
 
 impl Head<'_> {
@@ -226,6 +232,7 @@ impl Head<'_> {
         match self {
             Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => FIRST_VERSION,
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
+            Head::UseReserve => RESERVE_VERSION,
             Head::Lineage(message) => match message.body {
                 LineageBody::Statement(_)
                 | LineageBody::News(_)
@@ -295,6 +302,10 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::ReportAsk => {
             let head = Head::ReportAsk;
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::UseReserve => {
+            let head = Head::UseReserve;
             vec![codec::encode(head.version(), &head).into()]
         }
         PeerMessage::Report(report) => {
@@ -399,6 +410,10 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::ReportAsk => {
             no_tail(tail)?;
             Ok(PeerMessage::ReportAsk)
+        }
+        Head::UseReserve => {
+            no_tail(tail)?;
+            Ok(PeerMessage::UseReserve)
         }
         Head::Report(report) => {
             no_tail(tail)?;

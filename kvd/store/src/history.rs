@@ -48,6 +48,9 @@ pub(crate) struct History {
     pub(crate) changes: CowMap<u64, Change>,
     /// Bytes of all changes that were ever added, with their past records.
     pub(crate) added_bytes: u64,
+    /// The part of [`History::added_bytes`] that lies before [`History::first`]. It follows from
+    /// the changes.
+    dropped_bytes: u64,
     /// How many keys of the oldest change have been freed.
     freed: usize,
     /// How many keys were changed since [`History::free`] was called.
@@ -94,6 +97,12 @@ fn is_in_map(revision: u64) -> bool {
     (mixed ^ mixed >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 60 == 0
 }
 
+/// The size of one changed key. A new key has no past record, but its change is kept too.
+fn change_bytes(key: &Key, old: Option<&Record>) -> u64 {
+    let value_bytes = old.map_or(0, |old| old.value.len());
+    CHANGE_BYTES + (key.len() + value_bytes) as u64
+}
+
 impl History {
     /// An empty history that begins after this revision.
     pub(crate) fn after(revision: u64, limits: HistoryLimits) -> History {
@@ -103,6 +112,7 @@ impl History {
             past: CowMap::new(),
             changes: CowMap::new(),
             added_bytes: 0,
+            dropped_bytes: 0,
             freed: 0,
             fresh: 0,
         }
@@ -146,10 +156,31 @@ impl History {
         self.add(revision, log_time_ms, keys);
     }
 
-    /// A new key has no past record, but its change is kept too.
     fn count(&mut self, key: &Key, old: Option<&Record>) {
-        let value_bytes = old.map_or(0, |old| old.value.len());
-        self.added_bytes += CHANGE_BYTES + (key.len() + value_bytes) as u64;
+        self.added_bytes += change_bytes(key, old);
+    }
+
+    /// The size of the changes that are kept.
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        self.added_bytes.saturating_sub(self.dropped_bytes)
+    }
+
+    /// Drops the revisions before this one, which is kept or is the next.
+    pub(crate) fn compact(&mut self, revision: u64) {
+        if let Some(dropped) = self.changes.get(&(revision - 1)) {
+            self.dropped_bytes = self.dropped_bytes.max(dropped.dated.added_bytes);
+        }
+        self.first = revision;
+    }
+
+    /// Derives how much was dropped, after all changes were read from a snapshot.
+    pub(crate) fn count_dropped(&mut self) {
+        let oldest = self.changes.get(&self.first);
+        self.dropped_bytes = oldest.map_or(self.added_bytes, |oldest| {
+            let keys = oldest.keys.as_slice().iter();
+            let bytes = keys.map(|key| change_bytes(key, self.before(key, self.first)));
+            oldest.dated.added_bytes.saturating_sub(bytes.sum())
+        });
     }
 
     fn add(&mut self, revision: u64, log_time_ms: u64, keys: Touched) {

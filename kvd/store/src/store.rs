@@ -25,6 +25,7 @@ use crate::machine::{Context, Machines};
 mod follow;
 mod leases;
 mod refusals;
+mod size;
 #[cfg(test)]
 mod tests;
 

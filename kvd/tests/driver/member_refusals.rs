@@ -6,6 +6,7 @@ use kvd::kv::members::MemberState;
 use kvd::wire::client::{MemberAddress, MemberRequest, Refusal, Request};
 use raft_core::NodeId;
 
+use crate::driver::full_disk::{fill, health};
 use crate::driver::members::{add, address, ids, promote, remove, replace};
 use crate::driver::world::{ET, World};
 
@@ -216,5 +217,49 @@ fn half_a_change_is_not_called_refused() {
             matches!(refusal, Refusal::QuorumAtRisk { .. }),
             "{refusal:?}"
         );
+    }
+}
+
+/// The guard and the warning have the same cause.
+#[test]
+fn voter_with_a_full_or_hanging_disk_does_not_count() {
+    for (sick, why) in [
+        (3, "no space left"),
+        (3, "its disk hangs"),
+        (1, "it does not answer the leader"),
+    ] {
+        let mut world = World::led_by_n1(3);
+        if why == "no space left" {
+            fill(&mut world, &[sick]);
+        } else {
+            world.hold_disk(sick);
+            world.can_write(1, "not synced there");
+            world.run(15 * ET);
+        }
+        let leader = world.ids().into_iter().find(|id| world.is_leader(*id));
+        let leader = leader.expect("two are well");
+        let warning = format!("n{sick}: {why}");
+        let (_, reasons) = health(&mut world, leader);
+        assert!(reasons[0].starts_with(&warning), "{reasons:?}");
+        let refusal = world.refused(leader, vec![remove(2)]);
+        assert!(refusal.to_string().contains(&warning), "{refusal}");
+        let change = world.change(leader, vec![remove(sick)]);
+        world.settle();
+        let (before, after) = world.changed(change);
+        assert_eq!((before.reachable, before.spare()), (2, 0));
+        assert_eq!((after.voters, after.reachable), (2, 2));
+    }
+}
+
+#[test]
+fn learners_that_wait_are_not_counted_as_voters_when_a_member_is_removed() {
+    let mut world = World::led_by_n1(3);
+    world.change(1, vec![add(8), add(9)]);
+    world.settle();
+    for (id, expected) in [(8, (3, 1, 1)), (3, (2, 1, 0)), (9, (2, 0, 0))] {
+        let change = world.change(1, vec![remove(id)]);
+        world.settle();
+        let (_, after) = world.changed(change);
+        assert_eq!((after.voters, after.learners, after.spare()), expected);
     }
 }

@@ -1,7 +1,7 @@
 //! Members that are found elsewhere than the table of members says.
 
 use kvd::kv::auth::{Principal, Role};
-use kvd::wire::client::{MemberPlace, Request, Response};
+use kvd::wire::client::{MemberPlace, MemberRequest, Request, Response};
 use raft_core::NodeId;
 
 use crate::driver::world::World;
@@ -35,8 +35,7 @@ fn table_of_members_follows_a_member_that_has_moved() {
     assert_eq!(told[1].address, "n2:2");
 }
 
-/// The leader itself has moved, and n3 has taken the address that n2 left: one is changed after the
-/// other.
+/// The leader itself has moved, and n3 has taken the address that n2 left.
 #[test]
 fn moves_that_are_told_together_are_all_noted() {
     let mut world = World::led_by_n1(3);
@@ -50,6 +49,37 @@ fn moves_that_are_told_together_are_all_noted() {
         [1, 2, 3].map(|id| listed(&world, 3, id)),
         ["n1:2", "n2:2", "n2:1"]
     );
+}
+
+/// The reports come at different times, and neither move is possible alone.
+#[test]
+fn table_follows_members_that_have_swapped_their_addresses() {
+    let mut world = World::led_by_n1(3);
+    note_moved(&mut world, 1, 2, "n2:1", "n3:1");
+    world.run(100);
+    assert_eq!(listed(&world, 1, 2), "n2:1");
+    note_moved(&mut world, 1, 1, "n1:1", "n1:2");
+    assert_eq!(listed(&world, 1, 1), "n1:2", "it need not wait");
+    note_moved(&mut world, 1, 3, "n3:1", "n2:1");
+    assert_eq!([2, 3].map(|id| listed(&world, 2, id)), ["n3:1", "n2:1"]);
+}
+
+#[test]
+fn administrator_rotates_addresses_but_gives_none_to_two_members() {
+    let update = |(id, like): (u64, u64)| MemberRequest::Update {
+        name: format!("n{id}"),
+        address: format!("n{like}:1"),
+    };
+    let mut world = World::led_by_n1(3);
+    for moves in [&[(1, 2)][..], &[(1, 2), (2, 1), (3, 1)]] {
+        let refusal = world.refused(1, moves.iter().copied().map(update).collect());
+        assert!(refusal.to_string().contains(":1"), "{refusal}");
+    }
+    let change = world.change(1, [(1, 2), (2, 3), (3, 1)].map(update).into());
+    world.settle();
+    world.changed(change);
+    let table = [1, 2, 3].map(|id| listed(&world, 3, id));
+    assert_eq!(table, ["n2:1", "n3:1", "n1:1"]);
 }
 
 fn find(world: &mut World, at: u64, role: Role, name: &str, address: &str) -> Response {

@@ -39,6 +39,7 @@ mod log_lines;
 mod majority_lost;
 mod member;
 mod metrics;
+mod moves;
 mod notify;
 mod pages;
 mod prompt;

@@ -102,3 +102,29 @@ fn cluster_whose_disks_are_all_slow_keeps_its_leader() {
     finish(&cluster, load);
     stop(nodes);
 }
+
+#[test]
+fn guards_do_not_count_a_voter_whose_syncs_hang() {
+    let (mut cluster, nodes) = three_nodes();
+    let leader = cluster.leader();
+    let (hanging, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (name, other) = (&cluster.nodes[hanging].name, &cluster.nodes[other].name);
+    nodes[hanging].slow_disk(Duration::from_secs(3600));
+    cluster.kvctl_line("set color red --timeout 60s").ok();
+    eventually("a warning", || {
+        let health = cluster.kvctl_line("health").text();
+        health.contains("2 of 3 voters") && health.contains(&format!("{name}: "))
+    });
+    for verb in ["node stop", "node drain", "member remove"] {
+        let line = format!("{verb} {other} --dry-run");
+        // The node itself may warn a moment before its leader does.
+        eventually(&format!("{line} to be refused"), || {
+            let ran = cluster.kvctl_line(&line);
+            ran.code == 7 && ran.stderr.contains(&format!("{name}: its disk hangs"))
+        });
+        let line = format!("{verb} {name} --dry-run -o json");
+        assert_eq!(cluster.kvctl_line(&line).json()["after"]["reachable"], 2);
+    }
+    nodes[hanging].slow_disk(Duration::ZERO);
+    stop(nodes);
+}

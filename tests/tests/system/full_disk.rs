@@ -2,10 +2,11 @@
 
 mod backups;
 mod disks;
+mod keys;
 
 use std::time::Duration;
 
-use kvd_tests::{Cluster, Ran, eventually, http_request};
+use kvd_tests::{Binaries, Cluster, Ran, binaries, eventually, http_request};
 
 use self::disks::{Disks, with_own_mounts};
 use kvd_tests::small_log::{overwrite, small_segments};
@@ -27,7 +28,11 @@ struct Small {
 
 impl Small {
     fn start() -> Small {
-        let mut cluster = small_segments().not_started().build();
+        Small::start_with(binaries())
+    }
+
+    fn start_with(programs: &Binaries) -> Small {
+        let mut cluster = small_segments().programs(programs).not_started().build();
         let disks = Disks::give_to(&cluster);
         cluster.start_all();
         cluster.leader();
@@ -87,12 +92,19 @@ fn leader_with_a_full_disk_hands_over() {
             .expect_code(1);
         let status = small.cluster.kvctl(&["status", "-o", "auto"]).ok();
         assert!(status.contains("full"), "{status}");
+        for verb in ["node stop", "node drain", "member remove"] {
+            let line = format!("{verb} n{} --dry-run", (full + 1) % 3 + 1);
+            eventually(&format!("{line} to be refused"), || {
+                let ran = small.cluster.kvctl_line(&line);
+                ran.code == 7 && ran.stderr.contains(&format!("{name}: no space left"))
+            });
+        }
 
         // More than a leader sends to a follower that acknowledges no entries.
         overwrite(
             &small.cluster,
             20,
-            (0..2000).map(|number| format!("{number:08000}")),
+            (0..700).map(|number| format!("{number:08000}")),
         );
         assert_ne!(small.cluster.leader(), full, "it leads again");
         small.cluster.kvctl(&["set", "last", "one"]).ok();

@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use kvd_api::control::NodeOrder;
-use kvd_api::members::MemberState;
 use kvd_api::protocol::Quorum;
-use kvd_client::client::{Client, ClientOptions, NodeError, NodeReport};
+use kvd_client::client::{Client, ClientOptions, ClusterStatus, NodeError, NodeReport};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -14,6 +13,7 @@ use super::targets;
 use crate::cli::{Global, OutageArgs};
 use crate::command::member::quorum_json;
 use crate::command::nodes::fault_of;
+use crate::command::status::Summary;
 use crate::command::{Answer, context, name_cluster};
 use crate::connect::Session;
 use crate::exit::ExitCode;
@@ -84,6 +84,20 @@ pub(super) async fn stop(
     Ok(outage.finish("stopped", args).await)
 }
 
+/// The quorum while this node is away. A voter counts if `kvctl health` counts it.
+fn quorum_without(name: &str, status: &ClusterStatus, summary: &Summary) -> Quorum {
+    let is_voter = status.voters().iter().any(|voter| voter == name);
+    let counts = is_voter && !summary.unhealthy.contains_key(name);
+    let newest = status.answers().max_by_key(|it| (it.term, it.commit_index));
+    let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    Quorum {
+        voters: number(summary.voters),
+        quorum: number(summary.quorum()),
+        reachable: number(summary.voters_healthy - usize::from(counts)),
+        learners: number(newest.map_or(0, |it| it.learners.len())),
+    }
+}
+
 struct Outage {
     client: Client,
     name: String,
@@ -95,7 +109,8 @@ struct Outage {
 impl Outage {
     async fn plan(args: &OutageArgs, session: &Session) -> Result<Outage, Fault> {
         let client = session.client();
-        let targets = targets(args.node.as_slice(), &client, session).await?;
+        let status = client.cluster_status().await;
+        let targets = targets(args.node.as_slice(), &status, &client, session).await?;
         let Ok([(name, node)]) = <[_; 1]>::try_from(targets) else {
             return Err(Fault::usage("the name of the node is missing")
                 .with_help("kvctl member list shows the names"));
@@ -103,29 +118,23 @@ impl Outage {
         if let Err(why) = &node.status {
             return Err(fault_of(&name, &NodeError::Unreachable(why.clone())));
         }
-        let table = client.member_list().await?;
-        let mut voters = table
-            .members
-            .iter()
-            .filter(|it| it.state == MemberState::Voter);
-        let counts = voters.any(|it| it.address.name == name && it.reachable);
-        let reachable = table.quorum.reachable.saturating_sub(counts.into());
-        let after = Quorum {
-            reachable,
-            ..table.quorum
-        };
+        let summary = Summary::of(&status, &client.concerns(&status).await.concerns);
+        let is_voter = status.voters().contains(&name);
+        let after = quorum_without(&name, &status, &summary);
         let outage = Outage {
             client,
             name,
             node,
             after,
         };
-        if counts && !outage.leaves_quorum() && !args.force {
+        if is_voter && !outage.leaves_quorum() && !args.force {
             let what = format!("the cluster would have no quorum without {}", outage.name);
-            return Err(Fault::new(ExitCode::Refused, what)
-                .with_known(after)
+            let fault = Fault::new(ExitCode::Refused, what).with_known(after);
+            let troubles = summary.troubles().into_iter();
+            return Err(troubles
+                .fold(fault, Fault::with_known)
                 .with_known("nothing was changed")
-                .with_help("start the other voters first, or use --force"));
+                .with_help("start or mend the other voters first, or use --force"));
         }
         Ok(outage)
     }

@@ -411,7 +411,7 @@ fn the_arithmetic_says_how_many_more_may_fail() {
     quorum.learners = 1;
     assert_eq!(
         quorum.to_string(),
-        "4 voters and 1 learner, 3 of them reached; quorum is 3, 0 more may fail"
+        "4 voters and 1 learner, 3 of them available; quorum is 3, 0 more may fail"
     );
 }
 

@@ -1,11 +1,56 @@
 //! Members that are found elsewhere than the table of members says.
 
-use kvd_api::protocol::{MemberPlace, MemberRequest, Refusal, Response};
+use std::collections::BTreeMap;
+
+use kvd_api::protocol::{MemberAddress, MemberPlace, MemberRequest, Refusal, Response};
 use raft_core::NodeId;
 
 use super::Members;
 use super::plan::check_reachable;
+use crate::driver::TICK_MS;
 use crate::driver::replica::Replica;
+
+/// Ticks for which a report of a move counts. It is repeated every ten seconds while it is true.
+const REPORT_TICKS: u64 = 30_000 / TICK_MS;
+
+/// Members that have left their address in the table.
+#[derive(Debug, Default)]
+pub(super) struct Moves {
+    reported: BTreeMap<NodeId, Move>,
+    /// A move was reported since the last look at them.
+    has_news: bool,
+}
+
+#[derive(Debug)]
+struct Move {
+    from: String,
+    to: String,
+    /// The tick of the report.
+    at: u64,
+}
+
+impl Moves {
+    /// Takes the moves that can be made together. A move to the listed address of another member
+    /// stays until that member is reported to have moved too.
+    fn take_possible(&mut self, members: &[MemberAddress], now: u64) -> BTreeMap<NodeId, Move> {
+        let holder = |address: &str| {
+            let member = members.iter().find(|member| member.address == address);
+            member.map(|member| NodeId(member.id))
+        };
+        let mut possible = std::mem::take(&mut self.reported);
+        possible.retain(|id, it| holder(&it.from) == Some(*id) && now < it.at + REPORT_TICKS);
+        loop {
+            let stays = |id: NodeId| !possible.contains_key(&id);
+            let blocked = possible
+                .iter()
+                .find(|(_, it)| holder(&it.to).is_some_and(stays));
+            let Some(id) = blocked.map(|(id, _)| *id) else {
+                return possible;
+            };
+            self.reported.extend(possible.remove_entry(&id));
+        }
+    }
+}
 
 impl Members {
     /// Takes addresses of members from an administrator: all of them, or none.
@@ -43,34 +88,35 @@ impl Members {
         replica: &Replica,
     ) {
         if replica.is_leader() {
-            let moved = (from.to_owned(), to.to_owned());
-            self.moved.insert(member, moved);
+            let (from, to, at) = (from.to_owned(), to.to_owned(), replica.now);
+            self.moves.reported.insert(member, Move { from, to, at });
+            self.moves.has_news = true;
         }
     }
 
-    /// Proposes the next change of an address; whether there was one. What is refused is left:
-    /// the node that has seen the move reports it again.
+    /// Proposes the reported moves in one change; whether there were any. What is refused is left:
+    /// the node that has seen a move reports it again.
     pub(super) fn follow_moves(&mut self, replica: &mut Replica) -> bool {
-        if self.moved.is_empty() || self.under_way(replica).is_some() {
+        if !self.moves.has_news || self.under_way(replica).is_some() {
             return false;
         }
-        let Some((id, (from, to))) = self.moved.pop_first() else {
+        self.moves.has_news = false;
+        let moves = self.moves.take_possible(&replica.members(), replica.now);
+        if moves.is_empty() {
             return false;
+        }
+        let update = |(id, it): (&NodeId, &Move)| MemberRequest::Update {
+            name: replica.name_of(*id),
+            address: it.to.clone(),
         };
-        let member = replica.member(id).filter(|member| member.address == from);
-        let Some(member) = member else {
-            return false;
-        };
-        let change = MemberRequest::Update {
-            name: member.name.clone(),
-            address: to.clone(),
-        };
-        let planned = self.plan(&[change], replica);
+        let changes: Vec<MemberRequest> = moves.iter().map(update).collect();
+        let planned = self.plan(&changes, replica);
         let proposed = planned.and_then(|plan| self.propose_update(plan.update, replica));
-        match proposed {
-            Ok(_) => tracing::info!(member = member.name, from, to, "member has moved"),
-            Err(ref refusal) => {
-                tracing::debug!(member = member.name, from, to, %refusal, "move not noted");
+        for (id, Move { from, to, .. }) in moves {
+            let member = replica.name_of(id);
+            match &proposed {
+                Ok(_) => tracing::info!(member, from, to, "member has moved"),
+                Err(refusal) => tracing::debug!(member, from, to, %refusal, "move not noted"),
             }
         }
         proposed.is_ok()

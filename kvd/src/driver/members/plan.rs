@@ -1,10 +1,10 @@
 //! Turns a requested change into edits of the table and a change of the configuration, or refuses
 //! it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use kvd_api::members::{MemberEdit, MemberRefusal, MemberState, MemberUpdate};
+use kvd_api::members::{MemberEdit, MemberRecord, MemberRefusal, MemberState, MemberUpdate};
 use kvd_api::names::{check_address, check_name};
 use kvd_api::protocol::{MemberAddress, MemberRequest, Quorum, Refusal};
 use kvd_store::members::MemberTable;
@@ -12,6 +12,7 @@ use raft_core::{ChangeError, Configuration, ConfigurationChange, NodeId, quorum_
 
 use super::{Goal, JUST_ELECTED, Members};
 use crate::driver::replica::Replica;
+use crate::driver::voters::Hindrance;
 
 /// A change that can be made.
 #[derive(Debug, Default)]
@@ -46,6 +47,7 @@ impl Members {
         for change in changes {
             plan_one(&table, change, &mut plan, replica)?;
         }
+        vacate_addresses(&table, &mut plan.update.edits);
         let target = table
             .updated(&plan.update)
             .map_err(|refusal| refused(&refusal))?;
@@ -56,7 +58,14 @@ impl Members {
             configuration = planned.map_err(|error| refusal_of(&error, replica))?;
             check_quorum(&configuration, replica)?;
         }
-        plan.after = replica.quorum_of(&target_of(&configuration, &target));
+        if plan
+            .goals
+            .iter()
+            .any(|goal| matches!(goal, Goal::Present(_)))
+        {
+            configuration = target_of(&configuration, &target);
+        }
+        plan.after = replica.quorum_of(&configuration);
         if replica.store.members().is_empty() && !plan.changes_nothing() {
             plan.update.founding = founding(replica);
         }
@@ -164,6 +173,28 @@ fn plan_address(
     Ok(())
 }
 
+/// Lets members swap their addresses. The table checks each edit alone, so a member whose address
+/// another one takes first gets a placeholder. No placeholder remains, because the edits take
+/// effect together.
+fn vacate_addresses(table: &MemberTable, edits: &mut Vec<MemberEdit>) {
+    let moves = edits.iter().filter_map(|edit| {
+        let MemberEdit::Address { id, address } = edit else {
+            return None;
+        };
+        Some((*id, address))
+    });
+    let moves: BTreeMap<u64, &String> = moves.collect();
+    let is_taken_over = |(id, record): &(u64, &MemberRecord)| {
+        moves.contains_key(id) && moves.values().any(|address| **address == record.address)
+    };
+    let vacate = |(id, _)| MemberEdit::Address {
+        id,
+        address: format!("moving {id}"),
+    };
+    let vacated: Vec<MemberEdit> = table.present().filter(is_taken_over).map(vacate).collect();
+    edits.splice(..0, vacated);
+}
+
 /// Refuses invalid addresses, and those that a node can listen on but that no other could dial.
 pub(super) fn check_reachable(address: &str) -> Result<(), Refusal> {
     let refuse = |why: String| Refusal::MembersRefused {
@@ -185,6 +216,8 @@ fn target_of(configuration: &Configuration, table: &MemberTable) -> Configuratio
     let mut voters: BTreeSet<NodeId> = configuration.voters.clone();
     for (id, record) in table.present() {
         match record.state {
+            // The same request removes it.
+            MemberState::Learner if !configuration.contains(NodeId(id)) => {}
             MemberState::Joining | MemberState::Learner => {
                 voters.insert(NodeId(id));
                 if let Some(old) = record.replaces {
@@ -197,25 +230,32 @@ fn target_of(configuration: &Configuration, table: &MemberTable) -> Configuratio
     Configuration::new(voters)
 }
 
-/// Refuses a configuration in which this node would not reach enough voters to decide anything: in
-/// either half of it.
+/// Refuses a configuration in which too few voters could take a write: in either half of it.
 pub(super) fn check_quorum(next: &Configuration, replica: &Replica) -> Result<(), Refusal> {
     for voters in next.voter_sets() {
-        let (reached, quorum) = (replica.reached(voters), quorum_size(voters.len()));
-        if reached.len() < quorum {
-            let missing: Vec<String> = voters
-                .difference(&reached)
-                .map(|id| replica.name_of(*id))
-                .collect();
+        let (available, quorum) = (replica.available_count(voters), quorum_size(voters.len()));
+        if available < quorum {
             let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
             return Err(Refusal::QuorumAtRisk {
-                reachable: count(reached.len()),
+                reachable: count(available),
                 quorum: count(quorum),
-                detail: format!("no link to {}", missing.join(", ")),
+                detail: hindrances(voters, replica),
             });
         }
     }
     Ok(())
+}
+
+/// Names each of these voters that cannot take a write, and why.
+fn hindrances(voters: &BTreeSet<NodeId>, replica: &Replica) -> String {
+    let hindered = voters.iter().filter_map(|id| {
+        let (hindrance, name) = (replica.hindrance(*id)?, replica.name_of(*id));
+        Some(match hindrance == Hindrance::NoLink {
+            true => format!("no link to {name}"),
+            false => format!("{name}: {hindrance}"),
+        })
+    });
+    hindered.collect::<Vec<_>>().join("; ")
 }
 
 /// The core's refusal in the words of users.

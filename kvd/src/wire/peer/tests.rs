@@ -173,6 +173,7 @@ fn samples() -> Vec<PeerMessage> {
     }]));
     samples.push(PeerMessage::ReportAsk);
     samples.push(PeerMessage::Report(Box::new(report())));
+    samples.push(PeerMessage::UseReserve);
     samples.extend(call_samples());
     samples
 }
@@ -353,7 +354,8 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::Lineage(_)
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
-            | PeerMessage::Report(_) => 0,
+            | PeerMessage::Report(_)
+            | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
         for len in 0..whole.len() - command_bytes {
@@ -397,6 +399,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_) => 3,
+            PeerMessage::UseReserve => 5,
             PeerMessage::StateHash(_) | PeerMessage::StateAsk { .. } => 2,
             PeerMessage::Raft(_)
             | PeerMessage::Forward { .. }

@@ -354,9 +354,12 @@ impl Builder {
                     history.first + history.changes.len() as u64 == store.revision + 1
                 })
         });
-        match is_whole {
-            true => Ok(()),
-            false => Err(block.malformed()),
+        if !is_whole {
+            return Err(block.malformed());
         }
+        if let Some(history) = &mut self.store(block)?.history {
+            history.count_dropped();
+        }
+        Ok(())
     }
 }

@@ -479,3 +479,66 @@ proptest! {
         }
     }
 }
+
+/// The log leaves this much room for the next snapshot.
+#[test]
+fn estimated_size_covers_the_snapshot_and_follows_a_compaction() {
+    let run = |store: &mut Store, command: Command| {
+        let command = command.encode();
+        let admin = Principal::new(Role::Admin, "root");
+        let envelope = CommandEnvelope {
+            principal: admin.borrowed(),
+            session: SessionRef::None,
+            sequence: 0,
+            done_below: 0,
+            log_time_ms: 0,
+            command_crc: command_crc(&command),
+            command: &command,
+        };
+        store.apply(store.applied_index() + 1, &envelope.encode());
+    };
+    let checked = |store: &Store| {
+        let bytes: Vec<u8> = SnapshotWriter::new(store.clone(), context())
+            .flatten()
+            .collect();
+        let (real, estimate) = (bytes.len() as u64, store.snapshot_bytes());
+        assert!(
+            (real..real + real / 2).contains(&estimate),
+            "{estimate} for {real}"
+        );
+        let mut reader = SnapshotReader::new(StoreLimits::default());
+        reader.push(&bytes).unwrap();
+        assert_eq!(reader.finish().unwrap().1.snapshot_bytes(), estimate);
+        estimate
+    };
+    let compact = |store: &mut Store| {
+        let revision = store.revision();
+        run(store, Command::History(HistoryChange::Compact { revision }));
+    };
+    let delete = |store: &mut Store, prefix: &'static str| {
+        let (range, want_previous) = (KeyRange::Prefix(prefix.into()), false);
+        run(
+            store,
+            Op::Delete {
+                range,
+                want_previous,
+            }
+            .into(),
+        );
+    };
+    let mut store = store(300, 1000);
+    run(
+        &mut store,
+        Command::History(HistoryChange::Keep(HistoryLimits::default())),
+    );
+    let full = checked(&store);
+    delete(&mut store, "key/1");
+    delete(&mut store, "key/2");
+    assert!(checked(&store) >= full, "the history has the values");
+    compact(&mut store);
+    let compacted = checked(&store);
+    assert!(
+        (full * 17 / 20..full * 19 / 20).contains(&compacted),
+        "{compacted} of {full}"
+    );
+}

@@ -105,9 +105,14 @@ impl Store {
             (HistoryChange::Compact { revision }, Some(history))
                 if (history.first..=self.revision).contains(revision) =>
             {
-                history.first = *revision;
+                history.compact(*revision);
             }
-            (HistoryChange::Compact { .. }, _) => {
+            (HistoryChange::CompactThrough { revision }, Some(history))
+                if (history.first..=self.revision).contains(revision) =>
+            {
+                history.compact(revision + 1);
+            }
+            (HistoryChange::Compact { .. } | HistoryChange::CompactThrough { .. }, _) => {
                 let (oldest, newest) = (self.oldest_revision(), self.revision);
                 return self.without_change(OpResult::NoSuchRevision { oldest, newest });
             }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kvd_tests::{Cluster, run_command, scratch_root};
+use raft_log::fs::{Fs as _, OsFs};
 use tempfile::TempDir;
 use test_tier::need_programs;
 
@@ -81,6 +82,17 @@ impl Disks {
         }
         // The blocks are allocated only by the sync.
         file.sync_all().expect("a healthy disk");
+    }
+
+    /// Makes the disk of this node smaller by so many bytes.
+    pub(super) fn shrink(&self, node: usize, bytes: usize) {
+        std::fs::write(self.filler(node), vec![0; bytes]).expect("the disk has room");
+    }
+
+    /// The free bytes on the disk of this node.
+    pub(super) fn free_bytes(&self, node: usize) -> u64 {
+        let free = OsFs.available_bytes(&self.mounts[node]);
+        free.expect("the disk is mounted")
     }
 
     /// Frees the space again.

@@ -1,0 +1,182 @@
+//! Which members can take a write. The warnings of `status` and `health`, and the guards against
+//! losing the quorum, all rest on [`Replica::hindrance`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use kvd_api::protocol::Quorum;
+use raft_core::{Configuration, LogIndex, NodeId, PeerStatus, quorum_size};
+
+use super::TICK_MS;
+use super::replica::Replica;
+
+/// Ticks between two looks at the progress of the others.
+const LOOK_TICKS: u64 = 1_000 / TICK_MS;
+/// Ticks without a new acknowledgement after which a member that lacks entries stands still.
+const STILL_TICKS: u64 = 10_000 / TICK_MS;
+/// Election timeouts after which a sync or an answer hangs, and is not just slow.
+const HANGING_TIMEOUTS: u64 = 10;
+
+/// Why a member cannot take a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hindrance {
+    NoSpace,
+    HangingSync,
+    Repairing,
+    Behind {
+        matched: LogIndex,
+        commit: LogIndex,
+    },
+    /// It has a link, but answers no heartbeat. A disk that hangs while a new term is stored holds
+    /// up all answers.
+    Silent,
+    NoLink,
+}
+
+impl fmt::Display for Hindrance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Hindrance::NoSpace => f.write_str("no space left for its log"),
+            Hindrance::HangingSync => f.write_str("its disk hangs: a sync does not end"),
+            Hindrance::Repairing => f.write_str("it repairs its log"),
+            Hindrance::Behind { matched, commit } => {
+                write!(f, "behind without progress: at entry {matched} of {commit}")
+            }
+            Hindrance::Silent => f.write_str("it does not answer the leader; its disk may hang"),
+            Hindrance::NoLink => f.write_str("no link"),
+        }
+    }
+}
+
+impl Replica {
+    /// Why this member cannot take a write, as far as this node knows. Only the leader knows more
+    /// of another member than its link.
+    pub(super) fn hindrance(&self, id: NodeId) -> Option<Hindrance> {
+        let status = self.node.status();
+        if id == self.id {
+            let age_ticks = self.syncs.age_ticks(self.now);
+            return self.of_disk(self.space.is_short(), age_ticks, status.repair.is_some());
+        }
+        let peer = status.progress.iter().find(|peer| peer.id == id);
+        let reported = peer.and_then(|peer| self.of_peer(peer, status.commit));
+        reported.or_else(|| (!self.reaches(id)).then_some(Hindrance::NoLink))
+    }
+
+    fn of_peer(&self, peer: &PeerStatus, commit: LogIndex) -> Option<Hindrance> {
+        // A node that should not lead, such as a drained one, reports this in place of an age.
+        let age_ticks = Some(peer.sync_age_ticks).filter(|age| *age != u32::MAX);
+        let matched = peer.matched;
+        let stands_still = self.laggards.stands_still(peer.id, matched, self.now);
+        let heard = self.laggards.heard.get(&peer.id);
+        let is_silent = heard.is_some_and(|at| at + self.hanging_ticks() <= self.now);
+        self.of_disk(peer.lacks_room, age_ticks.unwrap_or(0), peer.repairing > 0)
+            .or_else(|| stands_still.then_some(Hindrance::Behind { matched, commit }))
+            .or_else(|| is_silent.then_some(Hindrance::Silent))
+    }
+
+    fn hanging_ticks(&self) -> u64 {
+        HANGING_TIMEOUTS * self.options.election_timeout_ticks
+    }
+
+    fn of_disk(&self, lacks_room: bool, age_ticks: u32, is_repairing: bool) -> Option<Hindrance> {
+        if lacks_room {
+            Some(Hindrance::NoSpace)
+        } else if u64::from(age_ticks) >= self.hanging_ticks() {
+            Some(Hindrance::HangingSync)
+        } else {
+            is_repairing.then_some(Hindrance::Repairing)
+        }
+    }
+
+    /// How many of these voters can take a write.
+    pub(super) fn available_count(&self, voters: &BTreeSet<NodeId>) -> usize {
+        let available = voters.iter().filter(|id| self.hindrance(**id).is_none());
+        available.count()
+    }
+
+    /// How many voters a decision takes, and how many of them can take a write.
+    pub(super) fn quorum_of(&self, configuration: &Configuration) -> Quorum {
+        let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let voters = &configuration.voters;
+        Quorum {
+            voters: number(voters.len()),
+            quorum: number(quorum_size(voters.len())),
+            reachable: number(self.available_count(voters)),
+            learners: number(configuration.learners.len()),
+        }
+    }
+
+    /// Looks at each tick at who answers, and once a second at how far the others are. Only a leader
+    /// knows.
+    pub(super) fn watch_progress(&mut self) {
+        if !self.is_leader() {
+            self.laggards = Laggards::default();
+            return;
+        }
+        let status = self.node.status();
+        let heard = &mut self.laggards.heard;
+        for peer in &status.progress {
+            if peer.recently_active || !heard.contains_key(&peer.id) {
+                heard.insert(peer.id, self.now);
+            }
+        }
+        heard.retain(|peer, _| self.links.contains(peer));
+        if self.now.is_multiple_of(LOOK_TICKS) {
+            let progress = status.progress.iter();
+            let lacking = progress.filter(|peer| peer.matched < status.commit);
+            let behind = lacking.map(|peer| (peer.id, peer.matched)).collect();
+            self.laggards.look(&behind, self.now);
+        }
+    }
+}
+
+/// What a leader has seen of the members that do not keep up.
+#[derive(Debug, Default)]
+pub(super) struct Laggards {
+    /// For each member that lacks entries: how far it is, and since which tick it has acknowledged
+    /// nothing new.
+    behind: BTreeMap<NodeId, (LogIndex, u64)>,
+    /// For each member with a link: the last tick at which it counted as active.
+    heard: BTreeMap<NodeId, u64>,
+}
+
+impl Laggards {
+    /// Takes how far the members are that lack entries.
+    fn look(&mut self, behind: &BTreeMap<NodeId, LogIndex>, now: u64) {
+        self.behind.retain(|member, _| behind.contains_key(member));
+        for (member, matched) in behind {
+            let since = self.behind.entry(*member).or_insert((*matched, now));
+            if since.0 != *matched {
+                *since = (*matched, now);
+            }
+        }
+    }
+
+    /// Whether this member has been at `matched` for too long.
+    fn stands_still(&self, member: NodeId, matched: LogIndex, now: u64) -> bool {
+        let seen = self.behind.get(&member);
+        seen.is_some_and(|(at, since)| *at == matched && since + STILL_TICKS <= now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn member_stands_still_when_it_lacks_entries_and_acknowledges_nothing_for_long() {
+        let mut laggards = Laggards::default();
+        let n2 = NodeId(2);
+        let at = |index| BTreeMap::from([(n2, LogIndex(index))]);
+        laggards.look(&at(5), 0);
+        laggards.look(&at(5), STILL_TICKS - 1);
+        assert!(!laggards.stands_still(n2, LogIndex(5), STILL_TICKS - 1));
+        assert!(laggards.stands_still(n2, LogIndex(5), STILL_TICKS));
+        // A single new acknowledgement is progress, and one that has everything is not behind.
+        assert!(!laggards.stands_still(n2, LogIndex(6), STILL_TICKS));
+        laggards.look(&at(6), STILL_TICKS);
+        assert!(!laggards.stands_still(n2, LogIndex(6), STILL_TICKS));
+        laggards.look(&BTreeMap::new(), STILL_TICKS + 1);
+        assert!(!laggards.stands_still(n2, LogIndex(6), 9 * STILL_TICKS));
+    }
+}

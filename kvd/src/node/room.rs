@@ -1,0 +1,33 @@
+//! Connects the log and the snapshots, which share a disk: the log leaves room for the next
+//! snapshot, and takes the reserve when the driver says so. See `docs/design/008`.
+
+use raft_core::LogIndex;
+use raft_log::fs::OsFs;
+
+use super::shell::Shell;
+use crate::config::LogConfig;
+use crate::recover::Recovered;
+
+/// Makes the log leave the space that freeing space needs: a snapshot, and one segment for the
+/// entries that delete keys. The reserve counts towards that segment.
+pub(super) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogConfig) {
+    let snapshots = recovered.snapshots.clone();
+    let floor = LogIndex(recovered.wal.floor().0);
+    snapshots.note_state(recovered.store.snapshot_bytes(), floor);
+    let segment_bytes = config.segment_bytes.saturating_sub(config.reserve_bytes);
+    let headroom = move || snapshots.headroom_bytes() + segment_bytes;
+    recovered.wal.keep_free(headroom);
+}
+
+impl Shell {
+    /// Passes on what the last turn has changed.
+    pub(super) fn follow_room(&mut self) {
+        let snapshot_bytes = self.driver.store().snapshot_bytes();
+        self.tasks
+            .dir
+            .note_state(snapshot_bytes, self.driver.durable_floor());
+        if self.driver.take_reserve_order() {
+            self.log.use_reserve();
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Writes that free space on a cluster whose disks are full.
+
+use kvd::driver::Event;
+use kvd::kv::auth::{Principal, Role};
+use kvd::kv::command::{Command, KeyRange, Op, Txn};
+use kvd::kv::history::HistoryChange;
+use kvd::kv::lease::LeaseChange;
+use kvd::wire::client::Refusal;
+use kvd::wire::peer::PeerMessage;
+use raft_core::NodeId;
+
+use crate::driver::full_disk::{fill, free};
+use crate::driver::history::{cluster, set};
+use crate::driver::make::peer_up;
+use crate::driver::world::{ET, World, Write, is_append, put};
+
+fn delete(prefix: &'static str) -> Op {
+    Op::Delete {
+        range: KeyRange::Prefix(prefix.into()),
+        want_previous: false,
+    }
+}
+
+fn run_as_admin(world: &mut World, command: impl Into<Command>) -> u64 {
+    let admin = Principal::new(Role::Admin, "root");
+    let request = world.ask_as(1, admin, Write::bare(command).request());
+    world.settle();
+    request
+}
+
+fn compact(world: &mut World) {
+    let revision = world.node(1).driver.store().revision();
+    let request = run_as_admin(world, Command::History(HistoryChange::Compact { revision }));
+    world.written(request);
+}
+
+/// The nodes that have ordered their log to use the reserve.
+fn in_reserve(world: &mut World) -> Vec<u64> {
+    let mut ids = world.ids();
+    ids.retain(|id| world.node_mut(*id).driver.take_reserve_order());
+    ids
+}
+
+#[test]
+fn only_what_frees_space_is_written_while_no_majority_has_room() {
+    let mut world = cluster();
+    set(&mut world, "k", "v");
+    let (id, ttl_ms) = (7, 60_000);
+    let grant = Command::Lease(LeaseChange::Grant { id, ttl_ms });
+    run_as_admin(&mut world, grant.clone());
+    fill(&mut world, &[1, 2, 3]);
+    let txn = |otherwise| {
+        Command::Txn(Txn {
+            compare: Vec::new(),
+            then: vec![delete("none")],
+            otherwise,
+        })
+    };
+    let revoke = Command::Lease(LeaseChange::Revoke { id });
+    for command in [delete("k").into(), txn(Vec::new()), revoke] {
+        let request = world.write(2, Write::bare(command));
+        world.settle();
+        assert!(world.written(request).succeeded);
+    }
+    assert_eq!(world.value(3, "k"), None);
+    for command in [put("k", "v").into(), txn(vec![put("k", "v")]), grant] {
+        let request = run_as_admin(&mut world, command);
+        assert_eq!(world.refusal(request), &Refusal::NoSpace);
+    }
+    assert_eq!(
+        in_reserve(&mut world),
+        [0; 0],
+        "the rest of the log suffices"
+    );
+}
+
+#[test]
+fn compaction_on_full_disks_drops_the_values_of_the_last_deletion() {
+    for full in [&[][..], &[3], &[1, 2, 3]] {
+        let mut world = cluster();
+        set(&mut world, "large", &"x".repeat(200_000));
+        set(&mut world, "small", "v");
+        fill(&mut world, full);
+        run_as_admin(&mut world, delete("large"));
+        compact(&mut world);
+        for id in 1..=3 {
+            let store = world.node(id).driver.store();
+            let is_dropped = store.snapshot_bytes() < 10_000;
+            assert_eq!(is_dropped, !full.is_empty(), "n{id} with {full:?} full");
+            assert_eq!((store.key_count(), store.revision()), (1, 3));
+        }
+        // The leader purges its log, so that a full follower is sent the small snapshot.
+        world.run(100);
+        let order = world.node(1).orders.last();
+        let is_small = order.is_some_and(|it| it.only_one && it.view.snapshot_bytes() < 10_000);
+        assert_eq!(is_small, !full.is_empty(), "{full:?} full");
+    }
+}
+
+#[test]
+fn room_is_given_back_although_a_little_has_returned_before() {
+    let mut world = cluster();
+    set(&mut world, "large", &"x".repeat(200_000));
+    fill(&mut world, &[1, 2, 3]);
+    run_as_admin(&mut world, delete("large"));
+    (1..=3).for_each(|id| free(&mut world, id));
+    world.run(ET);
+    compact(&mut world);
+    world.run(100);
+    for id in 1..=3 {
+        let order = world.node(id).orders.last().unwrap();
+        assert!(order.only_one, "n{id}");
+        assert!(order.view.snapshot_bytes() < 10_000, "n{id}");
+    }
+}
+
+/// Otherwise n3 would wait for ever for room for entries whose keys are long deleted.
+#[test]
+fn leader_purges_for_a_full_follower_that_it_learns_of_late_and_after_a_failure() {
+    let mut world = cluster();
+    set(&mut world, "large", &"x".repeat(200_000));
+    run_as_admin(&mut world, delete("large"));
+    set(&mut world, "small", "v");
+    compact(&mut world);
+    assert!(world.node(1).orders.is_empty(), "no disk is full");
+    fill(&mut world, &[3]);
+    for attempt in 1..=2 {
+        world.run(101);
+        let orders = &world.node(1).orders;
+        assert_eq!(orders.len(), attempt);
+        assert!(orders[attempt - 1].only_one);
+        world.node_mut(1).writing = 0;
+        world.handle(1, Event::SnapshotWritten(None));
+    }
+}
+
+/// Without that rest, the next leader could not store its first entry, and would answer no reads.
+#[test]
+fn deletion_leaves_the_rest_of_the_log_and_waits_for_the_reserve() {
+    let mut world = cluster();
+    world.node_mut(1).disk.prepared_bytes = 2000;
+    fill(&mut world, &[1, 2, 3]);
+    let request = run_as_admin(&mut world, delete("k"));
+    assert!(world.is_unanswered(request));
+    assert_eq!(in_reserve(&mut world), [1]);
+    world.node_mut(1).disk.prepared_bytes = 1 << 20;
+    world.look(1);
+    world.settle();
+    world.written(request);
+}
+
+#[test]
+fn deletion_is_refused_when_the_reserve_does_not_help() {
+    let mut world = cluster();
+    world.node_mut(1).disk.prepared_bytes = 0;
+    fill(&mut world, &[1, 2, 3]);
+    let impatient = world.write(1, Write::bare(delete("k")).within(ET));
+    let patient = world.write(1, Write::bare(delete("k")));
+    world.run(11 * ET);
+    world.assert_no_leader(impatient);
+    assert_eq!(world.refusal(patient), &Refusal::NoSpace);
+}
+
+/// n3 was full first and is behind. Then n2 finds no room for a write that is under way.
+fn two_full_followers() -> (World, u64) {
+    let mut world = cluster();
+    world.hold_disk(3);
+    set(&mut world, "k", "only n3 lacks this");
+    world.hold_disk(2);
+    let under_way = world.write(1, Write::bare(put("k", "under way")));
+    world.settle();
+    for id in [2, 3] {
+        world.node_mut(id).disk.full = true;
+        world.look(id);
+        world.node_mut(id).writing = 0;
+        world.handle(id, Event::SnapshotWritten(None));
+    }
+    (world, under_way)
+}
+
+/// n3 needs its free space for the snapshot with which it catches up.
+#[test]
+fn only_the_follower_that_the_quorum_needs_uses_its_reserve() {
+    let (mut world, under_way) = two_full_followers();
+    world.run(5 * ET);
+    assert_eq!(in_reserve(&mut world), [2]);
+    let request = world.write(1, Write::bare(delete("k")));
+    world.turn(1);
+    assert!(!world.wire.iter().any(is_append), "entries pile up");
+    world.free_disk(2);
+    world.settle();
+    world.written(under_way);
+    world.written(request);
+}
+
+#[test]
+fn follower_that_is_behind_uses_its_reserve_if_the_other_one_is_gone() {
+    let (mut world, _) = two_full_followers();
+    world.isolate(2);
+    world.run(5 * ET);
+    assert!(in_reserve(&mut world).contains(&3));
+}
+
+#[test]
+fn reserve_is_not_asked_of_an_older_node_and_not_by_a_follower() {
+    let (mut world, _) = two_full_followers();
+    world.handle(1, peer_up(2, 1));
+    world.run(5 * ET);
+    let (from, message) = (NodeId(3), PeerMessage::UseReserve);
+    world.handle(2, Event::Peer { from, message });
+    assert_eq!(in_reserve(&mut world), [0; 0]);
+}
