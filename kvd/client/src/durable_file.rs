@@ -37,7 +37,7 @@ pub fn replace(file: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let file = target_of(file)?;
     let mut temporary = file.as_os_str().to_owned();
     temporary.push(".tmp");
-    let temporary = std::path::PathBuf::from(temporary);
+    let temporary = PathBuf::from(temporary);
     match fs::remove_file(&temporary) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
