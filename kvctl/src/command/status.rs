@@ -506,6 +506,18 @@ mod tests {
         assert_eq!(json["nodes"][0]["reachable"], json!(true));
     }
 
+    #[test]
+    fn recovery_is_mentioned_only_if_no_majority_answers() {
+        let full = |name| {
+            let mut full = node(name, NodeRole::Follower, 3);
+            full.status.as_mut().unwrap().storage.state = StorageState::Full;
+            full
+        };
+        let mentions_it = |nodes| status(nodes).warnings().concat().contains("kvd recover");
+        assert!(!mentions_it(vec![full("n1"), full("n2"), dead("n3")]));
+        assert!(mentions_it(vec![full("n1"), dead("n2"), dead("n3")]));
+    }
+
     /// Two nodes answer and only one of them is healthy: there is no quorum for writes.
     #[test]
     fn members_that_are_not_well_are_named_and_not_counted() {

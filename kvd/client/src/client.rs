@@ -499,7 +499,10 @@ impl Client {
         let mut targets: Vec<Target> = answered.map(NodeReport::target).collect();
         // A client of the admin socket may have no certificate for the network.
         let mut addresses = [self.seeds.addresses(), self.options.endpoints.clone()].concat();
-        addresses.retain(|address| is_socket(address));
+        // An endpoint without a report may lead to the same node in another line.
+        let has_report = |address: &String| status.nodes.iter().any(|it| it.address == *address);
+        let is_left_out = |it: &String| self.options.endpoints.contains(it) && !has_report(it);
+        addresses.retain(|address| is_socket(address) || is_left_out(address));
         let target = |address| Target {
             address,
             node: None,

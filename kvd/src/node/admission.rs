@@ -174,7 +174,13 @@ impl Shell {
     /// Handles the refusal of a peer. A peer of an older release refuses this node if it has met a
     /// later start of it.
     pub(super) fn refused_by(&mut self, peer: u64, refusal: Refusal) -> Result<(), Failure> {
-        tracing::warn!(peer, %refusal, "refused by a peer");
+        match refusal == Refusal::TooManyConnections {
+            true => tracing::warn!(
+                peer,
+                "refused by a peer that has another start of this node"
+            ),
+            false => tracing::warn!(peer, %refusal, "refused by a peer"),
+        }
         if refusal == Refusal::Removed {
             self.driver.handle(Event::Removed { by: NodeId(peer) });
         }

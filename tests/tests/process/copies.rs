@@ -6,7 +6,7 @@ use kvd_tests::older_disk::{N1, N2, N3, copy, set};
 use kvd_tests::{Cluster, Load, NodeProcess, PATIENCE, dump, eventually, free_port};
 
 /// Copies a node while it runs, and gives the copy addresses of its own.
-fn snapshot(cluster: &Cluster, node: usize, name: &str) -> NodeProcess {
+pub(crate) fn snapshot(cluster: &Cluster, node: usize, name: &str) -> NodeProcess {
     let original = &cluster.nodes[node];
     let dir = cluster.home().join(name);
     // Paused, so that the copy is consistent like a volume snapshot.

@@ -259,7 +259,14 @@ pub(crate) async fn concerns(
 ) -> Concerns {
     let mut tasks = JoinSet::new();
     for target in targets {
-        let talk = ask_concerns(dial.clone(), target, cluster);
+        let refused = dial.refused(target.clone());
+        let asked = ask_concerns(dial.clone(), target, cluster);
+        let talk = async {
+            tokio::select! {
+                told = asked => told,
+                () = refused => None,
+            }
+        };
         tasks.spawn(tokio::time::timeout(budget, talk));
     }
     let mut found: BTreeMap<String, Concern> = BTreeMap::new();

@@ -118,6 +118,7 @@ impl Timeline {
             PeerMessage::Addresses(found) => format!("members found: {found:?}"),
             PeerMessage::ReportAsk => "asks for a report".to_owned(),
             PeerMessage::Report(_) => "report".to_owned(),
+            PeerMessage::UseReserve => "use the reserve".to_owned(),
             other => format!("{other:?}"),
         };
         let text = match arrives {

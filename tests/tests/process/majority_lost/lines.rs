@@ -188,6 +188,26 @@ fn two_survivors_that_were_both_recovered_raise_the_alarm() {
     assert_refused(both, 2, &["each has writes that the other lacks"]);
 }
 
+/// Both lines have the same node, and neither knows the address of the other.
+#[test]
+fn two_recoveries_from_copies_of_one_directory_raise_the_alarm() {
+    let mut cluster = Cluster::start();
+    let twin = crate::copies::snapshot(&cluster, N1, "twin");
+    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    cluster.nodes.truncate(1);
+    cluster.nodes.push(twin);
+    apply(&cluster, 0);
+    apply(&cluster, 1);
+    cluster.start_all();
+    set_at(&cluster, 0, "one");
+    set_at(&cluster, 1, "other");
+    let both = format!("{},{}", cluster.nodes[0].address, cluster.nodes[1].address);
+    let health = cluster
+        .kvctl(&["health", "--endpoints", &both])
+        .expect_code(1);
+    assert!(health.text().contains(ALARM), "{}", health.text());
+}
+
 /// The leader hangs, and is taken for lost. When it wakes, it believes for a moment that it leads.
 #[test]
 fn lost_leader_that_wakes_alone_ends_and_halts_nobody() {
