@@ -1,4 +1,4 @@
-"""What a node does with lineage messages: a state machine without network and disk, for `lineage.py`.
+"""What a node does with lineage messages: a state machine without network and disk, for both models.
 
 Each input changes the node and leaves messages in `out`. `without` names the parts of the rule that are switched off.
 """
@@ -49,7 +49,10 @@ class End(NamedTuple):
     owes: bool = False      # sends `Open` once `identity` is stored
     sent: bool = False
     got: bool = False
-    closed: bool = False    # the peer lacks a pair, and will refuse itself
+    closed: bool = False    # the peer lacks a pair or an entry
+
+    def is_admitted(self) -> bool:
+        return self.record is not None and not self.closed
 
     def is_open(self):
         return self.sent and self.got and not self.closed
@@ -144,6 +147,9 @@ class Node:
         self.ends = put(self.ends, peer, End())
         self.send(peer, Hello(newest(self.record), self.old) if self.old or peer_is_old else self.statement())
 
+    def unlink(self, peer: int) -> None:
+        self.ends = put(self.ends, peer, None)
+
     def hear(self, peer, message):
         match message:
             case Statement():
@@ -209,13 +215,15 @@ class Node:
                 self.set_end(peer, births=births(peer, s.record, s.seen))
                 self.maybe_found()
             return
-        if self.refuse_if_older(s.seen[self.me], s.held[self.me], s.past):
+        # A node that is not founded knows nothing by which to check the sender.
+        fits = not self.founded or self.fits(peer, s)
+        if (fits or "sender first" in self.without) and self.refuse_if_older(s.seen[self.me], s.held[self.me], s.past):
             return
         if not self.founded:
             self.found()
             self.seen = put(s.seen, self.me, frozenset())
         self.set_end(peer, record=s.record)
-        if not contains(s.record, self.seen[peer]) or s.last < self.held[peer]:
+        if not self.fits(peer, s):
             self.set_end(peer, closed=True)
             return
         new = self.merge(peer, [(who, pair) for who, pairs in enumerate(s.seen) for pair in pairs])
@@ -227,7 +235,15 @@ class Node:
         self.pass_on(peer, new, s.held, s.past)
         self.set_end(peer, owes=True)
 
+    def fits(self, peer: int, s: Statement) -> bool:
+        """The held index of a known start may be newer than its statement, so only a new start is held to it."""
+        is_new = newest(s.record) not in self.seen[peer]
+        lacks_entries = is_new and s.last < self.held[peer] and "last index" not in self.without
+        return contains(s.record, self.seen[peer]) and not lacks_entries
+
     def hear_news(self, peer, news):
+        if not self.ends[peer].is_admitted() and "admitted news" not in self.without:
+            return
         mine = [pair for who, pair in news.pairs if who == self.me]
         if not self.refuse_if_older(mine, news.held[self.me], news.past):
             self.pass_on(peer, self.merge(peer, news.pairs), news.held, news.past)
@@ -240,6 +256,8 @@ class Node:
                 continue
             end = self.ends[who]
             if end and end.record:
+                if end.is_open() and "no excuse" in self.without:
+                    continue
                 if not contains(end.record, [pair]):
                     self.set_end(who, closed=True, owes=False)
                 elif not end.closed or "closed record" in self.without:

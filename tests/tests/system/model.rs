@@ -1,17 +1,28 @@
-//! Runs the model of the rule that keeps old and copied disks out.
+//! Runs the models of the rules that keep old and copied disks out.
 
+use std::path::Path;
 use std::process::Command;
 
 use kvd_tests::{long, run_build};
 use test_tier::{need_programs, skip};
 
-#[test]
-fn model_of_lineage_gives_the_expected_results() {
+fn assert_expected_results(model: &str) {
     if let Err(missing) = need_programs(&["python3"]) {
         return skip(&missing);
     }
+    let models = Path::new(env!("CARGO_MANIFEST_DIR")).join("model");
     let mut python = Command::new("python3");
-    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/model/lineage.py"));
+    python.arg(models.join(model));
     let printed = run_build(python.args(long().then_some("--full")));
     assert!(printed.contains("\n0 unexpected results"), "{printed}");
+}
+
+#[test]
+fn model_of_lineage_gives_the_expected_results() {
+    assert_expected_results("lineage.py");
+}
+
+#[test]
+fn model_of_copies_gives_the_expected_results() {
+    assert_expected_results("copies.py");
 }
