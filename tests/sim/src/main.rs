@@ -3,7 +3,7 @@
 //! ```text
 //! kvd-sim --seed 7                        # one run, with a timeline
 //! kvd-sim --seeds 0..10000 --minutes 5    # many runs; the first failure is shrunk and printed
-//! kvd-sim --operators --seeds 0..10000    # also with disks that are restored from older copies or lost
+//! kvd-sim --operators --seeds 0..10000    # also with disks that are restored, lost, or run twice
 //! kvd-sim --coordinated --seeds 0..10000  # with watchers, leases and locks
 //! kvd-sim --leased --seeds 0..10000       # with idle times, and programs that meddle with locks
 //! kvd-sim --scenario FILE                 # a scenario from a file
@@ -37,8 +37,8 @@ struct Arguments {
     /// Runs the scenario in this file and prints its timeline.
     #[arg(long)]
     scenario: Option<PathBuf>,
-    /// Adds operators that restore disks from older copies, or let machines with lost disks join
-    /// again.
+    /// Adds operators that restore disks from older copies, start copies beside their originals,
+    /// or let machines with lost disks join again.
     #[arg(long)]
     operators: bool,
     /// Adds programs that watch keys, and programs that compete for a lock.

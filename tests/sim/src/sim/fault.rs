@@ -218,6 +218,15 @@ pub enum Fault {
         /// The machine.
         node: Place,
     },
+    /// The newest copy of the disk is started on another address, beside the machine.
+    StartCopy {
+        /// The machine whose disk was copied.
+        node: Place,
+        /// How long the copy reaches only other copies. It finds some machines later still.
+        apart_ms: u64,
+        /// How long it runs, unless it is refused.
+        ms: u64,
+    },
     /// The machine loses power, and its disk is replaced by an older copy of it.
     Restore {
         /// The machine.
@@ -260,6 +269,7 @@ impl Fault {
             | Fault::SlowDisk { ms, .. }
             | Fault::Full { ms, .. }
             | Fault::ClockRate { ms, .. }
+            | Fault::StartCopy { ms, .. }
             | Fault::Idle { ms }
             | Fault::LoseAnswers { ms } => ms,
             Fault::ClockJump { .. }
@@ -289,6 +299,7 @@ impl Fault {
             | Fault::ClockRate { node, .. }
             | Fault::ClockJump { node, .. }
             | Fault::Copy { node }
+            | Fault::StartCopy { node, .. }
             | Fault::Restore { node, .. }
             | Fault::Wipe { node, .. }
             | Fault::Rot { node, .. } => Some(node),
@@ -331,6 +342,7 @@ impl Fault {
             | Fault::Rot { node, .. }
             | Fault::Add { node }
             | Fault::Copy { node }
+            | Fault::StartCopy { node, .. }
             | Fault::Restore { node, .. }
             | Fault::Wipe { node, .. }
             | Fault::Remove { node } => vec![node],
@@ -416,6 +428,9 @@ impl fmt::Display for Fault {
             Fault::LoseAnswers { ms } => write!(f, "lose-answers {ms}"),
             Fault::Idle { ms } => write!(f, "idle {ms}"),
             Fault::Copy { node } => write!(f, "copy n{}", n(node)),
+            Fault::StartCopy { node, apart_ms, ms } => {
+                write!(f, "start-copy n{} {apart_ms} {ms}", n(node))
+            }
             Fault::Restore {
                 node,
                 back,
@@ -596,6 +611,11 @@ fn parse_node(name: &str, words: &mut Words<'_>) -> Option<Fault> {
             ms: words.number()?,
         },
         "clock-jump" => Fault::ClockJump { node, ms: first },
+        "start-copy" => Fault::StartCopy {
+            node,
+            apart_ms: first,
+            ms: words.number()?,
+        },
         "restore" => Fault::Restore {
             node,
             back: usize::try_from(first).ok()?,
@@ -626,6 +646,14 @@ mod tests {
                 "stop n2 40",
             ),
             (Fault::Copy { node: 0 }, "copy n1"),
+            (
+                Fault::StartCopy {
+                    node: 0,
+                    apart_ms: 1200,
+                    ms: 4000,
+                },
+                "start-copy n1 1200 4000",
+            ),
             (
                 Fault::Restore {
                     node: 0,

@@ -129,6 +129,7 @@ impl Directory {
             led: BTreeMap::new(),
             outcome: None,
             stated: BTreeMap::new(),
+            admitted_at: BTreeMap::new(),
         })
     }
 }
@@ -161,6 +162,8 @@ pub(super) struct PeerAdmission {
     outcome: Option<Arc<Past>>,
     /// The connections on which it has sent its own starts and its history.
     pub(super) stated: BTreeMap<Place, u64>,
+    /// Where each member ran when it was last admitted.
+    pub(super) admitted_at: BTreeMap<NodeId, Place>,
 }
 
 impl PeerAdmission {

@@ -6,6 +6,7 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::fault::places;
 use super::scenario::Scenario;
 use super::{Place, Us};
 
@@ -42,7 +43,8 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new(scenario: &Scenario) -> Network {
-        let nodes = scenario.machines();
+        // Each machine has a second address, for its twin.
+        let nodes = 2 * scenario.machines();
         Network {
             nodes,
             rng: StdRng::seed_from_u64(scenario.seed ^ 0x6e65_7477_6f72_6b00),
@@ -150,9 +152,10 @@ impl Network {
         self.split(1 << node, until);
     }
 
-    /// Cuts all links between the machines whose bits are set and the others.
+    /// Cuts all links between the machines whose bits are set and the others. Twins are among the
+    /// others.
     pub(super) fn split(&mut self, side: u32, until: Us) {
-        let in_side = |place: Place| side >> place & 1 == 1;
+        let in_side = |place: Place| places(side).any(|it| it == place);
         for from in 0..self.nodes {
             for to in (0..self.nodes).filter(|to| in_side(*to) != in_side(from)) {
                 self.cut(from, to, until);
@@ -188,13 +191,22 @@ impl Network {
     }
 
     /// Whether packets between two machines currently pass in both directions.
-    fn passes(&mut self, now: Us, one: Place, other: Place) -> bool {
+    pub(super) fn passes(&self, now: Us, one: Place, other: Place) -> bool {
         let clogged = self.clogged_until[one].max(self.clogged_until[other]);
-        let cut = self
-            .direction(one, other)
-            .cut_until
-            .max(self.direction(other, one).cut_until);
-        now >= cut.max(clogged)
+        let is_open = |at: usize| self.directions[at].cut_until <= now;
+        clogged <= now && self.both_ways(one, other).into_iter().all(is_open)
+    }
+
+    /// Whether the streams between two machines take no longer than usual.
+    pub(super) fn is_prompt(&self, now: Us, one: Place, other: Place) -> bool {
+        let is_prompt = |at: usize| {
+            self.directions[at].slow_until <= now && self.streams[at] <= now + self.delay_us
+        };
+        self.both_ways(one, other).into_iter().all(is_prompt)
+    }
+
+    fn both_ways(&self, one: Place, other: Place) -> [usize; 2] {
+        [one * self.nodes + other, other * self.nodes + one]
     }
 
     /// Whether a connection between two running nodes stays open; it survives a short interruption.

@@ -148,10 +148,20 @@ impl SimNode {
         is_founded: bool,
     ) -> SimNode {
         let directory = Directory::join(&new_identity(place, members), seed, is_founded);
+        let disk = new_disk(place, &directory, seed);
+        SimNode::new(place, members, disk, directory)
+    }
+
+    /// Another machine for the same member, whose process does not run yet.
+    pub(super) fn with_disks(&self, disk: SimFs, directory: Directory) -> SimNode {
+        SimNode::new(self.place, &self.members, disk, directory)
+    }
+
+    fn new(place: Place, members: &[MemberAddress], disk: SimFs, directory: Directory) -> SimNode {
         SimNode {
             place,
             members: members.to_vec(),
-            disk: new_disk(place, &directory, seed),
+            disk,
             directory,
             process: None,
             in_use: place < members.len(),

@@ -1,5 +1,6 @@
-//! Random scenarios in which operators also restore disks from older copies, and let machines with
-//! lost disks join again; the other faults are those of [`swarm`].
+//! Random scenarios in which operators also restore disks from older copies, start copies beside
+//! their originals, and let machines with lost disks join again; the other faults are those of
+//! [`swarm`].
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -19,6 +20,12 @@ const FOUNDING_MS: u64 = 150;
 const EPISODES_MAX: usize = 3;
 /// Oldest copy that an operator restores, counted back from the newest one.
 const BACK_MAX: usize = 3;
+/// Maximum number of drills in one run.
+const DRILLS_MAX: usize = 2;
+/// How long two copies reach only each other, in milliseconds: long enough to admit each other.
+const APART_MS: std::ops::Range<u64> = 1_100..1_600;
+/// How long a copy runs after that, in milliseconds.
+const DRILL_MS: std::ops::Range<u64> = 500..4_000;
 
 /// The scenario of this seed. Its network conditions and some of its faults are the same as without
 /// operators.
@@ -49,7 +56,45 @@ pub fn operators(seed: u64) -> Scenario {
         }
         at = after;
     }
+    for _ in 0..rng.random_range(0..=DRILLS_MAX) {
+        let at = rng.random_range(FOUNDING_MS..ms / 2);
+        for (at, fault) in drill(at, scenario.nodes, &mut rng) {
+            scenario = scenario.with(at, fault);
+        }
+    }
     scenario
+}
+
+/// The faults of a drill: the disks of one or two machines are copied, and the copies are started
+/// beside them. Meanwhile the originals may be hard to reach.
+fn drill(at: u64, nodes: usize, rng: &mut StdRng) -> Vec<(u64, Fault)> {
+    let places = shuffled(nodes, rng);
+    let [one, another, third] = [places[0], places[1], places[2]];
+    let (copied, apart_ms) = match rng.random() {
+        true => (vec![one], 0),
+        false => (vec![one, another], rng.random_range(APART_MS)),
+    };
+    // A copy that is started at once lacks no entry that its peers know of.
+    let start = at + rng.random_range(0..STEP_MS) * rng.random_range(0..=1);
+    let mut faults = Vec::new();
+    for node in copied {
+        let ms = apart_ms + rng.random_range(DRILL_MS);
+        faults.push((at, Fault::Copy { node }));
+        faults.push((start, Fault::StartCopy { node, apart_ms, ms }));
+    }
+    for _ in 0..rng.random_range(0..=2) {
+        let ms = rng.random_range(1..2 * STEP_MS);
+        let (from, to) = (one, third);
+        let (down_ms, node) = (ms / 10, third);
+        let fault = match rng.random_range(0..5) {
+            0 | 1 => away(one, ms, rng),
+            2 => Fault::Cut { from, to, ms },
+            3 => Fault::Kill { node, down_ms },
+            _ => Fault::Blackout { down_ms },
+        };
+        faults.push((rng.random_range(at..=start + apart_ms), fault));
+    }
+    faults
 }
 
 /// An episode: one or two disks are restored or lost.

@@ -74,6 +74,9 @@ impl fmt::Display for Figures {
             wiped,
             refusals,
             refused_starts,
+            twins,
+            twins_turned_away,
+            twins_admitted,
         } = self.counts;
         write!(
             f,
@@ -85,12 +88,14 @@ impl fmt::Display for Figures {
         if self.leases != LeaseCounts::default() {
             write!(f, "\n{}", self.leases)?;
         }
-        if restored + wiped == 0 {
+        if restored + wiped + twins == 0 {
             return Ok(());
         }
         write!(
             f,
-            "\n{restored} disks restored from older copies, {wiped} disks lost; {refusals} of them refused, and again at {refused_starts} restarts; \
+            "\n{restored} disks restored from older copies, {wiped} disks lost; \
+             {twins} copies started beside their originals, {twins_turned_away} turned away, {twins_admitted} admitted; \
+             {refusals} directories of members refused, and again at {refused_starts} restarts; \
              {} runs ended within the stated limit, {} without a quorum of admitted voters",
             self.excused, self.without_quorum
         )

@@ -2,6 +2,7 @@
 
 mod actors;
 mod disks;
+mod door;
 mod due;
 mod effects;
 mod faults;
@@ -14,6 +15,7 @@ mod rot;
 mod service;
 mod state;
 mod transfers;
+mod twins;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -31,6 +33,7 @@ use kvd::wire::peer::{self, PeerMessage};
 use raft_core::{Configuration, Entry, EntryKind, LogIndex, NodeId, Role};
 
 use self::disks::Copies;
+use self::door::Visits;
 use self::due::Due;
 use self::limit::Ballots;
 pub(super) use self::limit::WITHIN_LIMIT;
@@ -39,6 +42,7 @@ use self::probe::Probes;
 use self::service::Records;
 pub use self::transfers::SnapshotTransfer;
 use self::transfers::Transfers;
+use self::twins::Twins;
 use super::actor::Actor;
 use super::client::{Call, Client};
 use super::network::Network;
@@ -104,10 +108,17 @@ pub struct Counts {
     pub restored: u64,
     /// Disks that were lost, so that their machines joined again.
     pub wiped: u64,
-    /// Data directories that peers refused for good, because they were restored or new.
+    /// Data directories that peers refused for good: they were restored or new, or a copy was
+    /// admitted in their place.
     pub refusals: u64,
     /// Starts of such directories.
     pub refused_starts: u64,
+    /// Copies of disks that were started beside their originals.
+    pub twins: u64,
+    /// Those to which a member has denied a link.
+    pub twins_turned_away: u64,
+    /// Those that a member has admitted.
+    pub twins_admitted: u64,
 }
 
 impl Counts {
@@ -125,6 +136,9 @@ impl Counts {
         self.wiped += other.wiped;
         self.refusals += other.refusals;
         self.refused_starts += other.refused_starts;
+        self.twins += other.twins;
+        self.twins_turned_away += other.twins_turned_away;
+        self.twins_admitted += other.twins_admitted;
     }
 }
 
@@ -141,6 +155,7 @@ pub struct World {
     nodes: Vec<SimNode>,
     network: Network,
     links: Links,
+    visits: Visits,
     transfers: Transfers,
     clients: Vec<Client>,
     /// When each client acts next.
@@ -158,6 +173,7 @@ pub struct World {
     counts: Counts,
     /// Copies of disks that operators keep.
     copies: Copies,
+    twins: Twins,
     ballots: Ballots,
     /// Log records were damaged, and may not be repaired yet.
     has_rotted: bool,
@@ -183,6 +199,7 @@ impl World {
             rng,
             chance: StdRng::seed_from_u64(scenario.seed ^ 0x6c69_6e65_6167_6500),
             copies: (0..scenario.machines()).map(|_| VecDeque::new()).collect(),
+            twins: Twins::default(),
             ballots: Ballots::new(),
             has_rotted: false,
             now: 0,
@@ -190,6 +207,7 @@ impl World {
             planned: 0,
             network: Network::new(scenario),
             links: Links::default(),
+            visits: Visits::new(),
             transfers: Transfers::default(),
             clients: (0..scenario.clients)
                 .map(|number| Client::new(number, scenario))
@@ -264,7 +282,7 @@ impl World {
     /// Returns an event that is due for a process. Drops it if the process has ended, and delays it
     /// while the process is paused.
     fn take_due(&mut self, place: Place, process: u64, due: Due) -> Option<Due> {
-        let node = &self.nodes[place];
+        let node = self.machine(place);
         if !node.is_live() || node.process_number != process {
             return None;
         }
@@ -279,7 +297,7 @@ impl World {
     fn dispatch(&mut self, due: Due) -> Result<(), Violation> {
         let due = match due.place() {
             Some(place) => {
-                let process = due.process().unwrap_or(self.nodes[place].process_number);
+                let process = due.process().unwrap_or(self.machine(place).process_number);
                 let Some(due) = self.take_due(place, process, due) else {
                     return Ok(());
                 };
@@ -313,6 +331,7 @@ impl World {
             Due::Snapshot { place, order, .. } => self.write_snapshot(place, &order),
             Due::Event { place, event, .. } => self.handle(place, *event),
             Due::Transfer { number } => self.step_transfer(number),
+            Due::TwinOff { place, .. } => self.end_twin(place, "switched off"),
             Due::Space { place } => {
                 self.free_disk(place);
                 Ok(())
@@ -346,9 +365,12 @@ impl World {
     }
 
     fn tick(&mut self, place: Place, process: u64) -> Result<(), Violation> {
-        let us = self.nodes[place].tick_us(self.now);
+        let us = self.machine(place).tick_us(self.now);
         self.plan_in(us, Due::Tick { place, process });
         self.tick_admission(place)?;
+        if self.is_twin(place) {
+            return Ok(());
+        }
         self.handle(place, Event::Tick)
     }
 
@@ -656,10 +678,10 @@ impl World {
         members.into_iter().map(node::place).collect()
     }
 
-    /// The members whose data directory was not refused.
+    /// The members whose data directory may take part.
     pub fn sound_members(&self) -> Vec<Place> {
         let mut members = self.members();
-        members.retain(|place| !self.nodes[*place].is_refused);
+        members.retain(|place| !self.is_left_out(*place));
         members
     }
 
@@ -670,14 +692,14 @@ impl World {
 
     /// Whether too many data directories were refused to elect a leader.
     pub fn has_lost_its_quorum(&self) -> bool {
-        let is_sound = |id: &NodeId| !self.nodes[node::place(*id)].is_refused;
+        let is_sound = |id: &NodeId| !self.is_left_out(node::place(*id));
         let has_quorum = |voters: &BTreeSet<NodeId>| {
             voters.is_empty() || voters.iter().filter(|id| is_sound(id)).count() > voters.len() / 2
         };
-        let is_refused = |node: &SimNode| node.is_refused;
-        if !self.nodes.iter().any(is_refused) {
+        if !(0..self.nodes()).any(|place| self.is_left_out(place)) {
             return false;
         }
+        let is_refused = |node: &SimNode| node.is_refused;
         let is_founded = |node: &SimNode| !node.is_refused && node.directory.founding.is_some();
         if !self.nodes.iter().any(is_founded) {
             // The cluster is not founded yet, which needs all founding members.

@@ -4,6 +4,7 @@
 //! test adds its own. A failure prints the scenario with its seed. `KVD_TEST_LONG=1` selects the
 //! long forms.
 
+mod copies;
 mod disks;
 mod elections;
 mod hashes;

@@ -8,6 +8,8 @@ use crate::campaigns::{assert_repeatable, cut_power, play};
 
 /// Seeds of each kind of scenario.
 const SEEDS: u64 = 8;
+/// Enough for copies that are turned away, and for the rarer ones that are admitted.
+const OPERATOR_SEEDS: u64 = 24;
 const POWER_CUTS: usize = 40;
 
 fn play_first_seeds(draw: fn(u64) -> Scenario) {
@@ -21,7 +23,11 @@ fn swarms_keep_every_promise() {
 
 #[test]
 fn scenarios_with_operators_keep_every_promise() {
-    play_first_seeds(operators);
+    let totals = play(operators, 0..OPERATOR_SEEDS, Duration::MAX);
+    assert_eq!(totals.runs, OPERATOR_SEEDS);
+    let counts = totals.sums.counts;
+    assert!(counts.twins_turned_away > 0, "{counts:?}");
+    assert!(counts.twins_admitted > 0, "{counts:?}");
 }
 
 #[test]

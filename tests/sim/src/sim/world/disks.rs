@@ -8,6 +8,7 @@ use rand::RngExt;
 
 use super::World;
 use crate::sim::identity::Directory;
+use crate::sim::node::SimNode;
 use crate::sim::{Place, Us, node};
 use crate::watch::{Copied, Violation};
 
@@ -78,6 +79,16 @@ impl World {
             .replace_disk(node::id(place), copy.seen.clone());
         self.counts.restored += 1;
         self.check_links()
+    }
+
+    /// Another machine with the newest copy of this one's disks, if the cluster was founded when
+    /// the copy was made.
+    pub(super) fn machine_from_copy(&mut self, place: Place) -> Option<SimNode> {
+        let newest = self.copies[place].front();
+        let copy = newest.filter(|copy| copy.directory.founding.is_some())?;
+        let seed = self.chance.random();
+        let directory = copy.directory.copy(copy.directory.past.clone(), seed);
+        Some(self.nodes[place].with_disks(copy.disk.copy(seed), directory))
     }
 
     /// Replaces the disk of a machine by an empty one, and joins again with the old bundle.

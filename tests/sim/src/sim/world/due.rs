@@ -61,6 +61,8 @@ pub(super) enum Due {
         process: u64,
         event: Box<Event>,
     },
+    /// A twin is switched off.
+    TwinOff { place: Place, process: u64 },
     /// A full disk has space again.
     Space { place: Place },
     /// A client acts.
@@ -99,6 +101,7 @@ impl Due {
             | Due::Event { place, .. }
             | Due::Link { place, .. }
             | Due::Identity { place, .. }
+            | Due::TwinOff { place, .. }
             | Due::Packet { to: place, .. } => Some(*place),
             Due::Transfer { .. }
             | Due::Space { .. }
@@ -122,6 +125,7 @@ impl Due {
             | Due::Snapshot { process, .. }
             | Due::Event { process, .. }
             | Due::Link { process, .. }
+            | Due::TwinOff { process, .. }
             | Due::Identity { process, .. } => Some(*process),
             Due::Packet { .. }
             | Due::Transfer { .. }

@@ -91,6 +91,9 @@ impl World {
             Fault::LoseAnswers { .. } => self.answers_lost_until = until,
             Fault::Idle { .. } => self.idle_actors(until),
             Fault::Copy { node } => self.copy_disk(node),
+            Fault::StartCopy { node, apart_ms, .. } => {
+                self.start_twin(node, apart_ms * 1_000, until)?;
+            }
             Fault::Restore {
                 node,
                 back,
@@ -259,7 +262,7 @@ impl World {
         self.network.hurry_streams(by);
         let packets = self.queue.range((by, 0)..);
         // Packets for a paused process have arrived already.
-        let is_on_its_way = |at: Us, due: &Due| matches!(due, Due::Packet { to, .. } if self.nodes[*to].paused_until != at);
+        let is_on_its_way = |at: Us, due: &Due| matches!(due, Due::Packet { to, .. } if self.machine(*to).paused_until != at);
         let packets = packets.filter(|((at, _), due)| is_on_its_way(*at, due));
         let keys: Vec<(Us, u64)> = packets.map(|(key, _)| *key).collect();
         for key in keys {
@@ -269,7 +272,7 @@ impl World {
         }
     }
 
-    /// Ends all faults: the network and the disks work, and all processes run.
+    /// Ends all faults: the network and the disks work, all machines run, and no copy does.
     ///
     /// # Errors
     /// A violation that shows at once.
@@ -279,6 +282,7 @@ impl World {
         self.queue
             .retain(|_, due| !matches!(due, Due::Fault { .. }));
         self.heal_network();
+        self.switch_twins_off();
         self.answers_lost_until = 0;
         self.scenario.sync_ms = self.scenario.sync_ms.min(10);
         self.scenario.snapshot_piece_ms = self.scenario.snapshot_piece_ms.min(5);

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvd::admission::Action;
 use kvd::driver::{Event, TICK_MS};
-use kvd::lineage::{Incarnation, Refused};
-use kvd::wire::lineage::{LineageBody, LineageMessage};
+use kvd::lineage::{Incarnation, Lacks, Refused};
+use kvd::wire::lineage::{LineageBody, LineageMessage, Statement};
 use kvd::wire::peer::{self, LINEAGE_PROTOCOL, PEER_VERSION, PeerMessage};
 use raft_core::{LogIndex, NodeId};
 use rand::RngExt;
 
 use super::{Due, World};
-use crate::sim::identity::Founding;
+use crate::sim::identity::{Founding, PeerAdmission};
 use crate::sim::node::{self, CLUSTER, SimNode};
 use crate::sim::past::Past;
 use crate::sim::{Place, Us};
@@ -34,14 +34,26 @@ impl World {
         self.scenario.identity_ms == 0
     }
 
+    /// The admission of peers at a place, if its process runs.
+    pub(super) fn peers(&self, place: Place) -> Option<&PeerAdmission> {
+        let process = self.machine(place).process.as_ref();
+        process.map(|process| &process.peers)
+    }
+
+    pub(super) fn peers_mut(&mut self, place: Place) -> Option<&mut PeerAdmission> {
+        let process = self.machine_mut(place).process.as_mut();
+        process.map(|process| &mut process.peers)
+    }
+
+    /// The last index of the log at a place; 0 if no process runs there.
+    pub(super) fn last_index(&self, place: Place) -> LogIndex {
+        let process = self.machine(place).process.as_ref();
+        process.map_or(LogIndex(0), |process| process.driver.last_index())
+    }
+
     /// Handles a new connection between two processes.
     pub(super) fn link(&mut self, one: Place, other: Place) -> Result<(), Violation> {
-        let present = |place: Place| {
-            self.nodes[place]
-                .process
-                .as_ref()
-                .map(|it| it.peers.present)
-        };
+        let present = |place: Place| self.peers(place).map(|peers| peers.present);
         let (first, second) = (present(one), present(other));
         if self.identity_is_instant() {
             self.note_link(one, other, second);
@@ -93,7 +105,7 @@ impl World {
         peer: Place,
         present: Option<Incarnation>,
     ) -> Result<(), Violation> {
-        let node = &self.nodes[place];
+        let node = self.machine(place);
         let (until, process) = (node.paused_until, node.process_number);
         if self.now < until {
             let due = Due::Link {
@@ -111,16 +123,17 @@ impl World {
     }
 
     fn note_link(&mut self, place: Place, peer: Place, present: Option<Incarnation>) {
-        // Without watchers the cluster keeps no past revisions, so its log has no entry about them,
-        // and the runs of older seeds stay as they were.
-        let protocol = match self.has_actors() {
+        // Without watchers and operators the cluster keeps no past revisions, so its log has no
+        // entry about them, and the runs of older seeds stay as they were.
+        let protocol = match self.has_actors() || !self.identity_is_instant() {
             true => u16::from(PEER_VERSION),
             false => LINEAGE_PROTOCOL,
         };
-        let Some(process) = &mut self.nodes[place].process else {
+        let (peer, last) = (self.machine(peer).id().0, self.last_index(place));
+        let Some(PeerAdmission { admission, .. }) = self.peers_mut(place) else {
             return;
         };
-        let (admission, peer) = (&mut process.peers.admission, node::id(peer).0);
+        admission.note_last(last.0);
         match present {
             Some(present) => admission.link_up(peer, present, protocol),
             None => admission.link_down(peer),
@@ -130,7 +143,8 @@ impl World {
     /// Advances the peer admission by a tick; a leader also reports how far the logs of all members
     /// reach.
     pub(super) fn tick_admission(&mut self, place: Place) -> Result<(), Violation> {
-        let Some(process) = &mut self.nodes[place].process else {
+        let now = self.now;
+        let Some(process) = &mut self.machine_mut(place).process else {
             return Ok(());
         };
         if process.driver.ticks().is_multiple_of(HELD_TICKS) {
@@ -144,7 +158,7 @@ impl World {
                 let all = others.chain([(status.id, status.persisted)]);
                 let held: BTreeMap<NodeId, LogIndex> =
                     all.map(|(id, at)| (id, at.min(status.commit))).collect();
-                process.peers.lead(held, self.now);
+                process.peers.lead(held, now);
             }
         }
         process.peers.admission.tick();
@@ -156,11 +170,11 @@ impl World {
         if self.identity_is_instant() {
             return self.settle(&[place]);
         }
-        let Some(process) = &mut self.nodes[place].process else {
+        let Some(peers) = self.peers_mut(place) else {
             return Ok(());
         };
-        let must_store = process.peers.take_store();
-        let actions = process.peers.admission.take_actions();
+        let must_store = peers.take_store();
+        let actions = peers.admission.take_actions();
         if must_store {
             self.plan_store(place);
         }
@@ -172,18 +186,29 @@ impl World {
                 Action::Refuse { .. } => unreachable!("all nodes prove their starts"),
                 Action::Up { .. } | Action::Down { .. } | Action::Void { .. } => {
                     has_news = true;
+                    self.note_address(place, &action);
                     self.tell_driver(place, &action);
                 }
             }
         }
-        if let Some(process) = &mut self.nodes[place].process {
+        if let Some(process) = &mut self.machine_mut(place).process {
             process
                 .driver
                 .note_outsiders(process.peers.admission.outsiders());
         }
-        match has_news {
-            true => self.turn(place),
-            false => Ok(()),
+        if has_news && !self.is_twin(place) {
+            self.turn(place)?;
+        }
+        self.follow_door(place)
+    }
+
+    /// Remembers where an admitted peer runs.
+    fn note_address(&mut self, place: Place, action: &Action) {
+        if let Action::Up { peer, .. } = *action
+            && let Some(at) = self.linked(place, NodeId(peer))
+            && let Some(peers) = self.peers_mut(place)
+        {
+            peers.admitted_at.insert(NodeId(peer), at);
         }
     }
 
@@ -199,7 +224,7 @@ impl World {
     }
 
     fn tell_driver(&mut self, place: Place, action: &Action) {
-        let Some(process) = &mut self.nodes[place].process else {
+        let Some(process) = &mut self.machine_mut(place).process else {
             return;
         };
         if let Action::Void { peer } = action {
@@ -213,14 +238,14 @@ impl World {
     fn plan_store(&mut self, place: Place) {
         let longest = self.scenario.identity_ms * 1_000;
         let us = self.chance.random_range(longest / 10..=longest);
-        let us = us + self.nodes[place].extra_sync_us(self.now);
-        let process = self.nodes[place].process_number;
+        let us = us + self.machine(place).extra_sync_us(self.now);
+        let process = self.machine(place).process_number;
         self.plan_in(us, Due::Identity { place, process });
     }
 
     /// Ends a write of the identity file.
     pub(super) fn store_identity(&mut self, place: Place) -> Result<(), Violation> {
-        let node = &mut self.nodes[place];
+        let node = self.machine_mut(place);
         if let Some(process) = &mut node.process
             && process.peers.store(&mut node.directory)
         {
@@ -232,25 +257,31 @@ impl World {
     /// Sends a message on an ordered stream: it is not lost while the connection is open, and later
     /// messages do not overtake it.
     fn send_lineage(&mut self, from: Place, to: NodeId, message: LineageMessage) {
-        let to = node::place(to);
-        let Some(connection) = self.links.connection(from, to) else {
+        let Some(to) = self.linked(from, to) else {
             return;
         };
-        let Some(process) = &mut self.nodes[from].process else {
+        let connection = self.links.connection(from, to).expect("they are linked");
+        let Some(peers) = self.peers_mut(from) else {
             return;
         };
-        let past = if let LineageBody::Statement(_) = &message.body {
-            process.peers.stated.insert(to, connection);
-            Arc::new(process.peers.past.clone())
-        } else if process.peers.stated.get(&to) == Some(&connection) {
-            process.peers.tells()
+        let is_call = matches!(
+            message.body,
+            LineageBody::Call(_) | LineageBody::Here { .. }
+        );
+        let past = if statement_in(&message).is_some() {
+            peers.stated.insert(to, connection);
+            Arc::new(peers.past.clone())
+        } else if peers.stated.get(&to) == Some(&connection) && !is_call {
+            peers.tells()
         } else {
-            Arc::default() // The peer has not received the statement with the earlier history yet.
+            Arc::default() // A call tells no history, nor does a message ahead of the statement.
         };
         let at = self.network.stream_arrival(self.now, from, to);
         let message = PeerMessage::Lineage(message);
-        self.timeline
-            .message(self.now, from, to, Some(at), &message);
+        if !self.is_twin(from) && !self.is_twin(to) {
+            self.timeline
+                .message(self.now, from, to, Some(at), &message);
+        }
         let bytes = Bytes::from(peer::encode(CLUSTER, &message).concat());
         let due = Due::Packet {
             from,
@@ -270,51 +301,62 @@ impl World {
         past: &Past,
     ) -> Result<(), Violation> {
         // A sender whose cluster is not founded yet has no history to report.
-        let tells = if let LineageBody::Statement(statement) = &message.body {
-            statement.founded
-        } else {
-            true
-        };
-        let starts = &self.nodes[from].directory.starts;
-        let peers = self.nodes[from]
-            .process
-            .as_ref()
-            .map(|process| &process.peers);
-        let founding = peers.filter(|_| tells).and_then(|it| it.founding.clone());
-        let sender = node::id(from);
-        let node = &self.nodes[to];
-        let Some(process) = &node.process else {
+        let tells = statement_in(&message).is_none_or(|statement| statement.founded);
+        let founding = self.peers(from).and_then(|peers| peers.founding.clone());
+        let founding = tells.then(|| founding.unwrap_or_default());
+        let (sender, last, now) = (self.machine(from).id(), self.last_index(to), self.now);
+        self.expose(to, from, past);
+        let Some(peers) = self.peers_mut(to) else {
             return Ok(());
         };
-        let is_refused = process
-            .peers
-            .past
-            .knows_better(sender, starts, LogIndex(u64::MAX))
-            .is_some();
-        let own = &node.directory.starts;
-        let about_itself =
-            |(of, start): &&(NodeId, Incarnation)| *of == node::id(to) && !own.contains(start);
-        let mut learnt = Past::default();
-        if tells && !is_refused {
-            learnt = past.clone();
-        } else if tells {
-            // From a sender that will be refused, this node learns only of other data directories
-            // of its own.
-            learnt.starts = past.starts.iter().filter(about_itself).copied().collect();
+        peers.admission.receive(sender.0, message, last.0);
+        if tells && self.must_believe(to, from) {
+            let peers = self.peers_mut(to).expect("it was just there");
+            peers.learn(past, now);
         }
-        let process = self.nodes[to].process.as_mut().expect("it was just there");
-        process.peers.learn(&learnt, self.now);
-        let last = process.driver.last_index().0;
-        process.peers.admission.receive(sender.0, message, last);
-        let founding = tells.then(|| founding.unwrap_or_default());
+        self.count_admitted(to, from);
         self.note_founded(to, founding)?;
         self.follow_admission(to)
+    }
+
+    /// Whether the word of a sender counts: it lacks no start that the receiver knows, and was not
+    /// refused for the end of its log. The product decides the latter, because it may know a held
+    /// index up to a second later than the simulator.
+    fn must_believe(&self, place: Place, sender: Place) -> bool {
+        let id = self.machine(sender).id();
+        let lacks_entries = |peers: &PeerAdmission| {
+            let refused = peers.admission.outsiders().refused;
+            matches!(refused.get(&id.0), Some(Lacks::Entries { .. }))
+        };
+        !self.knows_better(place, sender, LogIndex(u64::MAX))
+            && !self.peers(place).is_some_and(lacks_entries)
+    }
+
+    /// Whether a process knows something of another directory which that one lacks, if its log ends
+    /// at `last`.
+    fn knows_better(&self, place: Place, other: Place, last: LogIndex) -> bool {
+        let other = self.machine(other);
+        let lacks = |peers: &PeerAdmission| {
+            let starts = &other.directory.starts;
+            peers.past.knows_better(other.id(), starts, last)
+        };
+        self.peers(place).and_then(lacks).is_some()
+    }
+
+    /// Whether a machine cannot take part. It was refused, or it and another one each lack
+    /// something that the other knows, so that neither believes the other.
+    pub(super) fn is_left_out(&self, place: Place) -> bool {
+        let distrusts = |place, other| self.knows_better(place, other, self.last_index(other));
+        let is_at_odds =
+            |other| other != place && distrusts(place, other) && distrusts(other, place);
+        self.nodes[place].is_refused
+            || !self.is_above_suspicion(place) && (0..self.nodes.len()).any(is_at_odds)
     }
 
     /// Checks that a cluster is founded only once: no founding member has stored other founding
     /// directories.
     fn note_founded(&mut self, place: Place, outcome: Option<Founding>) -> Result<(), Violation> {
-        let node = &mut self.nodes[place];
+        let node = self.machine_mut(place);
         let birth = node.directory.starts.first().map(|it| (node.id(), *it));
         let Some(process) = &mut node.process else {
             return Ok(());
@@ -344,14 +386,17 @@ impl World {
     /// Ends a process whose data directory was refused. It is restarted again and again.
     fn refuse(&mut self, place: Place, refused: &Refused) -> Result<(), Violation> {
         let text = format!("refused by {}: {}", NodeId(refused.by), refused.why);
+        if self.is_twin(place) {
+            return self.end_twin(place, &text);
+        }
         self.timeline.note(self.now, place, &text);
-        let node = &mut self.nodes[place];
-        if !node.is_tampered {
+        if self.is_above_suspicion(place) {
             return Err(Violation {
                 rule: "sound nodes are not refused",
                 text: format!("{}: {text}", node::name(place)),
             });
         }
+        let node = &mut self.nodes[place];
         if let Some(process) = &mut node.process {
             // The reason for the refusal must be durable on its disk.
             node.directory.past.learn(&process.peers.past);
@@ -416,6 +461,15 @@ impl World {
             process.peers.admission.receive(from, message, last);
         }
     }
+}
+
+fn statement_in(message: &LineageMessage) -> Option<&Statement> {
+    if let LineageBody::Statement(statement) | LineageBody::StatementWithLog { statement, .. } =
+        &message.body
+    {
+        return Some(statement);
+    }
+    None
 }
 
 fn event_of(action: &Action) -> Option<Event> {
