@@ -219,37 +219,44 @@ class World:
     def note_home(self, host: int, visitor: int) -> None:
         self.homes = self.homes - {(host, other) for other in rivals(visitor)} | {(host, visitor)}
 
-    def passes_at_once(self, host: int, visitor: int) -> bool:
-        if (host, visitor) in self.homes or not self.has("door"):
-            return True
+    def is_in_place(self, host: int, visitor: int) -> bool:
         is_listed = visitor in ORIGINALS and self.has("listed address")
-        return self.peer(host, member(visitor)) is None and (self.knows(host, visitor) or is_listed)
+        end = self.view(host).ends[member(visitor)]
+        return (host, visitor) in self.homes or is_listed and not (end and end.is_open())
+
+    def passes_at_once(self, host: int, visitor: int) -> bool:
+        is_present = self.knows(host, visitor) and not any(self.calls(host, rival) for rival in rivals(visitor))
+        return is_present or self.is_in_place(host, visitor) or not self.has("door")
+
+    def calls(self, caller: int, other: int) -> bool:
+        """Whether a process takes calls and answers from another one: they are linked, and it has not refused it."""
+        return (caller, other) in self.links and not self.view(caller).ends[member(other)].closed
 
     def knock(self, one: int, other: int) -> None:
         """A handshake begins. The link is made when both doors have let the other process pass."""
         for host, visitor in both(one, other):
-            at_once = self.passes_at_once(host, visitor)
-            for rival in rivals(visitor):
-                if (host, rival) in self.waiting and (at_once or self.knows(host, visitor)):
-                    self.part(host, rival)
-            if not at_once:
+            if not self.passes_at_once(host, visitor):
                 self.waiting |= {(host, visitor)}
-            else:
-                self.note_pass(host, visitor)
+                continue
+            self.note_pass(host, visitor)
+            for rival in rivals(visitor):
+                if (host, rival) in self.waiting:
+                    self.part(host, rival)
         if not self.waiting & both(one, other):
             self.link(one, other)
 
-    def answers(self, host: int, visitor: int) -> Iterator[tuple[int, int]]:
-        """The other starts of the visitor's member that answer a call, each with the process that is linked to it."""
-        relays = [other for other in EVERY if self.admits(host, other) and self.has("relay")]
-        for caller in (host, *relays):
-            for rival in rivals(visitor):
-                if (caller, rival) in self.links and not self.view(caller).ends[member(rival)].closed:
-                    yield caller, rival
+    def answers(self, host: int, visitor: int) -> list[int]:
+        """The other directories of the visitor's member that answer a call."""
+        def is_called(caller: int, other: int) -> bool:
+            return self.calls(caller, other) and self.calls(other, caller)
 
-    def turn_away(self, host: int, visitor: int, caller: int, rival: int) -> None:
+        relays = [other for other in EVERY if is_called(host, other) and self.has("relay")]
+        return [rival for rival in rivals(visitor) if any(is_called(caller, rival) for caller in (host, *relays))]
+
+    def turn_away(self, host: int, visitor: int, rival: int) -> None:
+        """Only the answer of a start that some member has admitted proves a second directory."""
         self.part(host, visitor)
-        if self.admits(caller, rival) or not self.has("admitted answer"):
+        if self.knows(host, rival) or not self.has("admitted answer"):
             self.seconds |= {(host, visitor)}
 
     def let_pass(self, host: int, visitor: int) -> None:
@@ -366,10 +373,10 @@ def door_steps(now: World, state: State) -> Steps:
             w.knock(one, other)
             yield from with_statements(f"{NAMES[one]} and {NAMES[other]} knock", w, one, other)
     for host, visitor in sorted(state.waiting):
-        answers = list(now.answers(host, visitor))
-        for caller, rival in answers:
+        answers = now.answers(host, visitor)
+        for rival in answers:
             w = World(now.model, state)
-            w.turn_away(host, visitor, caller, rival)
+            w.turn_away(host, visitor, rival)
             yield f"{NAMES[rival]} answers, {NAMES[host]} turns {NAMES[visitor]} away", w
         if host not in ORIGINALS or not answers and now.originals_are_settled():
             w = World(now.model, state)
@@ -445,6 +452,8 @@ TWO = 0, 1
 EVERY_LINK = (0, 1), (0, 2), (1, 2)
 AROUND_N2 = (0, 1), (1, 2)
 IDLE = "copy n1", "start c1"
+UNHEARD = (*IDLE, "stop n1", "stop n3", "start n3", "n2 and n3 knock", "n3 and c1 knock", "c1 lets n3 pass",
+           "n3 lets c1 pass, slow link")
 OUTDATED = "copy n1", "copy n2", "start c1", "start c2", "write 1, acknowledged by n1, n2", "stop n1"
 SECTIONS = {
     "One copy": [
@@ -454,7 +463,9 @@ SECTIONS = {
         *and_without(Case("n1 - n3 is cut", cuts=((0, 2),), slow=1), ("calls are not relayed", "relay")),
         *and_without(Case("n1 restarts, busy", stops=(0,), writes=1),
                      ("statements lack the last index", "last index")),
-        *and_without(Case("n1 and n3 restart, a slow link", stops=(0, 2), slow=1, first=IDLE),
+        Case("n1 and n3 restart, a slow link", stops=(0, 2), slow=1, first=IDLE),
+        *and_without(Case("n1 returns from an address that is not listed while the statement of its copy is on its way",
+                          stops=(0, 2), slow=1, without=("listed address",), first=UNHEARD),
                      ("an answer is a proof before its start is admitted", "admitted answer")),
         *and_without(Case("all restart", stops=(0, 1, 2), first=("stop n3", "stop n1", "start n1", *IDLE)),
                      ("the listed address counts for nothing", "listed address")),
