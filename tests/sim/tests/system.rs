@@ -14,10 +14,6 @@ const SEEDS_SECONDS: u64 = 60;
 const LEASED_SECONDS: u64 = 20;
 const POWER_CUTS_SECONDS: u64 = 12;
 
-/// The first seed for scenarios with operators is drawn from the seeds below this one, see
-/// `docs/simulator.md`.
-const OPERATORS_PLAYED: u64 = 100_000;
-
 fn number(name: &str, default: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(default, |text| text.parse().expect("a number"))
@@ -46,7 +42,7 @@ fn fresh_seeds_keep_every_promise() {
     let third = Duration::from_secs(number("KVD_SIM_SECONDS", SEEDS_SECONDS)) / 3;
     show(&format!("KVD_SIM_FIRST={first}"));
     play_from(swarm, first, third);
-    play_from(operators, first % OPERATORS_PLAYED, third);
+    play_from(operators, first, third);
     play_from(coordinated, first, third);
 }
 

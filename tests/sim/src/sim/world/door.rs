@@ -59,10 +59,11 @@ impl World {
     }
 
     fn knock(&mut self, host: Place, visitor: Place, processes: Processes) {
-        let (member, listed) = (self.machine(visitor).id(), self.original(visitor));
+        let (member, is_listed) = (self.machine(visitor).id(), !self.is_twin(visitor));
         let start = self.peers(visitor).expect("its process runs").present;
         let peers = self.peers_mut(host).expect("its process runs");
-        let is_in_place = *peers.admitted_at.get(&member).unwrap_or(&listed) == visitor;
+        let is_in_place = peers.admitted_at.get(&member) == Some(&visitor)
+            || is_listed && !peers.admission.is_open(member.0);
         let visit = Visit {
             processes,
             knock: Some(peers.admission.knock(member.0, start, is_in_place)),

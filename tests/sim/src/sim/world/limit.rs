@@ -1,4 +1,4 @@
-//! Recognises losses that the product cannot detect (`docs/design/012`, section 6): a majority of
+//! Recognises losses that the product cannot detect (`docs/design/012`, section 7): a majority of
 //! disks was restored to older states that once existed together.
 //!
 //! Messages carry the history that their senders know. So the simulator can tell at each election

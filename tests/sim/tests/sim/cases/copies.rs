@@ -166,6 +166,7 @@ fn news_of_a_copy_that_lacks_entries_end_nobody() {
             start_hidden_copy(world, 2)?;
             start_copies(world, &[0], APART_MS)?;
             pass(world, 5_000)?;
+            assert_eq!(world.running_copies(), 1);
             start_hidden_copy(world, 1)?;
             pass(world, APART_MS)
         });
