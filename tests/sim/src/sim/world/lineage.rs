@@ -300,6 +300,10 @@ impl World {
         message: LineageMessage,
         past: &Past,
     ) -> Result<(), Violation> {
+        if !self.is_let_in(from, to) {
+            // A node closes the link to a former member at once, not at the next check of links.
+            return Ok(());
+        }
         // A sender whose cluster is not founded yet has no history to report.
         let tells = statement_in(&message).is_none_or(|statement| statement.founded);
         let founding = self.peers(from).and_then(|peers| peers.founding.clone());
