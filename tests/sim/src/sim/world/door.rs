@@ -135,6 +135,7 @@ impl World {
         if !(asks && teller.admission.is_copy(member, asker.present)) {
             return Ok(());
         }
+        self.expose_to_answer(visitor, host);
         let is_at_listed_address = !self.is_twin(host);
         let asker = self.peers_mut(visitor).expect("its process runs");
         asker.admission.called_copy(by, of, is_at_listed_address);

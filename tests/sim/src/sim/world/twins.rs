@@ -36,6 +36,14 @@ pub(super) struct Twins {
     exposed: BTreeSet<NodeId>,
 }
 
+impl Twins {
+    /// Exposes the members whose twins have a start in this history.
+    fn expose(&mut self, past: &Past) {
+        let starts = past.starts.intersection(&self.starts);
+        self.exposed.extend(starts.map(|(member, _)| *member));
+    }
+}
+
 impl World {
     pub(super) fn is_twin(&self, place: Place) -> bool {
         place >= self.nodes.len()
@@ -196,8 +204,17 @@ impl World {
         let (twin, known) = (self.machine(sender), peers.settled_past(self.now));
         let lacks = known.knows_better(twin.id(), &twin.directory.starts, self.last_index(sender));
         if lacks.is_none() {
-            let starts = past.starts.intersection(&self.twins.starts);
-            self.twins.exposed.extend(starts.map(|(member, _)| *member));
+            self.twins.expose(past);
+        }
+    }
+
+    /// The same for the answer of a twin to a question, which counts once that twin was admitted.
+    pub(super) fn expose_to_answer(&mut self, asker: Place, teller: Place) {
+        let is_admitted = |start| self.twins.admitted.contains(&start);
+        if self.twin_at(asker, teller).is_some_and(is_admitted)
+            && let Some(past) = self.peers(teller).map(|peers| peers.past.clone())
+        {
+            self.twins.expose(&past);
         }
     }
 
