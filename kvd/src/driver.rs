@@ -625,7 +625,8 @@ impl Driver {
     /// [`LogWorker::work_in_reserve`](crate::log_worker::LogWorker::work_in_reserve). To be taken
     /// after each [`Driver::turn`].
     pub fn take_reserve_order(&mut self) -> bool {
-        let is_ordered = std::mem::take(&mut self.replica.reserve.is_ordered);
+        // A snapshot that is being written needs the free space, and then gives room back.
+        let is_ordered = self.replica.reserve.take_order(self.snapshots.is_writing());
         if is_ordered {
             // Without a purge, entries that free nothing could use up the disk.
             self.snapshots.want_room();

@@ -2,6 +2,7 @@
 
 mod http_ports;
 mod new_node;
+mod remaining;
 pub(super) mod token;
 
 use std::collections::BTreeSet;
@@ -12,11 +13,12 @@ use kvd_client::client::{Client, MemberList};
 use raft_net::ClusterId;
 use serde_json::{Value, json};
 
+use self::remaining::check_remaining;
 use super::{Answer, context};
 use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
 use crate::connect::Session;
 use crate::fault::Fault;
-use crate::output::{Printer, Sentence, View, record};
+use crate::output::{Sentence, View, record};
 
 pub(super) async fn run(
     verb: MemberVerb,
@@ -64,10 +66,7 @@ pub(super) async fn run(
             nodes,
             confirm,
             dry_run,
-        } => {
-            let printer = &session.printer;
-            remove(&client, global, printer, &nodes, &confirm, dry_run).await
-        }
+        } => remove(&client, global, session, &nodes, &confirm, dry_run).await,
         MemberVerb::Update {
             nodes, local: true, ..
         } => update_local(&client, session, &nodes).await,
@@ -97,7 +96,7 @@ async fn change(
 async fn remove(
     client: &Client,
     global: &Global,
-    printer: &Printer,
+    session: &Session,
     nodes: &[String],
     confirmed: &[String],
     dry_run: bool,
@@ -109,7 +108,9 @@ async fn remove(
     };
     let done = format!("{} left for good", nodes.join(", "));
     if dry_run {
-        return change(client, changes(), true, done).await;
+        let planned = change(client, changes(), true, done).await?;
+        check_remaining(nodes, session).await?;
+        return Ok(planned);
     }
     let cluster = client.connect().await?.cluster_name;
     if confirmed.is_empty() {
@@ -127,7 +128,9 @@ async fn remove(
                 .with_known("nothing was changed"),
         );
     }
-    super::name_cluster(client, printer, &format!("removing {}", nodes.join(", "))).await?;
+    check_remaining(nodes, session).await?;
+    let removing = format!("removing {}", nodes.join(", "));
+    super::name_cluster(client, &session.printer, &removing).await?;
     change(client, changes(), false, done).await
 }
 

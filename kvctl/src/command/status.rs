@@ -65,8 +65,8 @@ pub(super) struct Summary {
     pub(super) unhealthy: BTreeMap<String, String>,
     /// Members in `unhealthy` about which another member reported a problem.
     pub(super) reported: BTreeSet<String>,
-    /// Voters that answer, well or not.
-    pub(super) voters_answering: usize,
+    /// Voters that answer, well or not, or that could not be asked.
+    pub(super) voters_not_lost: usize,
     /// The alarm that nodes of more than one line answer.
     pub(super) two_lines: Option<String>,
 }
@@ -77,11 +77,12 @@ impl Summary {
         let unhealthy = unhealthy(cluster_status, concerns);
         let answers = |name: &&String| cluster_status.answers().any(|it| it.name == **name);
         let is_healthy_member = |name: &&String| answers(name) && !unhealthy.contains_key(*name);
+        let may_run = |name: &&String| answers(name) || could_not_ask(cluster_status, name);
         Summary {
             leader: leader(cluster_status).map(|status| status.name.clone()),
             term: cluster_status.answers().map(|status| status.term).max(),
             voters_healthy: voters.iter().filter(is_healthy_member).count(),
-            voters_answering: voters.iter().filter(answers).count(),
+            voters_not_lost: voters.iter().filter(may_run).count(),
             voters: voters.len(),
             unhealthy,
             two_lines: None,
@@ -103,7 +104,7 @@ impl Summary {
 
     /// Fewer voters than a quorum answer. Only then may a message speak of a recovery.
     pub(super) fn may_have_lost_its_majority(&self) -> bool {
-        self.voters_answering < self.quorum() && self.two_lines.is_none()
+        self.voters_not_lost < self.quorum() && self.two_lines.is_none()
     }
 
     /// There is one line, a leader and a quorum of healthy voters.
@@ -140,6 +141,17 @@ impl Summary {
             .map(|(name, why)| format!("{name}: {why}"))
             .collect()
     }
+}
+
+/// Whether a member gave no status only because of certificates. It may well be running.
+pub(super) fn could_not_ask(cluster_status: &ClusterStatus, name: &str) -> bool {
+    cluster_status.nodes.iter().any(|node| {
+        let is_for_certificates = matches!(
+            node.status,
+            Err(Reachability::NotTrusted(_) | Reachability::CertificateRejected(_))
+        );
+        is_for_certificates && node.name.as_deref() == Some(name)
+    })
 }
 
 /// A leader that was deposed and does not know it yet has a lower term than its successor.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use kvd_api::command::{Command, Op};
+use kvd_api::command::{Command, KeyRange, Op, RangeQuery};
 use kvd_api::lease::LeaseChange;
 use kvd_api::transaction::Step;
 use raft_core::{LogIndex, NodeId, PeerStatus, Storage as _, quorum_size};
@@ -23,31 +23,38 @@ const PATIENCE_TIMEOUTS: u64 = 10;
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
     /// An order for the log that the shell has not taken yet.
-    pub(super) is_ordered: bool,
+    is_ordered: bool,
     /// No further order is given before this tick.
     not_before: u64,
     /// The commit index at which an entry that frees space had to wait, and since which tick.
     waiting: Option<(LogIndex, u64)>,
 }
 
-/// Whether a command removes something and adds nothing.
-pub(super) fn frees_space(command: &Command) -> bool {
-    match command {
-        Command::Op(op) => only_deletes([Some(op)].into_iter()),
-        Command::Txn(txn) => only_deletes(txn.then.iter().chain(&txn.otherwise).map(Some)),
-        Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
-            let steps = transaction.then.iter().chain(&transaction.otherwise);
-            only_deletes(steps.map(op_of))
+impl Reserve {
+    /// Takes the order for the log. One that `must_wait` is dropped, and given again soon; that time
+    /// does not count as waiting in vain.
+    pub(super) fn take_order(&mut self, must_wait: bool) -> bool {
+        if must_wait {
+            self.waiting = None;
         }
-        Command::Lease(change) => matches!(change, LeaseChange::Revoke { .. }),
-        Command::History(_) => true,
-        Command::CloseSession
-        | Command::KeepAlive
-        | Command::Members(_)
-        | Command::StateHash(_)
-        | Command::Custom(_)
-        | _ => false,
+        std::mem::take(&mut self.is_ordered) && !must_wait
     }
+}
+
+/// Whether there is a deletion that `counts`, and beside deletions nothing but reads. `None` is
+/// another kind of write.
+fn only_deletes<'a>(
+    ops: impl Iterator<Item = Option<&'a Op>>,
+    counts: impl Fn(&KeyRange) -> bool,
+) -> bool {
+    let mut is_found = false;
+    for op in ops.filter(|op| !matches!(op, Some(Op::Range(_)))) {
+        let Some(Op::Delete { range, .. }) = op else {
+            return false;
+        };
+        is_found = is_found || counts(range);
+    }
+    is_found
 }
 
 fn op_of(step: &Step) -> Option<&Op> {
@@ -55,15 +62,40 @@ fn op_of(step: &Step) -> Option<&Op> {
     Some(op)
 }
 
-/// Whether there is a deletion, and beside it nothing but reads. `None` is another kind of write.
-fn only_deletes<'a>(ops: impl Iterator<Item = Option<&'a Op>>) -> bool {
-    let mut writes = ops
-        .filter(|op| !matches!(op, Some(Op::Range(_))))
-        .peekable();
-    writes.peek().is_some() && writes.all(|op| matches!(op, Some(Op::Delete { .. })))
-}
-
 impl Replica {
+    /// Whether a command removes something and adds nothing.
+    pub(super) fn frees_space(&self, command: &Command) -> bool {
+        // A loop that deletes absent keys would use up the reserve. The keys are looked up only
+        // when that matters.
+        let counts = |range: &KeyRange| self.node.quorum_has_room() || self.has_keys(range);
+        match command {
+            Command::Op(op) => only_deletes([Some(op)].into_iter(), counts),
+            Command::Txn(txn) => {
+                only_deletes(txn.then.iter().chain(&txn.otherwise).map(Some), counts)
+            }
+            Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
+                let steps = transaction.then.iter().chain(&transaction.otherwise);
+                only_deletes(steps.map(op_of), counts)
+            }
+            Command::Lease(change) => matches!(change, LeaseChange::Revoke { .. }),
+            Command::History(_) => true,
+            Command::CloseSession
+            | Command::KeepAlive
+            | Command::Members(_)
+            | Command::StateHash(_)
+            | Command::Custom(_)
+            | _ => false,
+        }
+    }
+
+    fn has_keys(&self, range: &KeyRange) -> bool {
+        let query = RangeQuery {
+            count_only: true,
+            ..RangeQuery::new(range.clone())
+        };
+        self.store.query(&query).count > 0
+    }
+
     /// The bytes that this leader may propose of entries that free space, while no quorum has room.
     /// It orders a segment from the reserve if `needed_bytes` do not fit.
     ///

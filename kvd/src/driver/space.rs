@@ -84,7 +84,8 @@ impl LogSpace {
 
     /// Takes the log's report; whether it has just become full.
     pub(super) fn report(&mut self, report: &LogReport) -> bool {
-        if report.prepared_bytes > self.prepared {
+        // A log that stops being full may have had its segments all along.
+        if report.prepared_bytes > self.prepared || self.full && !report.full {
             self.lacks_room = false;
             self.overdue_ticks = 0;
         }
@@ -225,4 +226,30 @@ impl Replica {
 pub(super) fn making_room() -> Refusal {
     let detail = "the leader is making room in its log".into();
     Refusal::NoLeader { detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn starved_log_has_room_again_when_it_stops_being_full() {
+        let report = |full| LogReport {
+            persisted: None,
+            repaired: None,
+            prepared_bytes: 1 << 20,
+            size_bytes: 2 << 20,
+            floor: raft_core::EntryId::default(),
+            full,
+            sync_us: None,
+        };
+        let mut space = LogSpace::new(&report(true));
+        for now in 0..=STARVED_TICKS + FULL_TICKS {
+            space.tick(now, false);
+            space.note_starved(true, now);
+        }
+        assert!(space.lacks_room);
+        space.report(&report(false));
+        assert!(!space.is_short() && !space.lacks_room(0));
+    }
 }

@@ -31,7 +31,6 @@ use times::Stopwatch;
 pub(crate) use times::WriteTimes;
 
 use super::replica::Replica;
-use super::reserve::frees_space;
 use super::space::{ENTRY_OVERHEAD_BYTES, making_room};
 use super::{ClientId, TICK_MS};
 use crate::wire::peer::{ForwardedWrite, PeerMessage};
@@ -271,7 +270,7 @@ impl Writes {
             stage: Stage::Waiting,
             in_doubt: false,
             is_grant: check::is_grant(command),
-            frees_space: frees_space(command),
+            frees_space: replica.frees_space(command),
         };
         self.bytes += ticket.bytes();
         self.grants += usize::from(ticket.is_grant);

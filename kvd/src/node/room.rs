@@ -8,14 +8,19 @@ use super::shell::Shell;
 use crate::config::LogConfig;
 use crate::recover::Recovered;
 
-/// Makes the log leave the space that freeing space needs: a snapshot, and one segment for the
-/// entries that delete keys. The reserve counts towards that segment.
+/// Segments that stay free beside the snapshot: one for the entries that delete keys, and two by
+/// which the state can still grow, because the tail and a spare are allocated when the log is full.
+const FREE_SEGMENTS: u64 = 3;
+
+/// Makes the log leave the space that freeing space needs: a snapshot and some segments. The
+/// reserve counts towards those.
 pub(super) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogConfig) {
     let snapshots = recovered.snapshots.clone();
     let floor = LogIndex(recovered.wal.floor().0);
     snapshots.note_state(recovered.store.snapshot_bytes(), floor);
-    let segment_bytes = config.segment_bytes.saturating_sub(config.reserve_bytes);
-    let headroom = move || snapshots.headroom_bytes() + segment_bytes;
+    let segments_bytes = FREE_SEGMENTS.saturating_mul(config.segment_bytes);
+    let beside_bytes = segments_bytes.saturating_sub(config.reserve_bytes);
+    let headroom = move || snapshots.headroom_bytes().saturating_add(beside_bytes);
     recovered.wal.keep_free(headroom);
 }
 

@@ -45,6 +45,7 @@ fn in_reserve(world: &mut World) -> Vec<u64> {
 fn only_what_frees_space_is_written_while_no_majority_has_room() {
     let mut world = cluster();
     set(&mut world, "k", "v");
+    set(&mut world, "other", "v");
     let (id, ttl_ms) = (7, 60_000);
     let grant = Command::Lease(LeaseChange::Grant { id, ttl_ms });
     run_as_admin(&mut world, grant.clone());
@@ -52,10 +53,12 @@ fn only_what_frees_space_is_written_while_no_majority_has_room() {
     let txn = |otherwise| {
         Command::Txn(Txn {
             compare: Vec::new(),
-            then: vec![delete("none")],
+            then: vec![delete("other")],
             otherwise,
         })
     };
+    let mixed = run_as_admin(&mut world, txn(vec![put("k", "v")]));
+    assert_eq!(world.refusal(mixed), &Refusal::NoSpace);
     let revoke = Command::Lease(LeaseChange::Revoke { id });
     for command in [delete("k").into(), txn(Vec::new()), revoke] {
         let request = world.write(2, Write::bare(command));
@@ -63,7 +66,7 @@ fn only_what_frees_space_is_written_while_no_majority_has_room() {
         assert!(world.written(request).succeeded);
     }
     assert_eq!(world.value(3, "k"), None);
-    for command in [put("k", "v").into(), txn(vec![put("k", "v")]), grant] {
+    for command in [put("k", "v").into(), delete("absent").into(), grant] {
         let request = run_as_admin(&mut world, command);
         assert_eq!(world.refusal(request), &Refusal::NoSpace);
     }
@@ -138,6 +141,7 @@ fn leader_purges_for_a_full_follower_that_it_learns_of_late_and_after_a_failure(
 #[test]
 fn deletion_leaves_the_rest_of_the_log_and_waits_for_the_reserve() {
     let mut world = cluster();
+    set(&mut world, "k", "v");
     world.node_mut(1).disk.prepared_bytes = 2000;
     fill(&mut world, &[1, 2, 3]);
     let request = run_as_admin(&mut world, delete("k"));
@@ -152,6 +156,7 @@ fn deletion_leaves_the_rest_of_the_log_and_waits_for_the_reserve() {
 #[test]
 fn deletion_is_refused_when_the_reserve_does_not_help() {
     let mut world = cluster();
+    set(&mut world, "k", "v");
     world.node_mut(1).disk.prepared_bytes = 0;
     fill(&mut world, &[1, 2, 3]);
     let impatient = world.write(1, Write::bare(delete("k")).within(ET));

@@ -129,3 +129,25 @@ fn only_administrators_give_orders() {
             .expect_code(6);
     }
 }
+
+#[test]
+fn guard_over_the_admin_socket_goes_by_the_links_of_the_node() {
+    let mut cluster = Cluster::start();
+    let socket = format!("unix:{}", cluster.nodes[0].dir.join("kvd.sock").display());
+    let on_server = |cluster: &Cluster, words: &[&str]| {
+        let mut command = cluster.kvctl_command(&["--endpoints", &socket]);
+        let no_contexts = cluster.home().join("none");
+        command.args(words).env("KVCTL_CONFIG", no_contexts);
+        kvd_tests::run_command(command, b"")
+    };
+    let stop = ["node", "stop", "--dry-run"];
+    eventually("the guard to agree", || {
+        on_server(&cluster, &stop).code == 0
+    });
+    let health = on_server(&cluster, &["health"]).text();
+    assert!(!health.contains("kvd recover"), "{health}");
+    cluster.nodes[2].stop();
+    eventually("the guard to refuse", || {
+        on_server(&cluster, &stop).code == 7
+    });
+}

@@ -285,3 +285,16 @@ fn replace_that_is_repeated_goes_on_with_its_bundle() {
     replace("127.0.0.1:7005").expect_code(2);
     assert_eq!(std::fs::read(&file).unwrap(), bundle);
 }
+
+/// The leader still has its link to the dead node.
+#[test]
+fn removal_directly_after_the_death_of_another_voter_is_refused() {
+    let mut cluster = Cluster::start();
+    let leader = cluster.leader();
+    let (dead, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let name = cluster.nodes[other].name.clone();
+    cluster.nodes[dead].kill();
+    let remove = ["member", "remove", &name, "--confirm", &name];
+    cluster.kvctl_at(leader, &remove).expect_code(7);
+    cluster.kvctl(&["set", "k", "v"]).ok();
+}

@@ -73,7 +73,7 @@ fn node_reaps_the_children_of_its_hooks_and_still_hears_how_a_hook_ends() {
         fs::set_permissions(&hook, fs::Permissions::from_mode(0o700)).expect("our file");
         let node = Container::start(&cluster.kvd_command(&["run", "--config", "n1/kvd.toml"]));
         for _ in 0..3 {
-            assert_eq!(node.unshare.line(), "ran");
+            node.unshare.wait_for_note(r#"line="ran""#);
         }
         eventually("no zombies", || children(&node.init).is_empty());
         let health = cluster.kvctl(&["health"]).ok();

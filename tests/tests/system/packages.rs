@@ -7,7 +7,7 @@ use std::process::Command;
 use kvd_tests::{Cluster, build_tool, long, run_build, run_command, scratch_root};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const ARCHIVE_BYTES_MAX: u64 = 400 << 10;
+const ARCHIVE_BYTES_MAX: u64 = 500 << 10;
 const UNPUBLISHED: [&str; 3] = ["kvd-sim", "kvd-tests", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.

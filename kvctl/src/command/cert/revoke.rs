@@ -25,9 +25,7 @@ pub(super) async fn run(
     let status = client.cluster_status().await;
     let checked = async {
         check_answered(&status, session.options.timeout)?;
-        let seen = check::check_is_client(&args.who, &files, &client, &status).await?;
-        check_client_or_serial(&args.who).map_err(Fault::usage)?;
-        Ok::<_, Fault>(seen)
+        check::check_is_client(&args.who, &files, &client, &status).await
     };
     let seen = match checked.await {
         Ok(seen) => seen,
@@ -36,7 +34,7 @@ pub(super) async fn run(
             return Err(fault);
         }
     };
-    if seen == Some(false) {
+    if seen == Some(false) && check_client_or_serial(&args.who).is_ok() {
         session.printer.note(format_args!(
             "warning: {} was never seen: no such client has connected since the nodes started. \
              Check the spelling: kvctl cert inspect FILE shows the name in a certificate.",
@@ -76,7 +74,7 @@ pub(super) async fn run(
 async fn tell(client: &Client, node: &NodeReport, args: &RevokeArgs) -> Result<(), String> {
     node.status.as_ref().map_err(ToString::to_string)?;
     if args.dry_run {
-        return Ok(());
+        return check_client_or_serial(&args.who);
     }
     let denied = client.deny(node, &args.who).await;
     denied.map_err(|why| why.to_string())

@@ -13,7 +13,7 @@ use super::targets;
 use crate::cli::{Global, OutageArgs};
 use crate::command::member::quorum_json;
 use crate::command::nodes::fault_of;
-use crate::command::status::Summary;
+use crate::command::status::{Summary, could_not_ask};
 use crate::command::{Answer, context, name_cluster};
 use crate::connect::Session;
 use crate::exit::ExitCode;
@@ -98,6 +98,27 @@ fn quorum_without(name: &str, status: &ClusterStatus, summary: &Summary) -> Quor
     }
 }
 
+/// Counts the voters that kvctl has no certificate for, as over an admin socket, if the node that
+/// answers has a link to them and reports nothing against them.
+async fn count_unasked(
+    summary: &mut Summary,
+    status: &ClusterStatus,
+    client: &Client,
+) -> Result<(), Fault> {
+    let mut unasked = status.voters();
+    unasked.retain(|name| could_not_ask(status, name) && !summary.reported.contains(name));
+    if unasked.is_empty() {
+        return Ok(());
+    }
+    for member in client.member_list().await?.members {
+        if member.reachable && unasked.contains(&member.address.name) {
+            summary.unhealthy.remove(&member.address.name);
+            summary.voters_healthy += 1;
+        }
+    }
+    Ok(())
+}
+
 struct Outage {
     client: Client,
     name: String,
@@ -118,7 +139,8 @@ impl Outage {
         if let Err(why) = &node.status {
             return Err(fault_of(&name, &NodeError::Unreachable(why.clone())));
         }
-        let summary = Summary::of(&status, &client.concerns(&status).await.concerns);
+        let mut summary = Summary::of(&status, &client.concerns(&status).await.concerns);
+        count_unasked(&mut summary, &status, &client).await?;
         let is_voter = status.voters().contains(&name);
         let after = quorum_without(&name, &status, &summary);
         let outage = Outage {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvd::client::Client;
-use kvd::kv::command::{Command, Op};
+use kvd::kv::command::{Command, KeyRange, Op};
 use kvd_tests::{PATIENCE, binaries, client_options, eventually, open_runtime};
 
 use super::disks::with_own_mounts;
@@ -91,6 +91,44 @@ fn deleting_revoking_and_compacting_give_the_room_back() {
             eventually("free space", || small.disks.free_bytes(node) > free + freed);
         }
         assert_eq!((small.count("old/"), small.count("new/")), (0, kept));
+    });
+}
+
+/// Each such deletion takes room in the log and gives none back. The reserve is one segment, as by
+/// default.
+#[test]
+fn deletions_that_find_nothing_do_not_use_up_the_way_out() {
+    with_own_mounts(|| {
+        let mut small = Small::start();
+        for node in &mut small.cluster.nodes {
+            node.stop();
+            node.configure(&[("log", "reserve_bytes", "256KiB".into())]);
+        }
+        small.cluster.start_all();
+        small.cluster.leader();
+        small.fill_with_keys();
+        let options = client_options(&small.cluster, PATIENCE);
+        open_runtime().block_on(async {
+            let client = Client::new(options);
+            // Together more than the free half of the disk.
+            let delete = |number| Op::Delete {
+                range: KeyRange::Key(format!("{number:01000}").into()),
+                want_previous: false,
+            };
+            for _ in 0..500 {
+                let txn = Command::Txn(kvd::kv::command::Txn {
+                    compare: Vec::new(),
+                    then: (0..25).map(delete).collect(),
+                    otherwise: Vec::new(),
+                });
+                if let Err(error) = client.write(txn).await {
+                    return println!("{error}");
+                }
+            }
+        });
+        small.run("del --prefix old/");
+        small.run("compact");
+        small.assert_takes_writes();
     });
 }
 
