@@ -47,7 +47,7 @@ async fn check_once(
     });
     let cluster_status = client.cluster_status().await;
     let concerns = client.concerns(&cluster_status).await;
-    let summary = Summary::with(&cluster_status, &concerns);
+    let summary = Summary::of(&cluster_status, &concerns);
     let served = match judge(&cluster_status, &summary, require_all) {
         Ok(()) => serves(&client).await,
         Err(why) => Err(why),

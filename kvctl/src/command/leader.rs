@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvd_api::protocol::Refusal;
-use kvd_client::client::{Client, ClientError};
+use kvd_client::client::{Client, ClientError, Concerns};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
@@ -33,7 +33,7 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
     let cluster_status = client.cluster_status().await;
     client.close().await;
-    let summary = super::status::Summary::of(&cluster_status, &[]);
+    let summary = super::status::Summary::of(&cluster_status, &Concerns::default());
     if let (Some(leader), Some(term)) = (&summary.leader, summary.term) {
         return Ok(Answer::done(Sentence {
             text: leader.clone(),

@@ -72,7 +72,8 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn of(cluster_status: &ClusterStatus, concerns: &[Concern]) -> Summary {
+    pub(super) fn of(cluster_status: &ClusterStatus, told: &Concerns) -> Summary {
+        let concerns = &told.concerns;
         let voters = cluster_status.voters();
         let unhealthy = unhealthy(cluster_status, concerns);
         let answers = |name: &&String| cluster_status.answers().any(|it| it.name == **name);
@@ -85,16 +86,8 @@ impl Summary {
             voters_not_lost: voters.iter().filter(may_run).count(),
             voters: voters.len(),
             unhealthy,
-            two_lines: None,
+            two_lines: told.two_lines(),
             reported: concerns.iter().map(|it| it.member.clone()).collect(),
-        }
-    }
-
-    /// As [`Summary::of`], with everything that the nodes have reported.
-    pub(super) fn with(cluster_status: &ClusterStatus, concerns: &Concerns) -> Summary {
-        Summary {
-            two_lines: concerns.two_lines(),
-            ..Summary::of(cluster_status, &concerns.concerns)
         }
     }
 
@@ -235,7 +228,7 @@ impl Status {
         let cluster_status = client.cluster_status().await;
         let concerns = client.concerns(&cluster_status).await;
         Status {
-            summary: Summary::with(&cluster_status, &concerns),
+            summary: Summary::of(&cluster_status, &concerns),
             notes: notes(&concerns.notes),
             cluster_status,
         }
@@ -482,7 +475,7 @@ mod tests {
             nodes,
         };
         Status {
-            summary: Summary::of(&cluster_status, &[]),
+            summary: Summary::of(&cluster_status, &Concerns::default()),
             notes: Vec::new(),
             cluster_status,
         }
@@ -543,7 +536,9 @@ mod tests {
             member: "n3".to_owned(),
             text: "refused".to_owned(),
         };
-        let summary = Summary::of(&cluster_status, &[refused]);
+        let mut told = Concerns::default();
+        told.concerns.push(refused);
+        let summary = Summary::of(&cluster_status, &told);
         assert_eq!(
             summary.sentence(),
             "unhealthy: 1 of 3 voters, leader n1, term 3"

@@ -21,7 +21,7 @@ pub(super) async fn check_remaining(removed: &[String], session: &Session) -> Re
         ..session.options.clone()
     });
     let status = client.cluster_status().await;
-    let summary = Summary::of(&status, &client.concerns(&status).await.concerns);
+    let summary = Summary::of(&status, &client.concerns(&status).await);
     client.close().await;
     let mut remaining = status.voters();
     let voters = remaining.len();

@@ -139,7 +139,7 @@ impl Outage {
         if let Err(why) = &node.status {
             return Err(fault_of(&name, &NodeError::Unreachable(why.clone())));
         }
-        let mut summary = Summary::of(&status, &client.concerns(&status).await.concerns);
+        let mut summary = Summary::of(&status, &client.concerns(&status).await);
         count_unasked(&mut summary, &status, &client).await?;
         let is_voter = status.voters().contains(&name);
         let after = quorum_without(&name, &status, &summary);
