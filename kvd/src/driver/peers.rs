@@ -68,8 +68,8 @@ impl Peers {
     }
 }
 
-/// The warning about a member that cannot take a write. There is none if the member's own status
-/// says more, or its lack of an answer.
+/// The warning about a member that cannot take a write. `None` if `status` shows the cause anyway:
+/// in the member's own report, or as a missing answer.
 fn warning(hindrance: Hindrance, is_own: bool) -> Option<String> {
     match hindrance {
         Hindrance::NoSpace if is_own => None,

@@ -354,7 +354,7 @@ fn encode_backups(backups: &BackupState, encoder: &mut DescriptorEncoder<'_>) ->
     for (name, help, unit, value) in [
         (
             "kvd_backup_last_success_timestamp",
-            "When the last good scheduled backup was made, since 1970; 0 if there is none",
+            "Unix time of the last good scheduled backup; 0 before the first one",
             seconds,
             last_good.as_secs(),
         ),

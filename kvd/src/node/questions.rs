@@ -249,8 +249,8 @@ impl Shell {
     }
 }
 
-/// The name of a line and those of its nodes. The survivor from which `other` was recovered is
-/// still in the table of this line, but runs in the other one.
+/// The name of a line, and the names of its nodes. If `other` was recovered from this line, both
+/// list the survivor. It runs in `other`, so it is left out here.
 fn line_beside(standing: &Standing, other: &Standing) -> (String, Vec<String>) {
     let line = standing.line.clone().unwrap_or_default();
     let has_stayed = |it: &&MemberAddress| !(other.follows(standing) && other.lists(it.id));

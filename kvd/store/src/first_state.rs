@@ -5,8 +5,7 @@ use super::members::MemberTable;
 use super::session::SessionTable;
 use super::store::Store;
 
-/// The distance between the revisions and log indexes of the old cluster and those of the new one
-/// if the clock is behind them.
+/// If the clock is behind the old revisions and log indexes, the new ones begin this far above them.
 pub(super) const GAP: u64 = 1_000_000_000_000;
 
 impl Store {
