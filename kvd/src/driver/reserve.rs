@@ -66,8 +66,9 @@ impl Replica {
     /// Whether a command removes something and adds nothing.
     pub(super) fn frees_space(&self, command: &Command) -> bool {
         // A loop that deletes absent keys would use up the reserve. The keys are looked up only
-        // when that matters.
-        let counts = |range: &KeyRange| self.node.quorum_has_room() || self.has_keys(range);
+        // when that matters, and when the store has all keys of earlier leaders.
+        let skips_lookup = self.node.quorum_has_room() || self.applied_term != self.node.term();
+        let counts = |range: &KeyRange| skips_lookup || self.has_keys(range);
         match command {
             Command::Op(op) => only_deletes([Some(op)].into_iter(), counts),
             Command::Txn(txn) => {

@@ -324,11 +324,15 @@ impl Writes {
         }
     }
 
+    /// A write that ran before needs no room, and gets its first result.
     fn refuse_for_want_of_room(&mut self, is_refused: fn(&Ticket) -> bool, replica: &mut Replica) {
         let waiting = self.waiting.iter().copied();
         let refused: Vec<TicketId> = waiting.filter(|id| is_refused(&self.tickets[id])).collect();
         for id in refused {
-            self.finish(id, Response::Refused(Refusal::NoSpace), replica);
+            let envelope = self.tickets[&id].envelope(replica.log_time_ms());
+            let earlier = replica.store.earlier_result(&envelope);
+            let response = earlier.map_or(Response::Refused(Refusal::NoSpace), response_of);
+            self.finish(id, response, replica);
         }
     }
 
@@ -690,6 +694,10 @@ impl Writes {
 
 impl Ticket {
     fn payload(&self, log_time_ms: u64) -> Bytes {
+        self.envelope(log_time_ms).encode()
+    }
+
+    fn envelope(&self, log_time_ms: u64) -> CommandEnvelope<'_> {
         CommandEnvelope {
             principal: self.principal.borrowed(),
             session: self.write.session,
@@ -699,7 +707,6 @@ impl Ticket {
             command_crc: self.write.crc,
             command: &self.write.command,
         }
-        .encode()
     }
 }
 

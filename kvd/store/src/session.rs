@@ -395,6 +395,23 @@ impl SessionTable {
         Ok(Decision::Run)
     }
 
+    /// The session and the kept result of a request that ran before. It changes nothing.
+    pub(crate) fn kept_result(
+        &self,
+        envelope: &CommandEnvelope<'_>,
+        content: u64,
+    ) -> Option<(u64, &CommandResult)> {
+        let principal = envelope.principal.to_owned();
+        let id = match envelope.session {
+            SessionRef::None => return None,
+            SessionRef::Id(id) => id,
+            SessionRef::Named(name) => *self.by_name.get(&(name, principal.clone()))?,
+        };
+        let session = self.by_id.get(&id).filter(|it| it.principal == principal)?;
+        let result = session.find(envelope.sequence, content).ok()??;
+        Some((id, result))
+    }
+
     /// Stores the result of a request that [`SessionTable::decide`] allowed to run.
     pub(crate) fn keep(&mut self, id: u64, content: u64, result: CommandResult) {
         let session = Arc::make_mut(

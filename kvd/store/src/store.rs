@@ -253,6 +253,16 @@ impl Store {
         applied
     }
 
+    /// What [`Store::apply`] returned for the same request of the same session, if that is still
+    /// kept. This answers a repeated request without a log entry.
+    pub fn earlier_result(&self, envelope: &CommandEnvelope<'_>) -> Option<Applied> {
+        let command = Command::decode(envelope.command).ok()?;
+        let content = content_of(&command, envelope);
+        let (session, result) = self.sessions.kept_result(envelope, content)?;
+        let result = result.clone();
+        Some(Applied::Done { session, result })
+    }
+
     /// Skips an entry without a command: the empty entry of a new leader, or a configuration.
     ///
     /// # Panics
@@ -333,11 +343,7 @@ impl Store {
         envelope: &CommandEnvelope<'_>,
         command: Command,
     ) -> Result<CommandResult, ApplyRefusal> {
-        // A client may repeat a strict transaction in its older form, or the other way round.
-        let content = match command.lenient() {
-            Some(lenient) => content_hash(&lenient.encode()),
-            None => content_hash(envelope.command),
-        };
+        let content = content_of(&command, envelope);
         match self.sessions.decide(
             id,
             self.log_time_ms,
@@ -554,6 +560,15 @@ fn reserved_operation(command: &Command) -> Option<Operation> {
         | Command::StrictTransaction(_)
         | Command::Lease(_) => None,
         _ => None,
+    }
+}
+
+/// The hash by which a session recognises a repeated command. A client may repeat a strict
+/// transaction in its older form, or the other way round.
+fn content_of(command: &Command, envelope: &CommandEnvelope<'_>) -> u64 {
+    match command.lenient() {
+        Some(lenient) => content_hash(&lenient.encode()),
+        None => content_hash(envelope.command),
     }
 }
 

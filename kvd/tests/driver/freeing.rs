@@ -77,6 +77,58 @@ fn only_what_frees_space_is_written_while_no_majority_has_room() {
     );
 }
 
+/// The client has lost the first answer. A refusal would tell it that nothing was written.
+#[test]
+fn repeated_write_gets_its_first_result_while_no_majority_has_room() {
+    let mut world = cluster();
+    let writes = [put("k", "v"), delete("k")];
+    let run = |world: &mut World, node, sequence: u64| {
+        let op = writes[sequence as usize - 1].clone();
+        let request = world.write(node, Write::named(7, sequence, op));
+        world.settle();
+        world.written(request).clone()
+    };
+    let stored = run(&mut world, 1, 1);
+    fill(&mut world, &[1, 2, 3]);
+    let deleted = run(&mut world, 1, 2);
+    for node in [1, 2] {
+        assert_eq!(run(&mut world, node, 1), stored);
+        assert_eq!(run(&mut world, node, 2), deleted);
+    }
+    assert_eq!(world.value(1, "k"), None, "the put ran twice");
+
+    let other_command = world.write(1, Write::named(7, 1, put("k", "other")));
+    let other_session = world.write(1, Write::named(8, 1, put("k", "v")));
+    let admin = Principal::new(Role::Admin, "stranger");
+    let other_owner = world.ask_as(1, admin, Write::named(7, 1, put("k", "v")).request());
+    world.settle();
+    for request in [other_command, other_session, other_owner] {
+        assert_eq!(world.refusal(request), &Refusal::NoSpace);
+    }
+}
+
+/// n2 leads, and has the key in its log but not in its store.
+#[test]
+fn new_leader_does_not_refuse_to_delete_a_key_that_it_has_not_applied() {
+    let mut world = cluster();
+    world.write(1, Write::bare(put("k", "v")));
+    world.turn(1);
+    world.deliver(is_append);
+    world.isolate(1);
+    world.settle();
+    world.lose_appends(2, 3);
+    world.elect(2);
+    fill(&mut world, &[2, 3]);
+    assert_eq!(world.value(2, "k"), None, "it is applied already");
+
+    let request = world.write(2, Write::bare(delete("k")));
+    world.settle();
+    world.allow_appends();
+    world.run(ET);
+    world.written(request);
+    assert_eq!(world.value(2, "k"), None);
+}
+
 #[test]
 fn compaction_on_full_disks_drops_the_values_of_the_last_deletion() {
     for full in [&[][..], &[3], &[1, 2, 3]] {
