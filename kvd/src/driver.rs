@@ -56,6 +56,7 @@ use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{MemberAddress, RequestFrame, ResponseFrame};
 use kvd_store::machine::Machines;
 use kvd_store::store::{ApplyRefusal, Store};
+use kvd_timeline::Unfitness;
 use raft_core::{Entry, EntryId, Envelope, Fetch, LogIndex, Node, NodeId, Ready, Storage as _};
 
 use crate::lineage::Outsiders;
@@ -533,6 +534,20 @@ impl Driver {
     /// The name of a present or former member.
     pub(crate) fn name_of(&self, id: NodeId) -> String {
         self.replica.name_of(id)
+    }
+
+    /// Why this node should not lead, given that the core says so.
+    pub(crate) fn unfitness(&self) -> Unfitness {
+        match (self.replica.is_drained, self.replica.is_quarantined) {
+            (true, _) => Unfitness::Drained,
+            (false, true) => Unfitness::Diverged,
+            (false, false) => Unfitness::FullDisk,
+        }
+    }
+
+    /// The least time without a leader after which a follower stands for election.
+    pub(crate) fn election_timeout_us(&self) -> u64 {
+        self.replica.options.election_timeout_ticks * TICK_MS * 1_000
     }
 
     /// The held index of each member: up to there the entries are committed and durable in its log.

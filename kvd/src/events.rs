@@ -1,8 +1,11 @@
 //! Translates events of the consensus core to records for `kvctl timeline`.
 
+mod witness;
+
 use kvd_timeline::{Event, Reason, Role};
 use raft_core::{Event as CoreEvent, NodeId, Reason as CoreReason, Role as CoreRole};
 
+pub use self::witness::Witness;
 use crate::driver::TICK_MS;
 
 /// The record of an event of the core; `None` for those that say nothing to people.

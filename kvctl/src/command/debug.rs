@@ -45,11 +45,11 @@ pub(super) async fn run(
     }
     durable_file::create(&file, &bundle, 0o600)
         .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))?;
+    let events = story.shown().count();
     let text = format!(
-        "wrote {}: the status of all nodes and {} events, but no keys, values or certificates",
-        file.display(),
-        story.entries.len()
+        "wrote {}: the status of all nodes and {events} events, but no keys, values or certificates",
+        file.display()
     );
-    let facts = json!({ "ok": true, "file": file, "events": story.entries.len() });
+    let facts = json!({ "ok": true, "file": file, "events": events });
     Ok(Answer::confirmed(Sentence { text, facts }, printer))
 }

@@ -4,9 +4,10 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use kvd_api::status::NodeRole;
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
 use kvd_client::events;
-use kvd_timeline::{Entry, NodeRecords, Record, Story};
+use kvd_timeline::{Entry, NodeRecords, Presence, Record, Story};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use crate::fault::Fault;
 use crate::output::{Printer, View};
 
 /// Nodes are asked for records that are this much older than wanted, because their clocks may be
-/// behind. What is too old by the corrected clocks is left out afterwards.
+/// behind, and because these records tell who led when the window began.
 const CLOCK_SLACK: Duration = Duration::from_secs(600);
 
 /// The time of interest.
@@ -48,9 +49,16 @@ impl Window {
         }
     }
 
-    fn contains(&self, entry: &Entry) -> bool {
-        let to = self.to.map_or(i64::MAX, micros);
-        (micros(self.from)..=to).contains(&entry.at_us)
+    /// The same for a story, with what is known of its nodes.
+    fn of_story(&self, nodes: &[Source]) -> kvd_timeline::Window {
+        let from_us = micros(self.from);
+        let window = match self.to.filter(|to| *to < SystemTime::now()) {
+            Some(to) => kvd_timeline::Window::between(from_us, micros(to)),
+            None => kvd_timeline::Window::since(from_us, micros(SystemTime::now())),
+        };
+        nodes.iter().fold(window, |window, source| {
+            window.with(&source.records.node, source.presence)
+        })
     }
 
     /// Since when nodes are asked.
@@ -58,6 +66,12 @@ impl Window {
         let from = self.from.checked_sub(CLOCK_SLACK).unwrap_or(UNIX_EPOCH);
         u64::try_from(micros(from)).unwrap_or(0)
     }
+}
+
+/// The records of a node, and its state when it was asked.
+struct Source {
+    records: NodeRecords,
+    presence: Presence,
 }
 
 fn micros(time: SystemTime) -> i64 {
@@ -75,9 +89,10 @@ pub(super) async fn collect(
     source: &SourceArgs,
     window: Window,
 ) -> Result<Story, Fault> {
-    let mut found = Vec::new();
+    let mut found: Vec<Source> = Vec::new();
     for dir in &source.dirs {
-        found.push(read_dir(dir)?);
+        let (records, presence) = (read_dir(dir)?, Presence::NotAsked);
+        found.push(Source { records, presence });
     }
     match session {
         Ok(session) => {
@@ -92,15 +107,23 @@ pub(super) async fn collect(
                 }
                 asked => asked?,
             };
-            let is_read = |node: &NodeRecords| found.iter().any(|read| read.node == node.node);
-            let others: Vec<_> = asked.into_iter().filter(|node| !is_read(node)).collect();
-            found.extend(others);
+            for node in asked {
+                match found
+                    .iter_mut()
+                    .find(|it| it.records.node == node.records.node)
+                {
+                    Some(read) => read.presence = node.presence,
+                    None => found.push(node),
+                }
+            }
         }
         Err(fault) if found.is_empty() => return Err(fault),
         Err(fault) => printer.trace(format_args!("no running node is asked: {}", fault.what)),
     }
-    found.sort_by(|one, other| one.node.cmp(&other.node));
-    Ok(Story::merge(found).filtered(|entry| window.contains(entry)))
+    found.sort_by(|one, other| one.records.node.cmp(&other.records.node));
+    let window = window.of_story(&found);
+    let records = found.into_iter().map(|source| source.records);
+    Ok(Story::merge(records.collect()).within(&window))
 }
 
 fn read_dir(dir: &Path) -> Result<NodeRecords, Fault> {
@@ -108,7 +131,7 @@ fn read_dir(dir: &Path) -> Result<NodeRecords, Fault> {
     if !folder.is_dir() {
         return Err(
             Fault::usage(format!("{} does not exist", folder.display())).with_help(
-                "--data-dir takes the data directory of a node: storage.data_dir in its kvd.toml",
+                "--data-dir takes the data directory of a node: node.data in its kvd.toml",
             ),
         );
     }
@@ -129,7 +152,7 @@ async fn ask_all(
     session: &Session,
     source: &SourceArgs,
     window: Window,
-) -> Result<Vec<NodeRecords>, Fault> {
+) -> Result<Vec<Source>, Fault> {
     let client = session.client();
     let survey = client.cluster_status().await;
     let read = ask_members(&client, &survey, source, window).await;
@@ -143,7 +166,7 @@ async fn ask_members(
     survey: &ClusterStatus,
     source: &SourceArgs,
     window: Window,
-) -> Result<Vec<NodeRecords>, Fault> {
+) -> Result<Vec<Source>, Fault> {
     let mut tasks = JoinSet::new();
     for (name, report) in chosen(survey, &source.nodes)? {
         let (client, name, report) = (client.clone(), name.to_owned(), report.clone());
@@ -152,10 +175,16 @@ async fn ask_members(
                 Ok(_) => ask_node(&client, &report, 0, window.asked_us()).await,
                 Err(found) => Err(NodeError::Unreachable(found.clone())),
             };
-            match answer {
+            let records = match answer {
                 Ok((lines, _)) => NodeRecords::parse(&name, &lines),
                 Err(error) => NodeRecords::missing(&name, &error.to_string()),
-            }
+            };
+            let presence = match &report.status {
+                Ok(status) if status.role == NodeRole::Leader => Presence::Leads(status.term),
+                Ok(_) => Presence::Runs,
+                Err(_) => Presence::Silent,
+            };
+            Source { records, presence }
         });
     }
     Ok(tasks.join_all().await)
@@ -294,7 +323,7 @@ pub(super) fn entry_json(entry: &Entry) -> Value {
     serde_json::to_value(&line).expect("a record has no keys that are not text")
 }
 
-/// The entries of a story, one for each record.
+/// What happened in the window of a story, one entry for each record.
 pub(super) struct Events<'a>(pub(super) &'a Story);
 
 impl View for Events<'_> {
@@ -303,11 +332,11 @@ impl View for Events<'_> {
     }
 
     fn plain(&self) -> Vec<u8> {
-        self.0.entries.iter().flat_map(entry_line).collect()
+        self.0.shown().flat_map(|(_, it)| entry_line(it)).collect()
     }
 
     fn json(&self) -> Value {
-        let events: Vec<Value> = self.0.entries.iter().map(entry_json).collect();
+        let events: Vec<Value> = self.0.shown().map(|(_, it)| entry_json(it)).collect();
         json!({ "events": events, "notes": self.0.notes })
     }
 

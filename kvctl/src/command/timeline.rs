@@ -25,7 +25,7 @@ pub(super) async fn run(
         true => story,
         false => story.condensed(),
     };
-    if story.entries.is_empty() {
+    if story.shown().next().is_none() {
         printer.note("note: nothing was recorded in this time; --since 1h looks further back");
     }
     let mut is_drawn = false;

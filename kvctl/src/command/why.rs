@@ -1,6 +1,8 @@
 //! `kvctl why`: explains changes of leadership and slow writes, with the events that show it.
 
-use kvd_timeline::{Explanation, Story};
+use std::time::Duration;
+
+use kvd_timeline::{Change, Explanation, Story};
 use serde_json::{Value, json};
 
 use super::Answer;
@@ -18,49 +20,78 @@ pub(super) async fn run(
     session: Result<Session, Fault>,
     printer: &Printer,
 ) -> Result<Answer, Fault> {
-    let (since, source, explain): (_, _, fn(&Story) -> Vec<Explanation>) = match verb {
-        WhyVerb::Leader { since, source } => (since, source, Story::why_leader),
-        WhyVerb::Slow { since, source } => (since, source, |story| {
-            story.why_slow().into_iter().collect()
-        }),
-    };
-    let story = collect(session, printer, &source, Window::last(since)).await?;
-    let mut told = explain(&story);
-    told.truncate(CHANGES_MAX);
+    let (WhyVerb::Leader { since, source } | WhyVerb::Slow { since, source }) = &verb;
+    let story = collect(session, printer, source, Window::last(*since)).await?;
     for note in &story.notes {
         printer.note(format_args!("note: {note}"));
     }
-    if told.is_empty() {
-        let since = humantime::format_duration(since);
-        printer.note(format_args!(
-            "nothing to explain: no node recorded it in the last {since}"
-        ));
-    }
-    Ok(Answer::done(Told { story, told }))
-}
-
-/// Explanations with their evidence.
-struct Told {
-    story: Story,
-    told: Vec<Explanation>,
-}
-
-impl Told {
-    /// Each explanation is a line. Its evidence follows, with `front` before each line.
-    fn text(&self, front: &str) -> Vec<u8> {
-        let mut text = Vec::new();
-        for explanation in &self.told {
-            text.extend(crate::output::record([explanation.text.as_bytes()]));
-            for place in &explanation.evidence {
-                text.extend_from_slice(front.as_bytes());
-                text.extend(entry_line(&self.story.entries[*place]));
+    Ok(match verb {
+        WhyVerb::Leader { since, .. } => Answer::done(Leadership::of(story, since, printer)),
+        WhyVerb::Slow { since, .. } => {
+            let told = story.why_slow();
+            if told.is_none() {
+                let since = humantime::format_duration(since);
+                printer.note(format_args!(
+                    "nothing to explain: no node recorded a write in the last {since}"
+                ));
             }
+            Answer::done(Slowness { story, told })
         }
-        text
+    })
+}
+
+/// The present state, and the latest changes of the leader.
+struct Leadership {
+    story: Story,
+    present: Explanation,
+    /// The end of the last reign, if no leader has followed.
+    open: Option<Change>,
+    /// The newest first.
+    elections: Vec<Change>,
+}
+
+impl Leadership {
+    fn of(story: Story, since: Duration, printer: &Printer) -> Leadership {
+        let mut elections = story.changes();
+        let open = elections.pop_if(|change| change.new.is_none());
+        elections.reverse();
+        let (all, since) = (elections.len(), humantime::format_duration(since));
+        if all == 0 && open.is_none() {
+            printer.note(format_args!(
+                "no change of the leader is recorded in the last {since}"
+            ));
+        } else if all > CHANGES_MAX {
+            printer.note(format_args!(
+                "note: these are the latest {CHANGES_MAX} of {all} changes in the last {since}"
+            ));
+        }
+        elections.truncate(CHANGES_MAX);
+        Leadership {
+            present: story.present(),
+            story,
+            open,
+            elections,
+        }
+    }
+
+    fn text(&self, front: &str) -> Vec<u8> {
+        let changes = self.elections.iter().map(|change| &change.explanation);
+        let all = [&self.present].into_iter().chain(changes);
+        all.flat_map(|it| lines(&self.story, it, front)).collect()
+    }
+
+    /// An explanation with the facts of its change, if it has one.
+    fn change_json(&self, explanation: &Explanation, change: Option<&Change>) -> Value {
+        let mut told = explanation_json(&self.story, explanation);
+        let outage = change.and_then(|change| change.outage);
+        told["causes"] = json!(change.map_or(&[][..], |change| &change.causes));
+        told["outage_ms"] =
+            json!(outage.map(|it| (it.to_us - it.from_us).unsigned_abs().div_ceil(1_000)));
+        told
     }
 }
 
-impl View for Told {
+impl View for Leadership {
     fn human(&self) -> Vec<u8> {
         self.text("  ")
     }
@@ -70,18 +101,63 @@ impl View for Told {
     }
 
     fn json(&self) -> Value {
-        let told = self.told.iter().map(|explanation| {
-            let entries = explanation
-                .evidence
-                .iter()
-                .map(|at| &self.story.entries[*at]);
-            let evidence: Vec<Value> = entries.map(entry_json).collect();
-            json!({ "text": explanation.text, "events": evidence })
-        });
+        let elections = self.elections.iter();
+        let told = elections.map(|change| self.change_json(&change.explanation, Some(change)));
+        json!({
+            "present": self.change_json(&self.present, self.open.as_ref()),
+            "explanations": told.collect::<Vec<_>>(),
+        })
+    }
+
+    fn list(&self) -> Option<&'static str> {
+        Some("explanations")
+    }
+}
+
+/// Why writes were slow, if the records say anything about writes.
+struct Slowness {
+    story: Story,
+    told: Option<Explanation>,
+}
+
+impl Slowness {
+    fn text(&self, front: &str) -> Vec<u8> {
+        let told = self.told.iter();
+        told.flat_map(|it| lines(&self.story, it, front)).collect()
+    }
+}
+
+impl View for Slowness {
+    fn human(&self) -> Vec<u8> {
+        self.text("  ")
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.text("\t")
+    }
+
+    fn json(&self) -> Value {
+        let told = self.told.iter().map(|it| explanation_json(&self.story, it));
         json!({ "explanations": told.collect::<Vec<_>>() })
     }
 
     fn list(&self) -> Option<&'static str> {
         Some("explanations")
     }
+}
+
+/// An explanation is a line. Its evidence follows, with `front` before each line.
+fn lines(story: &Story, explanation: &Explanation, front: &str) -> Vec<u8> {
+    let mut text = crate::output::record([explanation.text.as_bytes()]);
+    for place in &explanation.evidence {
+        text.extend_from_slice(front.as_bytes());
+        text.extend(entry_line(&story.entries[*place]));
+    }
+    text
+}
+
+fn explanation_json(story: &Story, explanation: &Explanation) -> Value {
+    let entries = explanation.evidence.iter().map(|at| &story.entries[*at]);
+    let events: Vec<Value> = entries.map(entry_json).collect();
+    json!({ "text": explanation.text, "events": events })
 }

@@ -12,13 +12,15 @@ use super::clients::Reply;
 use super::names::name_ids;
 use super::shell::Shell;
 use crate::driver::{WriteTimes, refuse_rights};
-use crate::events::record_of;
 
 /// Bytes of lines in one answer.
 const PAGE_BYTES: usize = 512 << 10;
 
 /// A write to the log that takes longer is worth a record.
 const SLOW_SYNC_US: u32 = 100_000;
+
+/// The reason with which a node closes its links when it stops in good order.
+pub(super) const STOPPING: &str = "stopping";
 
 /// Whether a request is about event files. The driver does not know them.
 pub(super) fn is_asked(frame: &RequestFrame) -> bool {
@@ -54,21 +56,36 @@ impl Shell {
         {
             self.metrics.note_leader_change();
         }
-        let own = Some(self.driver.node().id());
-        if matches!(event, CoreEvent::LeaderChanged { leader, .. } if *leader == own) {
-            // The change of the role says the same.
-            return;
+        for mut event in self.witness.observe(event, &self.driver) {
+            if let Event::Note { text } = &mut event {
+                // The core knows the ids of members only.
+                *text = String::from_utf8_lossy(&name_ids(text.as_bytes())).into_owned();
+            }
+            self.recorder.record(event);
         }
-        let name = |id: &NodeId| self.driver.name_of(*id);
-        let term = self.driver.node().term().0;
-        let Some(mut event) = record_of(event, term, name) else {
-            return;
-        };
-        if let Event::Note { text } = &mut event {
-            // The core knows the ids of members only.
-            *text = String::from_utf8_lossy(&name_ids(text.as_bytes())).into_owned();
+    }
+
+    /// Records a pause, if the node has just woken from one.
+    pub(super) fn record_pause(&mut self) {
+        let now_us = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);
+        if let Some(pause) = self.witness.note_time(now_us, &self.driver) {
+            self.recorder.record(pause);
         }
-        self.recorder.record(event);
+    }
+
+    /// Records a sign of life, and whether a leader hears its majority.
+    pub(super) fn record_tick(&mut self) {
+        for event in self.witness.tick(&self.driver) {
+            self.recorder.record(event);
+        }
+    }
+
+    /// Records that a peer stops, if it closed its link with this reason.
+    pub(super) fn record_farewell(&mut self, peer: u64, reason: &str) {
+        if reason.contains(STOPPING) {
+            let peer = self.driver.name_of(NodeId(peer));
+            self.recorder.record(Event::PeerStopped { peer });
+        }
     }
 
     pub(super) fn record_link(&mut self, peer: u64, is_up: bool) {

@@ -45,6 +45,7 @@ use super::{Asker, Control, Crash, PendingOrder, admission, boot, events, orders
 use crate::admission::{Admission, AdmissionOptions};
 use crate::config::Config;
 use crate::driver::{ClientId, Driver, Effect, Event, TICK_MS};
+use crate::events::Witness;
 use crate::exit::{ExitCode, Failure};
 use crate::wire::peer::{self, PeerMessage};
 
@@ -150,6 +151,8 @@ pub(super) struct Shell {
     /// When the snapshot that is being written was begun.
     pub(super) snapshot_begun: Option<Instant>,
     pub(super) recorder: Recorder,
+    pub(super) witness: Witness,
+    pub(super) started: Instant,
     pub(super) metrics: Arc<Metrics>,
     pub(super) tally: Tally,
     /// Microseconds since the loop began, at the begin of this turn.
@@ -300,6 +303,8 @@ impl Shell {
             asked_in: None,
             snapshot_begun: None,
             recorder,
+            witness: Witness::new(0),
+            started: Instant::now(),
             metrics,
             tally: Tally::default(),
             clock_us: 0,
@@ -339,7 +344,7 @@ impl Shell {
             if let ((), Err(_)) = tokio::join!(self.clients.drain(DRAIN_PATIENCE), watchers) {
                 tracing::debug!("HTTP watchers left without their last event");
             }
-            self.endpoint.close("stopping").await;
+            self.endpoint.close(events::STOPPING).await;
         }
         let log = self.log;
         let stopped = matches!(end, Ok(End::Stopped));
@@ -355,7 +360,6 @@ impl Shell {
         // Missed ticks are skipped after a pause: a burst of them would look like an election
         // timeout.
         clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
-        let started = Instant::now();
         loop {
             let woken = tokio::select! {
                 biased;
@@ -371,9 +375,10 @@ impl Shell {
                 () = tokio::task::yield_now(), if self.driver.has_more() => Woken::More,
             };
             let begun = Instant::now();
-            let since_start = begun.duration_since(started);
+            let since_start = begun.duration_since(self.started);
             self.clock_us = u64::try_from(since_start.as_micros()).unwrap_or(u64::MAX);
             self.driver.note_clock(self.clock_us);
+            self.record_pause();
             if let Some(end) = self.run_turn(woken)? {
                 return Ok(end);
             }
@@ -406,6 +411,8 @@ impl Shell {
         for client in self.clients.take_caught_up() {
             self.driver.note_slow(client, false);
         }
+        // A pause may begin at any point of a turn. Its record belongs before its effects.
+        self.record_pause();
         self.drain()?;
         self.follow_admission()?;
         let effects = self.driver.turn();
@@ -470,6 +477,7 @@ impl Shell {
                 self.metrics.note_backups(state);
             }
         }
+        self.record_tick();
         self.driver.handle(Event::Tick);
         self.follow_addresses();
         self.follow_survey();
@@ -535,10 +543,11 @@ impl Shell {
                     self.send_report(from);
                 }
                 Ok(PeerMessage::Report(report)) => self.take_report(from, *report),
-                Ok(message) if self.admission.is_open(from) => self.driver.handle(Event::Peer {
-                    from: NodeId(from),
-                    message,
-                }),
+                Ok(message) if self.admission.is_open(from) => {
+                    let from = NodeId(from);
+                    self.witness.note_message(from, &message);
+                    self.driver.handle(Event::Peer { from, message });
+                }
                 Ok(_) => {
                     tracing::debug!(from, "message from a peer that does not take part dropped")
                 }
@@ -552,6 +561,7 @@ impl Shell {
             }
             NetEvent::PeerDown { id, reason } => {
                 tracing::info!(peer = id, reason, "link down");
+                self.record_farewell(id, &reason);
                 self.record_link(id, false);
                 self.admission.link_down(id);
                 self.lost_peer(id);

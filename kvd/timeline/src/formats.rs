@@ -54,6 +54,14 @@ fn kind(event: &Event) -> &'static str {
         | Event::SnapshotSent { .. }
         | Event::SnapshotInstalled { .. }
         | Event::LinkUp { .. }
+        | Event::PeerStopped { .. }
+        | Event::Paused { .. }
+        | Event::LeaderUnheard { .. }
+        | Event::MajorityUnheard { .. }
+        | Event::MajorityHeard
+        | Event::Unfit { .. }
+        | Event::Alive { .. }
+        | Event::Asked { .. }
         | Event::Note { .. }
         | Event::Unknown => "node",
     }

@@ -3,6 +3,8 @@
 //! Each node records its protocol events as JSON lines, see [`Record`]. [`Story::merge`] puts the
 //! records of several nodes into one order, by cause first and by clock second, also when the
 //! clocks differ. The diagrams draw such a story with one lane for each node and time downwards.
+//! [`Story::within`] tells a story its window and which nodes did not answer. [`Story::course`] says
+//! who led when, and [`Story::present`], [`Story::why_leader`] and [`Story::why_slow`] explain it.
 //!
 //! ```
 //! use kvd_timeline::{NodeRecords, Story, draw_text};
@@ -16,6 +18,8 @@
 
 #![forbid(unsafe_code)]
 
+mod clocks;
+mod course;
 mod formats;
 mod order;
 mod parse;
@@ -24,13 +28,18 @@ mod record;
 mod sample;
 mod text;
 mod why;
+mod window;
+mod words;
 
+pub use course::{Course, Mark, Outage, Reign, Trouble};
 pub use formats::{draw_html, draw_mermaid, draw_svg};
 pub use order::{Entry, Lane, Story};
 pub use parse::NodeRecords;
-pub use record::{Event, Reason, Record, Role, Stages};
+pub use record::{Event, Reason, Record, Role, Stages, Unfitness};
 pub use text::draw_text;
-pub use why::Explanation;
+pub use why::{Cause, Change, Explanation};
+pub use window::{Presence, Window};
+pub use words::clock;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -3,17 +3,15 @@
 //! Clocks of machines differ, by milliseconds or by minutes. So what must have come first does come
 //! first: n2 vote for n1 after n1 has asked, and n1 leads after a vote. Only records that do not
 //! depend on each other are ordered by their clocks. A clock that is more than a second off is
-//! corrected as a whole, by entries that two nodes know to be committed.
+//! corrected as a whole, see [`clock_offsets`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap, HashSet};
+use std::mem::discriminant;
 
+use crate::clocks::{clock_offsets, time};
 use crate::parse::NodeRecords;
 use crate::record::{Event, Record, Role};
-
-/// Clocks that differ less are left as they are: records of entries come up to a tenth of a second
-/// late.
-const CLOCK_TOLERANCE_US: i64 = 1_000_000;
 
 /// What a cluster did, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -121,25 +119,39 @@ impl Story {
     }
 
     /// The same without the entries and commits of a steady cluster: only the first of each kind on
-    /// each node after something else has happened is left.
+    /// each node after something else has happened is left. What the course and the explanations
+    /// need stays too: the last sign of life of each process, and the records of slow writes.
     #[must_use]
     pub fn condensed(self) -> Story {
-        let mut shown: HashSet<(usize, bool)> = HashSet::new();
-        let mut keep = Vec::new();
-        for entry in &self.entries {
+        let mut needed = self.last_signs_of_life();
+        needed.extend(self.telling_writes());
+        let mut shown = HashSet::new();
+        let mut places = 0..;
+        self.filtered(|entry| {
             let event = &entry.record.event;
-            let is_append = matches!(event, Event::Appended { .. });
-            keep.push(if matches!(event, Event::Writes { .. }) {
-                false
-            } else if event.is_routine() {
-                shown.insert((entry.lane, is_append))
-            } else {
+            let is_needed = places.next().is_some_and(|place| needed.contains(&place));
+            if !event.is_routine() {
                 shown.clear();
-                true
-            });
+                return true;
+            }
+            let is_first = shown.insert((entry.lane, discriminant(event)));
+            is_needed || is_first && !matches!(event, Event::Writes { .. })
+        })
+    }
+
+    /// Places of the last record of each process.
+    pub(crate) fn last_signs_of_life(&self) -> HashSet<usize> {
+        let mut last = vec![None; self.lanes.len()];
+        let mut found = HashSet::new();
+        for (place, entry) in self.entries.iter().enumerate() {
+            let event = &entry.record.event;
+            if matches!(event, Event::Started { .. } | Event::Asked { .. }) {
+                found.extend(last[entry.lane]);
+            }
+            last[entry.lane] = Some(place);
         }
-        let mut kept = keep.into_iter();
-        self.filtered(|_| kept.next().unwrap_or(true))
+        found.extend(last.into_iter().flatten());
+        found
     }
 
     /// Whether a node was dead or cut off when the entry at this place happened.
@@ -148,35 +160,6 @@ impl Story {
         let mut silent = self.lanes[lane].silent.iter();
         silent.any(|range| range.contains(&place))
     }
-}
-
-fn time(record: &Record) -> i64 {
-    i64::try_from(record.t).unwrap_or(i64::MAX)
-}
-
-/// What must be added to the clock of each node. The node with the most records is right.
-fn clock_offsets(nodes: &[NodeRecords]) -> Vec<i64> {
-    let reference = nodes.iter().max_by_key(|node| node.records.len());
-    let committed = |node: &NodeRecords| -> HashMap<u64, i64> {
-        let records = node.records.iter().rev();
-        let index = |record: &Record| {
-            let Event::Committed { index } = record.event else {
-                return None;
-            };
-            Some((index, time(record)))
-        };
-        records.filter_map(index).collect()
-    };
-    let right = reference.map(committed).unwrap_or_default();
-    let offset = |node: &NodeRecords| {
-        let own = committed(node);
-        let both = own
-            .iter()
-            .filter_map(|(index, at)| Some(right.get(index)? - at));
-        let least = both.min_by_key(|difference| difference.unsigned_abs());
-        least.filter(|least| least.abs() > CLOCK_TOLERANCE_US)
-    };
-    nodes.iter().map(|node| offset(node).unwrap_or(0)).collect()
 }
 
 /// A record by node and place.

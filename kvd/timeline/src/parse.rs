@@ -1,6 +1,7 @@
 //! Reading the event file of a node.
 
 use crate::record::Record;
+use crate::words::count;
 
 /// What one node recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,15 +51,15 @@ impl NodeRecords {
         // Each damaged line also leaves a hole in the numbers.
         let lost = lost.saturating_sub(damaged);
         let gaps = [
-            (damaged, "damaged records"),
-            (lost, "records missing in between"),
+            (damaged, "damaged record", ""),
+            (lost, "record", " missing in between"),
         ];
-        let gaps = gaps.into_iter().filter(|(count, _)| *count > 0);
+        let gaps = gaps.into_iter().filter(|(number, ..)| *number > 0);
         NodeRecords {
             node: node.to_owned(),
             records,
             gaps: gaps
-                .map(|(count, what)| format!("{node}: {count} {what}"))
+                .map(|(number, what, how)| format!("{node}: {}{how}", count(number, what)))
                 .collect(),
         }
     }
@@ -82,7 +83,7 @@ mod tests {
         assert_eq!(read.records.len(), 3);
         assert_eq!(
             read.gaps,
-            ["n1: 1 damaged records", "n1: 5 records missing in between"]
+            ["n1: 1 damaged record", "n1: 5 records missing in between"]
         );
     }
 

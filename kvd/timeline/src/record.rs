@@ -4,6 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::window::Presence;
+use crate::words::{count, list};
+
 /// One thing that happened in a node: a line of its event file.
 ///
 /// A record is one JSON object. Programs ignore fields and events that they do not know, so records
@@ -70,6 +73,22 @@ pub enum Reason {
     SlowDisk,
     /// Its state has diverged, or its log has no room.
     Unfit,
+    /// A reason that this program does not know.
+    #[serde(other)]
+    Unknown,
+}
+
+/// Why a node should not lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Unfitness {
+    /// An administrator drained it.
+    Drained,
+    /// Its log has no room.
+    FullDisk,
+    /// Its state differs from that of the majority.
+    Diverged,
     /// A reason that this program does not know.
     #[serde(other)]
     Unknown,
@@ -220,6 +239,58 @@ pub enum Event {
         /// The other.
         peer: String,
     },
+    /// Another member closed its link because it stops in good order.
+    PeerStopped {
+        /// The other.
+        peer: String,
+    },
+    /// The node runs again. It was paused, or got no processor time.
+    Paused {
+        /// For how long it did not run.
+        ms: u64,
+    },
+    /// A follower gives up a leader that has fallen silent.
+    LeaderUnheard {
+        /// The term of that leader.
+        term: u64,
+        /// The leader.
+        leader: String,
+        /// Time since its last message.
+        ms: u64,
+    },
+    /// A leader has not heard a majority for half an election timeout.
+    MajorityUnheard {
+        /// The voters that are silent.
+        peers: Vec<String>,
+        /// Time since a majority was heard.
+        ms: u64,
+    },
+    /// The leader hears a majority again.
+    MajorityHeard,
+    /// The leader looks for a successor, because it should not lead.
+    Unfit {
+        /// Why.
+        why: Unfitness,
+    },
+    /// A sign of life, twice a minute. It tells who leads while nothing happens.
+    Alive {
+        /// The term.
+        term: u64,
+        /// The leader that the node knows, which may be itself.
+        leader: Option<String>,
+        /// For how long it has known this leader, or none.
+        ms: u64,
+    },
+    /// What a reader asked for, and how it found the node. Nodes do not record this;
+    /// [`Story::within`](crate::Story::within) adds it.
+    Asked {
+        /// Start of the window, in microseconds since 1970.
+        from_us: i64,
+        /// Its end.
+        to_us: i64,
+        /// The state of the node when it was asked.
+        presence: Presence,
+    },
     /// Where the writes of about a second spent their time, on the leader.
     Writes {
         /// Answered writes.
@@ -299,6 +370,17 @@ impl fmt::Display for Reason {
     }
 }
 
+impl fmt::Display for Unfitness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Unfitness::Drained => "it is drained",
+            Unfitness::FullDisk => "its disk is full",
+            Unfitness::Diverged => "its state has diverged",
+            Unfitness::Unknown => "unknown reason",
+        })
+    }
+}
+
 impl Event {
     /// The other member that it is about, if a line to that member helps to understand it.
     #[must_use]
@@ -327,6 +409,14 @@ impl Event {
             | Event::SlowDisk { .. }
             | Event::LinkUp { .. }
             | Event::LinkDown { .. }
+            | Event::PeerStopped { .. }
+            | Event::Paused { .. }
+            | Event::LeaderUnheard { .. }
+            | Event::MajorityUnheard { .. }
+            | Event::MajorityHeard
+            | Event::Unfit { .. }
+            | Event::Alive { .. }
+            | Event::Asked { .. }
             | Event::Writes { .. }
             | Event::Note { .. }
             | Event::Unknown => None,
@@ -336,10 +426,16 @@ impl Event {
     /// Whether it happens all the time in a cluster that is well.
     #[must_use]
     pub fn is_routine(&self) -> bool {
-        matches!(
+        let is_of_writes = matches!(
             self,
             Event::Appended { .. } | Event::Committed { .. } | Event::Writes { .. }
-        )
+        );
+        is_of_writes || self.is_state()
+    }
+
+    /// Whether it tells how a node is, and not that something happened.
+    pub(crate) fn is_state(&self) -> bool {
+        matches!(self, Event::Alive { .. } | Event::Asked { .. })
     }
 }
 
@@ -394,9 +490,28 @@ impl fmt::Display for Event {
             Event::SlowDisk { ms } => write!(f, "disk has not answered for {ms} ms"),
             Event::LinkUp { peer } => write!(f, "linked to {peer}"),
             Event::LinkDown { peer } => write!(f, "lost the link to {peer}"),
-            Event::Writes { count, slowest, .. } => {
+            Event::PeerStopped { peer } => write!(f, "{peer} says that it stops"),
+            Event::Paused { ms } => write!(f, "did not run for {ms} ms"),
+            Event::LeaderUnheard { leader, ms, .. } => {
+                write!(f, "has not heard {leader} for {ms} ms")
+            }
+            Event::MajorityUnheard { peers, ms } => {
+                write!(f, "has not heard {} for {ms} ms", list(peers, "and"))
+            }
+            Event::MajorityHeard => f.write_str("hears a majority again"),
+            Event::Unfit { why } => write!(f, "should not lead: {why}"),
+            Event::Alive { term, leader, .. } => {
+                let leader = leader.as_deref().unwrap_or("nobody");
+                write!(f, "runs; {leader} leads term {term}")
+            }
+            Event::Asked { .. } => f.write_str("was asked for its records"),
+            Event::Writes {
+                count: writes,
+                slowest,
+                ..
+            } => {
                 let ms = slowest.total() / 1_000;
-                write!(f, "{count} writes, the slowest {ms} ms")
+                write!(f, "{}, the slowest {ms} ms", count(*writes, "write"))
             }
             Event::Note { text } | Event::Sent { text, .. } => f.write_str(text),
             Event::Unknown => f.write_str("an event of a newer release"),

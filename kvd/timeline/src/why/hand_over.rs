@@ -1,0 +1,195 @@
+//! Reigns that their leader ended itself: by a hand-over, or by stepping down.
+
+use super::cause::{Cause, Finding};
+use crate::course::Facts;
+use crate::course::outage::MOMENT_US;
+use crate::course::tenure::{End, Tenure};
+use crate::record::{Event, Reason, Unfitness};
+use crate::words::length;
+
+/// A leader that was told to stop closes its links within this time after its hand-over.
+const FAREWELL_US: i64 = 1_000_000;
+
+/// How older releases begin their record of a leader that is not fit.
+const UNFIT_NOTE: &str = "is not fit to lead";
+
+/// Why a leader may be unfit.
+const UNFIT: [Cause; 3] = [Cause::Drain, Cause::FullDisk, Cause::Diverged];
+
+impl Facts<'_> {
+    /// Why the leader handed over, if a hand-over ended its reign.
+    pub(super) fn hand_over(&self, old: &Tenure<'_>) -> Option<Finding> {
+        if matches!(old.end, End::Fall(_, Reason::Removed)) {
+            return None;
+        }
+        let takeover = self.takeover(old);
+        let finding = match (self.effective_transfer(old, takeover), takeover) {
+            (Some(transfer), _) => self.motive(old, transfer).shown_by([transfer]),
+            (None, Some(takeover)) => self.motive_by_others(old, takeover),
+            (None, None) => return None,
+        };
+        Some(finding.shown_by(takeover))
+    }
+
+    /// The start of the transfer that made its target stand for election.
+    fn effective_transfer(&self, old: &Tenure<'_>, takeover: Option<usize>) -> Option<usize> {
+        let index = &self.index;
+        let target = match (takeover, old.end) {
+            (Some(takeover), _) => index.name(index.lane(takeover)),
+            // The records of the target may be missing. Then its request for votes tells.
+            (None, End::Fall(fall, Reason::HigherTerm)) => {
+                let Event::Role { by: Some(by), .. } = index.event(fall) else {
+                    return None;
+                };
+                let last = old.last_deed(index, |event| {
+                    matches!(
+                        event,
+                        Event::TransferStarted { .. } | Event::TransferAborted { .. }
+                    )
+                })?;
+                let is_under_way = matches!(index.event(last), Event::TransferStarted { .. });
+                (is_under_way && self.next_candidacy(old).is_none()).then_some(&by[..])?
+            }
+            (None, End::Fall(..) | End::Restart(_) | End::Open | End::Lost) => return None,
+        };
+        let mut deeds = old.deeds.iter().copied();
+        deeds.rfind(|it| matches!(index.event(*it), Event::TransferStarted { to } if to == target))
+    }
+
+    /// Why a transfer began. A leader records its own reason in the same turn; a transfer without
+    /// one was asked for.
+    fn motive(&self, old: &Tenure<'_>, transfer: usize) -> Finding {
+        let index = &self.index;
+        let before = &old.deeds[..old.deeds.partition_point(|place| *place < transfer)];
+        let is_stop = |place: &usize| *index.event(*place) == Event::Stopping;
+        if let Some(stop) = before.iter().copied().find(is_stop) {
+            let text = format!("{} was told to stop, and handed over", old.name);
+            return Finding::new(&[Cause::Stop], text).shown_by([stop]);
+        }
+        // A pause may fall between the two records.
+        let mut before = before.iter().rev().copied();
+        let last = before.find(|it| !matches!(index.event(*it), Event::Paused { .. }));
+        let reason = last.filter(|it| index.at(transfer) - index.at(*it) <= MOMENT_US);
+        reason
+            .and_then(|it| self.own_reason(old, it))
+            .unwrap_or_else(|| {
+                let text = format!("leadership was transferred from {} by command", old.name);
+                Finding::new(&[Cause::Command], text)
+            })
+    }
+
+    /// The reason for which a leader looked for a successor, if this record is one.
+    fn own_reason(&self, old: &Tenure<'_>, place: usize) -> Option<Finding> {
+        let (name, event) = (old.name, self.index.event(place));
+        let finding = if let Event::SlowDisk { .. } = event {
+            let hung = length(self.index.lasted(place));
+            let text = format!("the disk of {name} was too slow (a sync hung for {hung})");
+            Finding::new(&[Cause::SlowDisk], text)
+        } else if let Event::Unfit { why } = event {
+            unfit(name, *why)
+        } else if matches!(event, Event::Note { text } if text.starts_with(UNFIT_NOTE)) {
+            unfit(name, Unfitness::Unknown)
+        } else {
+            return None;
+        };
+        Some(finding.shown_by([place]))
+    }
+
+    /// What others know of a hand-over whose leader's records are missing.
+    fn motive_by_others(&self, old: &Tenure<'_>, takeover: usize) -> Finding {
+        let (index, name) = (&self.index, old.name);
+        if let Some(removal) = self.removal(old, takeover) {
+            return removed(name).shown_by([removal]);
+        }
+        let mut reports = index.about(name).iter().copied();
+        let farewell = reports.find(|place| {
+            let after_us = index.at(*place) - index.at(takeover);
+            let is_soon = (-MOMENT_US..=FAREWELL_US).contains(&after_us);
+            is_soon && matches!(index.event(*place), Event::PeerStopped { .. })
+        });
+        match farewell {
+            Some(_) => Finding::new(&[Cause::Stop], format!("{name} handed over and stopped")),
+            None => Finding::new(
+                &[],
+                format!("{name} handed over; only its own records say why, and they are missing"),
+            ),
+        }
+        .shown_by(farewell)
+    }
+
+    /// Where the successor learned of members without the old leader.
+    fn removal(&self, old: &Tenure<'_>, takeover: usize) -> Option<usize> {
+        let index = &self.index;
+        let own = index.own(index.lane(takeover));
+        let before = own[..own.partition_point(|place| *place < takeover)]
+            .iter()
+            .rev();
+        let mut in_reign = before.take_while(|place| index.at(**place) >= old.from_us);
+        in_reign.find_map(|place| {
+            let Event::Members { voters, .. } = index.event(*place) else {
+                return None;
+            };
+            Some((!voters.iter().any(|voter| voter == old.name)).then_some(*place))
+        })?
+    }
+
+    /// Why the leader stepped down, if it did so for a reason of its own.
+    pub(super) fn resignation(&self, old: &Tenure<'_>) -> Option<Finding> {
+        let End::Fall(fall, why) = old.end else {
+            return None;
+        };
+        let name = old.name;
+        let finding = match why {
+            Reason::Removed => removed(name),
+            Reason::Damaged => Finding::new(
+                &[Cause::DamagedLog],
+                format!("the log of {name} was damaged"),
+            ),
+            Reason::SlowDisk | Reason::Unfit => {
+                let mut deeds = old.deeds.iter().rev();
+                let reason = deeds.find_map(|place| self.own_reason(old, *place));
+                reason.unwrap_or_else(|| match why == Reason::SlowDisk {
+                    true => Finding::new(
+                        &[Cause::SlowDisk],
+                        format!("the disk of {name} was too slow"),
+                    ),
+                    false => unfit(name, Unfitness::Unknown),
+                })
+            }
+            Reason::Unknown => Finding::new(
+                &[],
+                format!("{name} stepped down for a reason that this program does not know"),
+            ),
+            Reason::ElectionTimeout
+            | Reason::Transfer
+            | Reason::PreVoteWon
+            | Reason::ElectionWon
+            | Reason::ElectionLost
+            | Reason::HigherTerm
+            | Reason::LeaderHeard
+            | Reason::QuorumLost => return None,
+        };
+        Some(finding.shown_by([fall]))
+    }
+}
+
+fn removed(name: &str) -> Finding {
+    let text = format!("{name} was removed from the cluster");
+    Finding::new(&[Cause::Removal], text)
+}
+
+fn unfit(name: &str, why: Unfitness) -> Finding {
+    let (causes, text): (&[Cause], _) = match why {
+        Unfitness::Drained => (&[Cause::Drain], format!("{name} was drained")),
+        Unfitness::FullDisk => (&[Cause::FullDisk], format!("the disk of {name} was full")),
+        Unfitness::Diverged => (
+            &[Cause::Diverged],
+            format!("the state of {name} had diverged"),
+        ),
+        Unfitness::Unknown => (
+            &UNFIT,
+            format!("{name} was drained, its disk was full or its state had diverged"),
+        ),
+    };
+    Finding::new(causes, text)
+}

@@ -1,0 +1,213 @@
+//! Reigns that ended because the leader and its followers did not hear each other.
+
+use super::cause::{Cause, Finding};
+use crate::clocks::CLOCK_TOLERANCE_US;
+use crate::course::absence::Absence;
+use crate::course::outage::{Gap, MOMENT_US};
+use crate::course::tenure::{End, Tenure};
+use crate::course::{Facts, Trouble};
+use crate::record::{Event, Reason};
+use crate::words::{clause, length, list};
+
+/// What a follower did while its leader did not hear it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Doing {
+    Ran,
+    Away(Trouble),
+    Unknown,
+}
+
+impl Facts<'_> {
+    /// Why a leader that did not give up by itself was replaced.
+    pub(super) fn silence(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
+        let index = &self.index;
+        let isolation = old.isolation(index);
+        let stop = old.last_deed(index, |event| *event == Event::Stopping);
+        let finding = if let Some(pause) = self.last_pause(old, &gap.losses) {
+            self.pause(old, gap, pause)
+        } else if let Some(isolation) = isolation {
+            self.isolation(old, gap, isolation)
+        } else if let Some(death) = self.death(old) {
+            self.absent_leader(old, death).shown_by(stop)
+        } else {
+            self.unexplained(old, gap)
+        };
+        let fall = match old.end {
+            End::Fall(place, _) | End::Restart(place) => Some(place),
+            End::Open | End::Lost => None,
+        };
+        let first_loss = gap.losses.iter().copied().min_by_key(|it| index.at(*it));
+        finding.shown_by(first_loss).shown_by(fall)
+    }
+
+    fn pause(&self, old: &Tenure<'_>, gap: &Gap<'_>, pause: usize) -> Finding {
+        let (name, paused_us) = (old.name, self.index.lasted(pause));
+        let silences = gap.losses.iter().map(|place| self.index.lasted(*place));
+        // Older releases do not record for how long they waited.
+        let waited_us = silences.filter(|us| *us > 0).min();
+        let paused = length(paused_us);
+        match waited_us.map_or(paused_us >= CLOCK_TOLERANCE_US, |us| us <= paused_us + MOMENT_US) {
+            true => Finding::new(&[Cause::Pause], format!("{name} was paused or got no processor time for {paused}")),
+            false => Finding::new(
+                &[Cause::Pause, Cause::Cut],
+                format!("{name} was not heard: it did not run for {paused}, and may have been cut off too"),
+            ),
+        }
+        .shown_by([pause])
+    }
+
+    fn absent_leader(&self, old: &Tenure<'_>, death: &Absence) -> Finding {
+        let name = old.name;
+        let (causes, text): (&[Cause], _) = match death.trouble {
+            Trouble::Crash => (&[Cause::Crash], format!("{name} crashed")),
+            Trouble::Stop if old.last.is_some() => (
+                &[Cause::Stop],
+                format!("{name} was told to stop, and no node took over"),
+            ),
+            Trouble::Stop => (
+                &[],
+                format!("{name} fell silent and stopped; its own records are missing"),
+            ),
+            Trouble::Pause => (&[Cause::Pause], format!("{name} was paused")),
+            Trouble::Cut | Trouble::SlowDisk | Trouble::Silent => return fell_silent(name),
+        };
+        Finding::new(causes, text).shown_by(death.shown_by)
+    }
+
+    /// Why a leader that ran did not hear a majority: the followers were away, or they ran too.
+    fn isolation(&self, old: &Tenure<'_>, gap: &Gap<'_>, isolation: usize) -> Finding {
+        let index = &self.index;
+        let Event::MajorityUnheard { peers, .. } = index.event(isolation) else {
+            unreachable!("an isolation is a record of this kind")
+        };
+        let (from_us, to_us) = (index.began(isolation), index.at(isolation));
+        let doings = peers
+            .iter()
+            .map(|peer| (&peer[..], self.doing(peer, gap, from_us, to_us)));
+        let doings: Vec<(&str, Doing)> = doings.collect();
+        let absences = peers
+            .iter()
+            .filter_map(|peer| self.absences.during(index.lane_of(peer)?, from_us, to_us));
+        let evidence = absences.filter_map(|absence| absence.shown_by);
+        lost_majority(old.name, &doings)
+            .shown_by(evidence)
+            .shown_by([isolation])
+    }
+
+    /// What a follower did in the time in which its leader missed it.
+    fn doing(&self, peer: &str, gap: &Gap<'_>, from_us: i64, to_us: i64) -> Doing {
+        let index = &self.index;
+        let Some(lane) = index.lane_of(peer) else {
+            return Doing::Unknown;
+        };
+        let loss = gap
+            .losses
+            .iter()
+            .copied()
+            .find(|it| index.lane(*it) == lane);
+        if let Some(absence) = self.absences.during(lane, from_us, to_us) {
+            return Doing::Away(absence.trouble);
+        }
+        // Its clock may differ, and a node that has just started may not have its links yet.
+        let near = self.absences.during(
+            lane,
+            from_us - CLOCK_TOLERANCE_US,
+            to_us + CLOCK_TOLERANCE_US,
+        );
+        // It measured the silence, so it is of a release that would have recorded a pause.
+        let has_measured = loss.is_some_and(|place| index.lasted(place) > 0);
+        let has_won = gap
+            .new
+            .is_some_and(|new| new.lane == Some(lane) && new.from_us <= to_us + CLOCK_TOLERANCE_US);
+        match near.is_none() && (has_measured || has_won) {
+            true => Doing::Ran,
+            false => Doing::Unknown,
+        }
+    }
+
+    /// What can be said if the leader recorded no reason, as older releases do not.
+    fn unexplained(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
+        let name = old.name;
+        match old.end {
+            End::Fall(fall, Reason::QuorumLost) => self.quorum_lost(old, fall),
+            End::Fall(..) | End::Open if old.last.is_some() && !gap.losses.is_empty() => {
+                let text = format!("{name} was not heard: it was paused or cut off");
+                Finding::new(&[Cause::Pause, Cause::Cut], text)
+            }
+            End::Fall(..) => Finding::new(
+                &[],
+                format!("{name} met a higher term; the records do not say why"),
+            ),
+            End::Open | End::Lost | End::Restart(_) => Finding::new(
+                &[],
+                format!("{name} led before; the records of its end are missing"),
+            ),
+        }
+    }
+
+    /// A leader stepped down without a record of whom it missed.
+    fn quorum_lost(&self, old: &Tenure<'_>, fall: usize) -> Finding {
+        let (index, at_us) = (&self.index, self.index.at(fall));
+        let others = index.lanes().filter(|lane| Some(*lane) != old.lane);
+        let away = others.filter_map(|lane| {
+            let absence = self.absences.during(lane, at_us - MOMENT_US, at_us)?;
+            Some((index.name(lane), Doing::Away(absence.trouble)))
+        });
+        let away: Vec<(&str, Doing)> = away.collect();
+        if 2 * away.len() >= index.lanes().len() {
+            return lost_majority(old.name, &away);
+        }
+        let text = format!(
+            "{} lost contact with the majority: nodes were cut off, paused or down",
+            old.name
+        );
+        Finding::new(&[Cause::Pause, Cause::Cut, Cause::MajorityDown], text)
+    }
+}
+
+fn fell_silent(name: &str) -> Finding {
+    let text = format!("{name} fell silent (it crashed, hangs or is cut off)");
+    Finding::new(&[Cause::Crash, Cause::Pause, Cause::Cut], text)
+}
+
+/// Puts into words what the followers did that a leader did not hear.
+fn lost_majority(name: &str, doings: &[(&str, Doing)]) -> Finding {
+    let those = |wanted: &[Doing]| -> Vec<&str> {
+        let found = doings.iter().filter(|(_, doing)| wanted.contains(doing));
+        found.map(|(peer, _)| *peer).collect()
+    };
+    let ran = those(&[Doing::Ran]);
+    let unknown = those(&[Doing::Unknown, Doing::Away(Trouble::Silent)]);
+    let away = [
+        clause(
+            &those(&[Doing::Away(Trouble::Crash)]),
+            "had crashed",
+            "had crashed",
+        ),
+        clause(
+            &those(&[Doing::Away(Trouble::Stop)]),
+            "was stopped",
+            "were stopped",
+        ),
+        clause(
+            &those(&[Doing::Away(Trouble::Pause)]),
+            "was paused",
+            "were paused",
+        ),
+    ];
+    let mut parts: Vec<String> = away.into_iter().flatten().collect();
+    if !ran.is_empty() {
+        parts.insert(0, format!("{name} was cut off from {}", list(&ran, "and")));
+        return Finding::new(&[Cause::Cut], parts.join(", and "));
+    }
+    parts.extend(clause(
+        &unknown,
+        "was down or cut off",
+        "were down or cut off",
+    ));
+    let text = format!("{name} lost its majority ({})", parts.join(", "));
+    match unknown.is_empty() {
+        true => Finding::new(&[Cause::MajorityDown], text),
+        false => Finding::new(&[Cause::Cut, Cause::MajorityDown], text),
+    }
+}

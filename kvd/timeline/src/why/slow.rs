@@ -1,0 +1,278 @@
+//! Why writes were slow: the cluster had no leader, or they spent their time in some stage.
+
+use std::collections::BTreeSet;
+
+use super::{Cause, Explanation, outage_in_words};
+use crate::course::outage::Gap;
+use crate::course::{Facts, Trouble};
+use crate::order::{Entry, Story};
+use crate::record::{Event, Stages};
+use crate::words::{count, length, list, moment};
+
+/// A write that takes longer is called slow, in microseconds.
+const SLOW_US: i64 = 100_000;
+
+/// Slow writes to logs that are shown as evidence.
+const EVIDENCE_MAX: usize = 5;
+
+/// A record of writes covers this time before it.
+const SECOND_US: i64 = 1_000_000;
+
+/// The writes of about a second.
+struct Second {
+    /// Place of the record.
+    place: usize,
+    at_us: i64,
+    /// The leader.
+    lane: usize,
+    count: u64,
+    slowest_us: i64,
+    sum: Stages,
+}
+
+/// Something that made writes wait.
+struct Delay {
+    /// The longest wait.
+    us: i64,
+    text: String,
+    evidence: Vec<usize>,
+}
+
+impl Second {
+    fn of((place, entry): (usize, &Entry)) -> Option<Second> {
+        let Event::Writes {
+            count,
+            slowest,
+            sum,
+        } = entry.record.event
+        else {
+            return None;
+        };
+        Some(Second {
+            place,
+            at_us: entry.at_us,
+            lane: entry.lane,
+            count,
+            slowest_us: i64::from(u32::try_from(slowest.total()).unwrap_or(u32::MAX)),
+            sum,
+        })
+    }
+
+    fn is_slow(&self) -> bool {
+        self.slowest_us >= SLOW_US
+    }
+
+    /// The earliest time at which its slowest write may have arrived.
+    fn began_us(&self) -> i64 {
+        self.at_us - SECOND_US - self.slowest_us
+    }
+}
+
+impl Story {
+    /// Why writes in the window were slow, the longest delay first; `None` if the cluster had a
+    /// leader all the time, and that recorded no writes.
+    #[must_use]
+    pub fn why_slow(&self) -> Option<Explanation> {
+        Facts::of(self).why_slow()
+    }
+
+    fn seconds(&self) -> Vec<Second> {
+        self.shown().filter_map(Second::of).collect()
+    }
+
+    /// Places of the records of writes that [`Story::why_slow`] needs.
+    pub(crate) fn telling_writes(&self) -> Vec<usize> {
+        let seconds = self.seconds();
+        let worst = seconds.iter().max_by_key(|second| second.slowest_us);
+        let telling = seconds.iter().filter(|it| it.is_slow()).chain(worst);
+        telling.map(|second| second.place).collect()
+    }
+}
+
+impl Facts<'_> {
+    fn why_slow(&self) -> Option<Explanation> {
+        let (seconds, gaps) = (self.index.story.seconds(), self.gaps_in_window());
+        let is_in_outage = |second: &Second| {
+            let mut outages = gaps.iter().filter_map(|gap| gap.outage);
+            outages.any(|it| {
+                let is_long = 2 * (it.to_us - it.from_us) >= second.slowest_us;
+                is_long && it.from_us <= second.at_us && second.began_us() <= it.to_us
+            })
+        };
+        let slow = seconds
+            .iter()
+            .filter(|it| it.is_slow() && !is_in_outage(it));
+        let (paused, slow): (Vec<&Second>, Vec<&Second>) =
+            slow.partition(|it| self.pause_in(it).is_some());
+        let delays = [
+            self.failovers(&gaps),
+            self.paused_leader(&paused),
+            self.slow_stages(&slow),
+        ];
+        let mut delays: Vec<Delay> = delays.into_iter().flatten().collect();
+        if delays.is_empty() {
+            let worst = seconds.iter().max_by_key(|second| second.slowest_us)?;
+            let text = format!(
+                "writes were not slow: the slowest took {}",
+                length(worst.slowest_us)
+            );
+            return Some(self.explanation(text, vec![worst.place]));
+        }
+        delays.sort_by_key(|delay| std::cmp::Reverse(delay.us));
+        let texts: Vec<&str> = delays.iter().map(|delay| &delay.text[..]).collect();
+        let evidence = delays.iter().flat_map(|it| it.evidence.iter().copied());
+        Some(self.explanation(texts.join(". Also, "), evidence.collect()))
+    }
+
+    /// The worst change of the leader, and how many made writes wait.
+    fn failovers(&self, gaps: &[Gap<'_>]) -> Option<Delay> {
+        let delays = gaps.iter().filter_map(|gap| self.failover(gap));
+        let delays: Vec<Delay> = delays.filter(|delay| delay.us >= SLOW_US).collect();
+        let others = delays.len().saturating_sub(1) as u64;
+        let mut worst = delays.into_iter().max_by_key(|delay| delay.us)?;
+        if others > 0 {
+            worst.text += &format!("; {} delayed writes too", count(others, "other change"));
+        }
+        worst.text += "; see why leader";
+        Some(worst)
+    }
+
+    fn failover(&self, gap: &Gap<'_>) -> Option<Delay> {
+        let Explanation { text, evidence } = self.change(gap).explanation;
+        let Some(new) = gap.new else {
+            let us = i64::MAX;
+            return Some(Delay { us, text, evidence });
+        };
+        let (finding, outage) = (self.finding(gap), gap.outage?);
+        let time = moment(outage.from_us, self.index.to_us);
+        let (cause, lasted) = (finding.text, outage_in_words(gap)?);
+        let mut us = outage.to_us - outage.from_us;
+        let text = if finding.causes == [Cause::SlowDisk] {
+            let hung = finding
+                .evidence
+                .iter()
+                .map(|place| self.index.lasted(*place));
+            us += hung.max().unwrap_or(0);
+            format!("{cause}, and {} took over at {time}", new.name)
+        } else {
+            format!("no leader for {lasted} at {time}: {cause}")
+        };
+        Some(Delay { us, text, evidence })
+    }
+
+    /// The record of the leader's pause that explains the slowest write of a second.
+    fn pause_in(&self, second: &Second) -> Option<usize> {
+        let absence = self
+            .absences
+            .during(second.lane, second.began_us(), second.at_us)?;
+        let is_long = 2 * (absence.to_us - absence.from_us) >= second.slowest_us;
+        absence
+            .shown_by
+            .filter(|_| is_long && absence.trouble == Trouble::Pause)
+    }
+
+    fn paused_leader(&self, paused: &[&Second]) -> Option<Delay> {
+        let worst = paused.iter().max_by_key(|second| second.slowest_us)?;
+        let pause = self.pause_in(worst)?;
+        let (name, lasted) = (
+            self.index.name(worst.lane),
+            length(self.index.lasted(pause)),
+        );
+        Some(Delay {
+            us: worst.slowest_us,
+            text: format!("the leader {name} was paused or got no processor time for {lasted}"),
+            evidence: vec![pause, worst.place],
+        })
+    }
+
+    /// Where the writes of slow seconds spent their time.
+    fn slow_stages(&self, slow: &[&Second]) -> Option<Delay> {
+        let worst = slow.iter().max_by_key(|second| second.slowest_us)?;
+        let stages = mean(slow);
+        let syncs = self.slow_syncs_near(slow);
+        let ms = |us: u64| us.div_ceil(1_000);
+        let text = format!(
+            "{}. In {} with slow writes, a write took {} ms on average: {} ms waiting to be proposed, \
+             {} ms in the leader's log, {} ms for a majority, {} ms to be applied. The slowest took {}",
+            self.blame(stages, worst.lane, &syncs),
+            count(slow.len() as u64, "second"),
+            ms(stages.total()),
+            ms(stages.queue),
+            ms(stages.log),
+            ms(stages.quorum),
+            ms(stages.apply),
+            length(worst.slowest_us),
+        );
+        let evidence = syncs
+            .into_iter()
+            .rev()
+            .take(EVIDENCE_MAX)
+            .chain([worst.place]);
+        Some(Delay {
+            us: worst.slowest_us,
+            text,
+            evidence: evidence.collect(),
+        })
+    }
+
+    /// Names the cause of the largest part of slow writes.
+    fn blame(&self, stages: Stages, leader: usize, syncs: &[usize]) -> String {
+        let name = self.index.name(leader);
+        let disks: BTreeSet<usize> = syncs.iter().map(|place| self.index.lane(*place)).collect();
+        let followers = disks.iter().filter(|lane| **lane != leader);
+        let followers: Vec<&str> = followers.map(|lane| self.index.name(*lane)).collect();
+        let Stages {
+            queue,
+            log,
+            quorum,
+            apply,
+        } = stages;
+        let largest = queue.max(log).max(quorum).max(apply);
+        if largest == log && disks.contains(&leader) {
+            format!("the disk of {name} is slow")
+        } else if largest == queue {
+            format!("there are too many requests: new writes wait on {name} for earlier ones")
+        } else if largest == log {
+            "there are more writes than the cluster can take".to_owned()
+        } else if largest != quorum {
+            "the leader has much to apply: its processor is busy".to_owned()
+        } else {
+            match followers[..] {
+                [] => "the followers answer late: the network between the nodes is slow".to_owned(),
+                [one] => format!("the disk of {one} is slow, and a majority needs it"),
+                _ => format!(
+                    "the disks of {} are slow, and a majority needs one of them",
+                    list(&followers, "and")
+                ),
+            }
+        }
+    }
+
+    /// Slow writes to logs within two seconds of slow writes of clients.
+    fn slow_syncs_near(&self, slow: &[&Second]) -> Vec<usize> {
+        const NEAR_US: i64 = 2_000_000;
+        let is_near = |at_us: i64| {
+            let next = slow.get(slow.partition_point(|second| second.at_us < at_us - NEAR_US));
+            next.is_some_and(|second| second.at_us <= at_us + NEAR_US)
+        };
+        let syncs = self.index.story.shown().filter(|(_, entry)| {
+            matches!(entry.record.event, Event::SlowSync { .. }) && is_near(entry.at_us)
+        });
+        syncs.map(|(place, _)| place).collect()
+    }
+}
+
+/// The stages of the average write.
+fn mean(seconds: &[&Second]) -> Stages {
+    let count: u64 = seconds.iter().map(|second| second.count).sum();
+    let mean = |stage: fn(&Stages) -> u64| {
+        let sum: u64 = seconds.iter().map(|second| stage(&second.sum)).sum();
+        sum / count.max(1)
+    };
+    Stages {
+        queue: mean(|it| it.queue),
+        log: mean(|it| it.log),
+        quorum: mean(|it| it.quorum),
+        apply: mean(|it| it.apply),
+    }
+}
