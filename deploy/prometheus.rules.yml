@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Each description says what to do.
-# Check changes with: promtool check rules deploy/prometheus.rules.yml
+# Check changes with: promtool test rules deploy/prometheus.rules.test.yml
 groups:
   - name: kvd
     rules:
@@ -10,6 +10,21 @@ groups:
         annotations:
           summary: "kvd on {{ $labels.instance }} does not answer"
           description: "Run `journalctl -u kvd` on that machine: the last line says why the node ended. The cluster serves as long as a majority runs."
+      # A node that is cut off finds the cluster unavailable, so all nodes must agree.
+      - alert: KvdUnavailable
+        expr: min by (job) (kvd_cluster_state{state="unavailable"}) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster {{ $labels.job }} takes no writes"
+          description: "Run `kvctl status`: it names the members that are not well. If a majority is lost for good, follow docs/recovery.md."
+      - alert: KvdDegraded
+        expr: max by (job) (kvd_cluster_state{state="degraded"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster {{ $labels.job }} is degraded"
+          description: "Run `kvctl status`: it says why, and how many more failures the cluster survives. Stop no other node meanwhile."
       - alert: KvdNoLeader
         expr: kvd_raft_has_leader == 0
         for: 30s
@@ -17,8 +32,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no leader"
           description: "Run `kvctl status`. If a majority is down, start it; if it is lost for good, follow docs/recovery.md."
+      # increase() extrapolates: the three changes of a rolling upgrade come out as a little more.
       - alert: KvdLeaderChanges
-        expr: increase(kvd_raft_leader_changes_total[15m]) > 3
+        expr: increase(kvd_raft_leader_changes_total[15m]) >= 4
         labels: {severity: warning}
         annotations:
           summary: "The leader changed more than three times in 15 minutes"
@@ -59,9 +75,9 @@ groups:
           summary: "The last good backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
           description: "Run `kvctl status`: it says why the backup or its hook fails. Backups that wait for the hook are kept, and fill their disk."
       - alert: KvdTwoVersions
-        expr: count(count by (version) (kvd_build_info)) > 1
+        expr: count by (job) (count by (job, version) (kvd_build_info)) > 1
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "Nodes run different releases for more than a day"
+          summary: "The nodes of {{ $labels.job }} run different releases for more than a day"
           description: "Finish the upgrade: new features start when all members have the new release."

@@ -29,7 +29,7 @@ pub(crate) use token::{TokenArgs, TokenVerb};
     name = "kvctl",
     version = env!("KVD_VERSION"),
     disable_help_subcommand = true,
-    after_help = "Exit codes: 0 done, found, healthy; 1 the answer is no (absent, comparison failed, unhealthy);\n2 usage; 3 no node could be reached; 4 no leader or quorum, nothing was written;\n5 outcome unknown, the write may have taken effect; 6 not authorised;\n7 refused (too large, overloaded, no space); 70 a bug or this machine failed;\n130 a backup was interrupted; 141 the reader of the output closed it early.\n\nOptions may stand anywhere. A value that looks like an option goes after --:\nkvctl set flags -- --fast"
+    after_help = "Exit codes: 0 done, found, serving; 1 the answer is no (absent, comparison failed, unavailable);\n2 usage; 3 no node could be reached; 4 no leader or quorum, nothing was written;\n5 outcome unknown, the write may have taken effect; 6 not authorised;\n7 refused (too large, overloaded, no space); 70 a bug or this machine failed;\n130 a backup was interrupted; 141 the reader of the output closed it early.\n\nOptions may stand anywhere. A value that looks like an option goes after --:\nkvctl set flags -- --fast"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -190,7 +190,7 @@ pub(crate) enum Verb {
     Status(StatusArgs),
     /// Show members, writes, disks and events live: kvctl top
     Top(TopArgs),
-    /// Check whether the cluster is healthy: kvctl health --wait 30s
+    /// Check whether the cluster serves: kvctl health --wait 30s
     Health(HealthArgs),
     /// Test the cluster, with PASS or FAIL and numbers: kvctl check net
     #[command(subcommand)]
@@ -489,7 +489,7 @@ pub(crate) enum SnapshotVerb {
 /// `health`
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {
-    /// Wait up to this long until the cluster is healthy.
+    /// Wait up to this long until the check passes.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
     /// Require that every member answers and knows the leader.

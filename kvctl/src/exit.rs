@@ -5,9 +5,9 @@ use kvd_client::client::ClientError;
 /// Exit code of `kvctl`. Scripts rely on the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExitCode {
-    /// Done, found, healthy.
+    /// Done, found, serving.
     Done,
-    /// The answer is no: absent, comparison failed, unhealthy.
+    /// The answer is no: absent, comparison failed, unavailable.
     No,
     /// The command line is wrong.
     Usage,

@@ -38,6 +38,7 @@ mod requests;
 mod reserve;
 mod results;
 mod shutdown;
+mod slow_disk;
 mod snapshots;
 mod space;
 mod standstill;
@@ -283,6 +284,7 @@ pub struct Driver {
     leases: leases::Leases,
     results: results::Results,
     standstill: standstill::Standstill,
+    slow_disk: slow_disk::SlowDisk,
     watches: watches::Watches,
     quarantine: quarantine::Quarantine,
     peers: peers::Peers,
@@ -322,6 +324,7 @@ impl Driver {
             leases: leases::Leases::default(),
             results: results::Results::default(),
             standstill: standstill::Standstill::default(),
+            slow_disk: slow_disk::SlowDisk::default(),
             watches: watches::Watches::default(),
             quarantine: quarantine::Quarantine::default(),
             peers: peers::Peers::default(),
@@ -733,7 +736,7 @@ impl Driver {
             // Handled by the shell, which dials.
             PeerMessage::Addresses(_) => {}
             // Handled by the shell, which serves HTTP.
-            PeerMessage::ReportAsk | PeerMessage::Report(_) => {}
+            PeerMessage::ReportAsk | PeerMessage::Report(_) | PeerMessage::Vitals(_) => {}
         }
     }
 
@@ -791,6 +794,10 @@ impl Driver {
     }
 
     fn handle_log_report(&mut self, report: &LogReport) {
+        if let Some(us) = report.sync_us.filter(|_| report.persisted.is_some()) {
+            let ms = u64::from(us / 1_000);
+            self.slow_disk.note_sync(ms, self.replica.now);
+        }
         let replica = &mut self.replica;
         if replica.space.report(report) {
             self.snapshots.want_room();

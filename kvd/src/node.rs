@@ -26,6 +26,7 @@ mod log_thread;
 mod metrics;
 mod names;
 mod orders;
+mod overview;
 mod process;
 mod questions;
 mod recent;
@@ -96,7 +97,7 @@ pub(crate) enum Control {
         answer: oneshot::Sender<Response>,
     },
     /// Ask all members for reports.
-    Survey(oneshot::Sender<survey::Overview>),
+    Survey(oneshot::Sender<overview::Overview>),
     /// A client in the same process, over a stream of its own.
     Connect(Box<embedded::EmbeddedClient>),
     /// Drop or delay datagrams to and from these addresses.

@@ -13,7 +13,7 @@ pub(crate) enum CheckVerb {
     Perf(LoadArgs),
     /// Judge the speed and the free space of the disks: kvctl check disk
     Disk,
-    /// Judge the round trip to each node: kvctl check net
+    /// Judge the round trips to the nodes and between them: kvctl check net
     Net,
     /// Compare the data of all nodes: kvctl check data
     Data,

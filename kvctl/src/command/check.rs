@@ -1,6 +1,7 @@
 //! `kvctl check`: tests the cluster, and says PASS or FAIL with the numbers behind it.
 
 mod linearizable;
+mod net;
 mod perf;
 
 use std::time::Duration;
@@ -12,9 +13,9 @@ use kvd_client::client::{Client, ClusterStatus};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::Answer;
 use super::latency::idle_write;
 use super::nodes::check_answered;
-use super::{Answer, ping};
 use crate::cli::CheckVerb;
 use crate::connect::Session;
 use crate::fault::Fault;
@@ -23,11 +24,6 @@ use crate::signals::Signals;
 
 /// All keys that a check writes begin with this. They are removed at the end.
 const PREFIX: &str = "kvctl-check/";
-
-/// Slower round trips delay every write, and heartbeats by more than their default interval.
-const ROUND_TRIP_MAX: Duration = Duration::from_millis(50);
-/// Requests to each node for its round trip.
-const PINGS: u32 = 20;
 
 /// Slower writes to a log come near the default election timeout.
 const SYNC_MAX: Duration = Duration::from_millis(100);
@@ -42,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(super) async fn run(verb: CheckVerb, session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
     let results = match verb {
-        CheckVerb::Net => net(session).await,
+        CheckVerb::Net => net::run(&client, session).await,
         CheckVerb::Disk => disk(&client, session).await,
         CheckVerb::Data => data(&client, session).await,
         CheckVerb::Perf(load) => with_cleaning(&client, perf::run(&client, &load)).await,
@@ -95,24 +91,6 @@ impl Checking {
             false => "FAIL",
         }
     }
-}
-
-async fn net(session: &Session) -> Result<Vec<Checking>, Fault> {
-    let nodes = ping::measure(session, &[], PINGS).await?;
-    let judge = |node: ping::Node| match node.found {
-        Err(why) => Checking::new(node.name, false, why),
-        Ok(times) => {
-            let [_, median, p99, max] = times.columns();
-            let pass = times.failed == 0 && times.percentile(50) <= ROUND_TRIP_MAX;
-            let text = format!(
-                "{} of {PINGS} answered; {median} ms median, {p99} ms p99, {max} ms at most; the limit of the median is {} ms",
-                times.count(),
-                ROUND_TRIP_MAX.as_millis()
-            );
-            Checking::new(node.name, pass, text)
-        }
-    };
-    Ok(nodes.into_iter().map(judge).collect())
 }
 
 /// Judges the status of each member that answered; the others fail.

@@ -1,25 +1,74 @@
-//! `kvctl health`: checks once, or until a deadline, whether the cluster is healthy.
+//! `kvctl health`: checks once, or until a deadline, whether the cluster serves.
 
 use std::time::Duration;
 
 use kvd_api::command::{KeyRange, RangeQuery};
+use kvd_api::health::State;
 use kvd_api::protocol::Consistency;
-use kvd_client::client::{Client, ClientOptions, ClusterStatus};
+use kvd_client::client::{Client, ClientOptions};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::Answer;
-use super::status::{Summary, notes};
+use super::status::Status;
 use crate::cli::HealthArgs;
 use crate::connect::Session;
-use crate::exit::ExitCode;
 use crate::fault::{Fault, MAJORITY_LOST};
 use crate::output::Sentence;
 
-/// Time limit of one check; a cluster that needs longer is not healthy.
+/// Time limit of one check; a cluster that needs longer is unavailable.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(2);
 /// Pause between two checks with `--wait`.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// The result of one check.
+struct Checked {
+    /// The cluster serves, and meets `--require-all` if that is given.
+    passes: bool,
+    state: State,
+    survives: usize,
+    text: String,
+}
+
+impl Checked {
+    fn unavailable(why: &str) -> Checked {
+        let state = State::Unavailable;
+        Checked {
+            passes: false,
+            state,
+            survives: 0,
+            text: format!("{}: {why}", state.as_str()),
+        }
+    }
+
+    /// A cluster that has answered a read.
+    fn serving(status: &Status, require_all: bool) -> Checked {
+        let unmet = require_all.then(|| unmet(status)).flatten();
+        let mut parts = vec![status.health.to_string()];
+        parts.extend(unmet.clone());
+        parts.extend(status.warnings());
+        Checked {
+            passes: unmet.is_none(),
+            state: status.health.state,
+            survives: status.health.survives,
+            text: parts.join("; "),
+        }
+    }
+
+    fn answer(self) -> Answer {
+        let facts = json!({
+            "healthy": self.passes,
+            "state": self.state,
+            "survives": self.survives,
+            "reason": self.text,
+        });
+        let text = self.text;
+        match self.passes {
+            true => Answer::done(Sentence { text, facts }),
+            false => Answer::no(Sentence { text, facts }),
+        }
+    }
+}
 
 pub(super) async fn run(args: HealthArgs, session: &Session) -> Result<Answer, Fault> {
     let deadline = Instant::now() + args.wait.unwrap_or(session.options.timeout);
@@ -28,41 +77,27 @@ pub(super) async fn run(args: HealthArgs, session: &Session) -> Result<Answer, F
         let checked =
             check_once(session, left.clamp(PAUSE, CHECK_TIME_MAX), args.require_all).await;
         let over = args.wait.is_none() || Instant::now() + PAUSE >= deadline;
-        if checked.is_ok() || over {
-            return Ok(answer(checked));
+        if checked.passes || over {
+            return Ok(checked.answer());
         }
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-/// Checks once; returns a sentence that says that the cluster is healthy, or why it is not.
-async fn check_once(
-    session: &Session,
-    budget: Duration,
-    require_all: bool,
-) -> Result<String, String> {
+async fn check_once(session: &Session, budget: Duration, require_all: bool) -> Checked {
     let client = session.client_with(ClientOptions {
         timeout: budget,
         ..session.options.clone()
     });
-    let cluster_status = client.cluster_status().await;
-    let concerns = client.concerns(&cluster_status).await;
-    let summary = Summary::of(&cluster_status, &concerns);
-    let served = match judge(&cluster_status, &summary, require_all) {
-        Ok(()) => serves(&client).await,
-        Err(why) => Err(why),
+    let status = Status::ask(&client).await;
+    let served = match &status.health.cause {
+        None => serves(&client).await,
+        Some(cause) => Err(outage(cause, &status)),
     };
     client.close().await;
     match served {
-        Ok(()) => {
-            let sentence = [summary.sentence()].into_iter();
-            Ok(sentence
-                .chain(summary.troubles())
-                .chain(notes(&concerns.notes))
-                .collect::<Vec<_>>()
-                .join("; "))
-        }
-        Err(why) => Err(format!("unhealthy: {why}")),
+        Ok(()) => Checked::serving(&status, require_all),
+        Err(why) => Checked::unavailable(&why),
     }
 }
 
@@ -79,73 +114,34 @@ async fn serves(client: &Client) -> Result<(), String> {
     }
 }
 
-fn judge(
-    cluster_status: &ClusterStatus,
-    summary: &Summary,
-    require_all: bool,
-) -> Result<(), String> {
-    if let Some(alarm) = &summary.two_lines {
-        return Err(alarm.clone());
+/// Why the cluster is unavailable, what each node answered, and what to do.
+fn outage(cause: &str, status: &Status) -> String {
+    if status.survey.two_lines.is_some() {
+        return cause.to_owned();
     }
-    let findings = cluster_status.evidence(Duration::ZERO).findings;
+    let findings = status.cluster_status.evidence(Duration::ZERO).findings;
     let asked: Vec<String> = findings.iter().map(ToString::to_string).collect();
-    if !summary.is_healthy() {
-        let leader = if summary.leader.is_none() {
-            "no leader"
-        } else {
-            "no quorum"
-        };
+    let mut parts = vec![cause.to_owned(), asked.join(", ")];
+    for (name, why) in &status.health.problems {
         // `findings` already says why a node cannot be reached.
-        let is_not_in_findings = |name: &String| {
-            let answers = cluster_status.answers().any(|status| status.name == *name);
-            answers || summary.reported.contains(name)
-        };
-        let unhealthy = summary
-            .unhealthy
-            .iter()
-            .filter(|(name, _)| is_not_in_findings(name));
-        let unhealthy = unhealthy.map(|(name, why)| format!("; {name}: {why}"));
-        let next_step = match summary.may_have_lost_its_majority() {
-            true => format!("; {MAJORITY_LOST}"),
-            false => String::new(),
-        };
-        return Err(format!(
-            "{leader}: {}{}{next_step}",
-            asked.join(", "),
-            unhealthy.collect::<String>()
-        ));
+        let answers = status.cluster_status.answers().any(|it| it.name == *name);
+        if answers || status.survey.concerns.contains_key(name) {
+            parts.push(format!("{name}: {why}"));
+        }
     }
-    if !require_all {
-        return Ok(());
+    if status.may_have_lost_its_majority() {
+        parts.push(MAJORITY_LOST.to_owned());
     }
-    let troubles = summary.troubles();
-    if !troubles.is_empty() {
-        return Err(format!("not all members are well: {}", troubles.join("; ")));
-    }
-    let lost: Vec<&str> = cluster_status
-        .answers()
-        .filter(|status| status.leader != summary.leader)
-        .map(|status| status.name.as_str())
-        .collect();
-    if lost.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "not all members know the leader: {}",
-        lost.join(", ")
-    ))
+    parts.join("; ")
 }
 
-fn answer(checked: Result<String, String>) -> Answer {
-    let healthy = checked.is_ok();
-    let text = checked.unwrap_or_else(|why| why);
-    let facts = json!({ "healthy": healthy, "reason": text });
-    Answer {
-        view: Some(Box::new(Sentence { text, facts })),
-        code: if healthy {
-            ExitCode::Done
-        } else {
-            ExitCode::No
-        },
+/// Why the cluster does not meet `--require-all`. A slow disk is no reason.
+fn unmet(status: &Status) -> Option<String> {
+    if !status.health.problems.is_empty() {
+        return Some("not all members are well".to_owned());
     }
+    let answers = status.cluster_status.answers();
+    let lost = answers.filter(|node| node.leader != status.health.leader);
+    let lost: Vec<&str> = lost.map(|node| node.name.as_str()).collect();
+    (!lost.is_empty()).then(|| format!("not all members know the leader: {}", lost.join(", ")))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvd_api::health::assess;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError, Concerns};
 use serde_json::json;
@@ -33,8 +34,8 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
     let cluster_status = client.cluster_status().await;
     client.close().await;
-    let summary = super::status::Summary::of(&cluster_status, &Concerns::default());
-    if let (Some(leader), Some(term)) = (&summary.leader, summary.term) {
+    let health = assess(&cluster_status.survey(&Concerns::default()));
+    if let (Some(leader), Some(term)) = (&health.leader, health.term) {
         return Ok(Answer::done(Sentence {
             text: leader.clone(),
             facts: json!({ "leader": leader, "term": term }),

@@ -172,7 +172,7 @@ fn an_unreachable_cluster_is_exit_code_3_with_the_reason() {
         .code(1);
     let message = String::from_utf8(health.get_output().stdout.clone()).unwrap();
     assert_eq!(message.lines().count(), 1, "{message}");
-    assert!(message.starts_with("unhealthy: no leader"), "{message}");
+    assert!(message.starts_with("unavailable: no leader"), "{message}");
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
 //!   [`control`]: what an administrator tells one node.
+//! - [`health`]: whether a cluster is healthy, degraded or unavailable.
 //! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses, rights.
 //! - [`limits`]: the largest commands, answers and sessions.
 //! - [`lock`]: which keys take part in a lock, and which of them holds it.
@@ -20,6 +21,7 @@ pub mod codec;
 pub mod command;
 pub mod control;
 pub mod envelope;
+pub mod health;
 pub mod history;
 pub mod lease;
 pub mod limits;

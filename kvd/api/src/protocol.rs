@@ -16,6 +16,7 @@ use crate::command::{
 };
 use crate::control::{NodeOrder, Reloaded, TrustChange};
 use crate::envelope::SessionRef;
+use crate::health::{Survey, Vitals};
 use crate::history::{Changes, HistoryLimits, WatchQuery};
 use crate::lease::LeaseInfo;
 use crate::limits::LimitError;
@@ -60,6 +61,8 @@ pub const HISTORY_LIMITS_PROTOCOL: u16 = 5;
 pub const SEEN_PROTOCOL: u16 = 5;
 /// The first protocol with [`Request::Line`].
 pub const LINE_PROTOCOL: u16 = 5;
+/// The first protocol with [`Request::Vitals`] and [`Request::Survey`].
+pub const SURVEY_PROTOCOL: u16 = 5;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -322,6 +325,10 @@ pub enum Request {
     /// Reads to which line this node belongs: the history that began with the bootstrap of the
     /// cluster, or with a recovery. Response: [`Response::Line`].
     Line,
+    /// Reads what this node reports in addition to its status. Response: [`Response::Vitals`].
+    Vitals,
+    /// Makes this node ask all members for their reports. Response: [`Response::Survey`].
+    Survey,
 }
 
 impl Request {
@@ -344,6 +351,8 @@ impl Request {
             | Request::Scrub
             | Request::Concerns
             | Request::Line
+            | Request::Vitals
+            | Request::Survey
             | Request::Scan { .. }
             | Request::ScanOn { .. }
             | Request::Certificate
@@ -638,6 +647,10 @@ pub enum Response {
         /// The name of the line; `None` until the node belongs to a founded cluster.
         name: Option<String>,
     },
+    /// To [`Request::Vitals`].
+    Vitals(Box<Vitals>),
+    /// To [`Request::Survey`].
+    Survey(Box<Survey>),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

@@ -2,8 +2,8 @@
 
 /// The upper bound of the first bucket, in microseconds. Each further one is twice as large.
 const FIRST_US: u64 = 100;
-/// Buckets with a bound: 0.1 ms to 0.8 s. The last one takes everything longer.
-const BOUNDED: usize = 14;
+/// Buckets with a bound: 0.1 ms to 13 s. The last one takes everything longer.
+const BOUNDED: usize = 18;
 
 /// How many durations there were of each size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn durations_are_counted_in_the_first_bucket_that_holds_them() {
         let mut durations = Durations::default();
-        for us in [0, 100, 101, 200, 201, 819_200, 819_201, 90_000_000] {
+        for us in [0, 100, 101, 200, 201, 13_107_200, 13_107_201, 90_000_000] {
             durations.add(us, 1);
         }
         durations.add(150, 10);
@@ -63,7 +63,7 @@ mod tests {
             (Some(100), 2),
             (Some(200), 12),
             (Some(400), 1),
-            (Some(819_200), 1),
+            (Some(13_107_200), 1),
             (None, 2),
         ];
         assert_eq!(filled, expected);

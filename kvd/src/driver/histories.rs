@@ -62,6 +62,11 @@ impl Driver {
 }
 
 impl Replica {
+    /// Whether this node takes no part because it holds one of two histories.
+    pub(super) fn is_halted(&self) -> bool {
+        self.second_history.is_some()
+    }
+
     /// The refusal of a request that this node does not answer while it holds one of two histories.
     pub(super) fn outside_of_history(&self, request: &Request) -> Option<Refusal> {
         let detail = self.second_history.clone()?;
@@ -72,6 +77,8 @@ impl Replica {
             | Request::Health
             | Request::Concerns
             | Request::Line
+            | Request::Vitals
+            | Request::Survey
             | Request::Certificate
             | Request::Events { .. }
             | Request::RenewCertificate { .. }

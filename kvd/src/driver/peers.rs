@@ -52,7 +52,9 @@ impl Peers {
             concern(NodeId(*id), text.to_owned())
         });
         let members = replica.node.configuration().members();
-        let hindered = members.iter().filter_map(|id| {
+        // A halted node ignores the others, so it would take them all for silent.
+        let judged = members.iter().filter(|_| !replica.is_halted());
+        let hindered = judged.filter_map(|id| {
             let text = warning(replica.hindrance(*id)?, *id == replica.id)?;
             Some(concern(*id, text))
         });

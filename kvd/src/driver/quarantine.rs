@@ -121,6 +121,8 @@ impl Quarantine {
             | Request::Health
             | Request::Concerns
             | Request::Line
+| Request::Vitals
+| Request::Survey
             | Request::Certificate
             | Request::Events { .. }
             | Request::RenewCertificate { .. }

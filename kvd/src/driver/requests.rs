@@ -212,6 +212,8 @@ impl Driver {
             }
             // Answered by the shell, which has the files and the connections.
             Request::Certificate
+            | Request::Vitals
+            | Request::Survey
             | Request::RenewCertificate { .. }
             | Request::Deny { .. }
             | Request::DenyList
@@ -309,6 +311,8 @@ fn operation_of(request: &Request) -> Operation {
         | Request::MemberTable
         | Request::Concerns
         | Request::Line
+        | Request::Vitals
+        | Request::Survey
         | Request::Certificate
         | Request::Events { .. }
         | Request::Health => Operation::Status,

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kvd_api::health::Vitals;
 use kvd_api::protocol::{Concern, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStatus};
 use raft_core::{NodeId, Role};
 
 use super::replica::hex;
+use super::voters::Hindrance;
 use super::{Driver, TICK_MS};
 use crate::wire::report::MemberReport;
 
@@ -27,17 +29,31 @@ pub struct Facts {
     pub longest_turn_us: u64,
 }
 
+impl MemberReport {
+    /// The concerns that the member also tells clients. The others say why it does not serve now,
+    /// such as the lack of a leader, and only nodes of release `b645346` use them.
+    pub(crate) fn concerns_for_clients(&self) -> impl Iterator<Item = &Concern> {
+        let hangs = Hindrance::HangingSync.to_string();
+        let concerns = self.concerns.iter();
+        concerns.filter(move |it| it.member != self.status.name || it.text == hangs)
+    }
+}
+
 impl Driver {
     /// The node's own part of `kvctl status`.
     pub fn status(&self) -> NodeStatus {
         let core = self.replica.node.status();
         let configuration = self.replica.node.configuration();
+        // The core of a halted node stands still in the role that it had.
+        let takes_part = !self.replica.is_halted();
+        let leader = core.leader.filter(|_| takes_part);
         let names = |ids: &std::collections::BTreeSet<NodeId>| {
             ids.iter().map(|id| self.replica.name_of(*id)).collect()
         };
         let progress = |value: fn(&raft_core::PeerStatus) -> u64| -> BTreeMap<String, u64> {
             core.progress
                 .iter()
+                .filter(|_| takes_part)
                 .map(|peer| (self.replica.name_of(peer.id), value(peer)))
                 .collect()
         };
@@ -52,7 +68,7 @@ impl Driver {
             reachable: true,
             role: self.role_word(),
             term: core.term.0,
-            leader: core.leader.map(|id| self.replica.name_of(id)),
+            leader: leader.map(|id| self.replica.name_of(id)),
             voted_for: core.vote.map(|id| self.replica.name_of(id)),
             commit_index: core.commit.0,
             last_applied: self.replica.store.applied_index(),
@@ -112,6 +128,7 @@ impl Driver {
             {
                 NodeRole::Learner
             }
+            _ if self.replica.is_halted() => NodeRole::Follower,
             Role::Follower => NodeRole::Follower,
             Role::PreCandidate => NodeRole::PreCandidate,
             Role::Candidate => NodeRole::Candidate,
@@ -143,6 +160,28 @@ impl Driver {
             concerns,
             notes: self.notes(),
         }
+    }
+
+    /// The node's vitals without the round trips, which only the shell knows.
+    pub(crate) fn vitals(&self) -> Vitals {
+        let replica = &self.replica;
+        // An entry that waits for space says nothing about the speed of the disk.
+        let open_ms = match replica.space.is_short() {
+            true => 0,
+            false => u64::from(replica.syncs.age_ticks(replica.now)) * TICK_MS,
+        };
+        let outgoing = replica.node.configuration().voters_outgoing.iter();
+        let mut vitals = Vitals::default();
+        vitals.slow_sync_ms = self.slow_disk.slow_sync_ms(open_ms, replica.now);
+        vitals.is_halted = replica.is_halted();
+        vitals.standstill = self.standstill.text(replica);
+        vitals.outgoing_voters = outgoing.map(|id| replica.name_of(*id)).collect();
+        vitals
+    }
+
+    /// Whether a peer has announced this protocol version, or a later one.
+    pub(crate) fn speaks(&self, peer: NodeId, version: u8) -> bool {
+        self.replica.protocols.get(&peer) >= Some(&u16::from(version))
     }
 
     /// Why this node cannot serve.

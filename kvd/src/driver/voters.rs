@@ -39,6 +39,10 @@ impl fmt::Display for Hindrance {
             Hindrance::NoSpace => f.write_str("no space left for its log"),
             Hindrance::HangingSync => f.write_str("its disk hangs: a sync does not end"),
             Hindrance::Repairing => f.write_str("it repairs its log"),
+            // A new leader does not know how far a member is until that one acknowledges something.
+            Hindrance::Behind { matched, .. } if matched.0 == 0 => {
+                f.write_str("behind without progress: it has acknowledged nothing to this leader")
+            }
             Hindrance::Behind { matched, commit } => {
                 write!(f, "behind without progress: at entry {matched} of {commit}")
             }
@@ -57,9 +61,12 @@ impl Replica {
             let age_ticks = self.syncs.age_ticks(self.now);
             return self.of_disk(self.space.is_short(), age_ticks, status.repair.is_some());
         }
-        let peer = status.progress.iter().find(|peer| peer.id == id);
-        let reported = peer.and_then(|peer| self.of_peer(peer, status.commit));
-        reported.or_else(|| (!self.reaches(id)).then_some(Hindrance::NoLink))
+        // What a member reported before it lost its link may be out of date.
+        if !self.reaches(id) {
+            return Some(Hindrance::NoLink);
+        }
+        let peer = status.progress.iter().find(|peer| peer.id == id)?;
+        self.of_peer(peer, status.commit)
     }
 
     fn of_peer(&self, peer: &PeerStatus, commit: LogIndex) -> Option<Hindrance> {

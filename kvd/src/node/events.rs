@@ -51,10 +51,12 @@ impl Shell {
     /// Records an event of the core.
     pub(super) fn record_core(&mut self, event: &CoreEvent) {
         if let CoreEvent::LeaderChanged {
-            leader: Some(_), ..
+            leader: Some(_),
+            term,
+            ..
         } = event
         {
-            self.metrics.note_leader_change();
+            self.metrics.note_leader(term.0);
         }
         for mut event in self.witness.observe(event, &self.driver) {
             if let Event::Note { text } = &mut event {

@@ -30,6 +30,7 @@ use axum::{Json, Router};
 use kvd_api::auth::Principal;
 use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn, command_crc};
 use kvd_api::envelope::SessionRef;
+use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use serde_json::{Value, json};
@@ -46,7 +47,7 @@ use self::secure::Secured;
 use self::value::value_of;
 
 use super::Asker;
-use super::metrics::{CONTENT_TYPE, Metrics, Peer};
+use super::metrics::{Format, Metrics, Peer};
 use super::recent::Recent;
 use crate::config::ClusterConfig;
 use crate::exit::Failure;
@@ -302,19 +303,20 @@ fn condition_failed(conditions: &[Condition]) -> HttpResponse {
 }
 
 async fn status(endpoint: Endpoint) -> HttpResponse {
-    let response = endpoint.ask(Request::Status).await;
-    let Response::Status(status) = &response else {
-        return refused(response);
+    let Some(overview) = endpoint.site.asker.survey().await else {
+        return refused(Response::Refused(Refusal::Stopping));
     };
-    match status_json(status) {
+    match status_json(overview.own_status(), &assess(&overview.survey())) {
         Ok(json) => Json(json).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
-/// The node's part of `kvctl status -o json`, plus the field names of the older interface.
-fn status_json(status: &NodeStatus) -> Result<Value, serde_json::Error> {
+/// The node's part of `kvctl status -o json`, the field names of the older interface, and the
+/// health of the cluster.
+fn status_json(status: &NodeStatus, health: &Health) -> Result<Value, serde_json::Error> {
     let mut json = serde_json::to_value(status)?;
+    json["health"] = serde_json::to_value(health)?;
     let older = json!({
         "state": status.role,
         "voted for": status.voted_for,
@@ -330,24 +332,21 @@ fn status_json(status: &NodeStatus) -> Result<Value, serde_json::Error> {
 }
 
 /// For Prometheus.
-async fn metrics_text(endpoint: Endpoint) -> HttpResponse {
-    let response = endpoint.ask(Request::Status).await;
-    let Response::Status(status) = response else {
-        return refused(response);
-    };
-    let response = endpoint.ask(Request::Members).await;
-    let Response::Members { members, .. } = response else {
-        return refused(response);
-    };
+async fn metrics_text(endpoint: Endpoint, headers: HeaderMap) -> HttpResponse {
     let site = &endpoint.site;
-    let addresses = members.into_iter().map(|member| member.address);
-    let others = addresses.filter(|member| member.name != site.node);
+    let Some(overview) = site.asker.survey().await else {
+        return refused(Response::Refused(Refusal::Stopping));
+    };
+    let others = overview.members.iter().filter(|it| it.name != site.node);
     let peers = others.map(|member| Peer {
         link: site.endpoint.peer_stats(member.id),
-        name: member.name,
+        name: member.name.clone(),
     });
-    match site.metrics.render(*status, peers.collect()) {
-        Ok(text) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response(),
+    let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
+    let format = Format::accepted(accept.unwrap_or_default());
+    let (status, health) = (overview.own_status().clone(), assess(&overview.survey()));
+    match site.metrics.render(format, status, health, peers.collect()) {
+        Ok(text) => ([(header::CONTENT_TYPE, format.content_type())], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }

@@ -3,27 +3,27 @@
 //! Counters are collected here as the node runs. Everything else is in the status of the node, and
 //! is read when Prometheus asks.
 
+mod format;
+
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use kvd_api::health::{Health, State};
 use kvd_api::status::{NodeRole, NodeStatus};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 use raft_net::PeerStats;
 
+pub(super) use self::format::Format;
 use super::process::ProcessFacts;
 use super::scheduled_backups::BackupState;
 use super::tally::{OPS, RESULTS, Sums};
 use crate::driver::{Durations, WriteTimes};
 
-/// The form of the answer.
-pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-
-/// Snapshots take longer than requests: their buckets reach from 10 ms to 82 s.
+/// Snapshots take longer than requests: their buckets reach from 10 ms to 22 minutes.
 const SNAPSHOT_UNIT_US: u64 = 100;
 
 /// What a node has counted since its start.
@@ -33,6 +33,8 @@ pub(crate) struct Metrics(Mutex<Counted>);
 #[derive(Clone, Debug, Default)]
 struct Counted {
     leader_changes: u64,
+    /// The term of the newest leader that the node has known.
+    leader_term: Option<u64>,
     syncs: Durations,
     writes: WriteTimes,
     /// In units of [`SNAPSHOT_UNIT_US`].
@@ -53,8 +55,13 @@ pub(super) struct Peer {
 }
 
 impl Metrics {
-    pub(super) fn note_leader_change(&self) {
-        self.change(|counted| counted.leader_changes += 1);
+    /// The node knows the leader of this term. The first leader after a start is no change, and
+    /// neither is one that is heard again.
+    pub(super) fn note_leader(&self, term: u64) {
+        self.change(|counted| {
+            let before = counted.leader_term.replace(term);
+            counted.leader_changes += u64::from(before.is_some_and(|before| before < term));
+        });
     }
 
     pub(super) fn note_sync(&self, us: u32) {
@@ -91,7 +98,9 @@ impl Metrics {
     /// The text cannot be written, which never happens.
     pub(super) fn render(
         &self,
+        format: Format,
         status: NodeStatus,
+        health: Health,
         peers: Vec<Peer>,
     ) -> Result<String, fmt::Error> {
         let counted = self
@@ -103,12 +112,11 @@ impl Metrics {
         registry.register_collector(Box::new(Scrape {
             counted,
             status,
+            health,
             peers,
             process: ProcessFacts::read(),
         }));
-        let mut text = String::new();
-        encode(&mut text, &registry)?;
-        Ok(text)
+        format.encode(&registry)
     }
 }
 
@@ -117,6 +125,7 @@ impl Metrics {
 struct Scrape {
     counted: Counted,
     status: NodeStatus,
+    health: Health,
     peers: Vec<Peer>,
     process: Option<ProcessFacts>,
 }
@@ -124,6 +133,7 @@ struct Scrape {
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let encoder = &mut encoder;
+        encode_health(&self.health, encoder)?;
         self.encode_consensus(encoder)?;
         self.encode_storage(encoder)?;
         self.encode_writes(encoder)?;
@@ -202,7 +212,7 @@ impl Scrape {
         counter(
             encoder,
             "kvd_raft_leader_changes",
-            "Leaders that the node has followed or been",
+            "Leaders of newer terms that the node has known after its first one",
             None,
             changes,
         )
@@ -345,6 +355,20 @@ impl Scrape {
         }
         Ok(())
     }
+}
+
+fn encode_health(health: &Health, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let help = "1 for the state of the cluster as this node sees it";
+    let mut states =
+        encoder.encode_descriptor("kvd_cluster_state", help, None, MetricType::Gauge)?;
+    for state in State::ALL {
+        states
+            .encode_family(&[("state", state.as_str())])?
+            .encode_gauge(&u64::from(state == health.state))?;
+    }
+    let help = "Further voters that may fail before writes stop";
+    let spare = health.survives as u64;
+    gauge(encoder, "kvd_cluster_spare_voters", help, None, spare)
 }
 
 fn encode_backups(backups: &BackupState, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

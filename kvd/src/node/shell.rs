@@ -507,6 +507,10 @@ impl Shell {
             if events::is_asked(frame) {
                 return events::answer(self.data.clone(), principal, frame, reply());
             }
+            if super::survey::is_asked(frame) {
+                let reply = reply();
+                return self.answer_survey(principal, &frame.body, reply);
+            }
             if let Some(order) = orders::for_owner(frame) {
                 return self.pass_order(principal, order.clone(), reply());
             }
@@ -543,6 +547,7 @@ impl Shell {
                     self.send_report(from);
                 }
                 Ok(PeerMessage::Report(report)) => self.take_report(from, *report),
+                Ok(PeerMessage::Vitals(vitals)) => self.take_vitals(from, *vitals),
                 Ok(message) if self.admission.is_open(from) => {
                     let from = NodeId(from);
                     self.witness.note_message(from, &message);

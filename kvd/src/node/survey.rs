@@ -1,33 +1,26 @@
-//! Asks the other members for reports, so that the HTTP endpoint of any node can show the whole
-//! cluster.
+//! Asks the other members for reports, so that any node can show and judge the whole cluster.
 //!
 //! Requests that arrive while a survey is under way share its result, so the others are asked at
 //! most once at a time, however many pages are open.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvd_api::protocol::MemberAddress;
+use kvd_api::auth::Principal;
+use kvd_api::health::Vitals;
+use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use raft_core::NodeId;
 use tokio::sync::oneshot;
 
+use super::clients::Reply;
+use super::overview::Overview;
 use super::shell::Shell;
 use super::{Asker, Control};
-use crate::driver::TICK_MS;
-use crate::wire::peer::PeerMessage;
+use crate::driver::{TICK_MS, refuse_rights};
+use crate::wire::peer::{PeerMessage, VITALS_VERSION};
 use crate::wire::report::MemberReport;
 
 /// Ticks for which a survey waits for members.
 const PATIENCE_TICKS: u64 = 500 / TICK_MS;
-
-/// What is known of the cluster at one moment.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Overview {
-    pub(super) members: Vec<MemberAddress>,
-    /// Reports of the members that answered, by their ids.
-    pub(super) reports: BTreeMap<u64, MemberReport>,
-    /// Members with a link to this node.
-    pub(super) linked: BTreeSet<u64>,
-}
 
 /// The survey that is under way.
 #[derive(Default)]
@@ -35,7 +28,13 @@ pub(super) struct Survey {
     asked_by: Vec<oneshot::Sender<Overview>>,
     awaited: BTreeSet<u64>,
     reports: BTreeMap<u64, MemberReport>,
+    vitals: BTreeMap<u64, Vitals>,
     ends_at: u64,
+}
+
+/// Whether a request needs the links of the node. The driver does not measure them.
+pub(super) fn is_asked(frame: &RequestFrame) -> bool {
+    matches!(frame.body, Request::Vitals | Request::Survey)
 }
 
 impl Asker {
@@ -49,11 +48,41 @@ impl Asker {
 }
 
 impl Shell {
+    /// Answers a request for which [`is_asked`] holds.
+    pub(super) fn answer_survey(&mut self, principal: &Principal, request: &Request, reply: Reply) {
+        if let Some(refusal) = refuse_rights(principal, request) {
+            return reply.send(Response::Refused(refusal));
+        }
+        if *request == Request::Vitals {
+            return reply.send(Response::Vitals(Box::new(self.vitals())));
+        }
+        let (answer, answered) = oneshot::channel();
+        self.begin_survey(answer);
+        tokio::spawn(async move {
+            reply.send(match answered.await {
+                Ok(overview) => Response::Survey(Box::new(overview.survey())),
+                Err(_) => Response::Refused(Refusal::Stopping),
+            });
+        });
+    }
+
+    fn vitals(&self) -> Vitals {
+        let round_trips = self.driver.members().into_iter().filter_map(|member| {
+            let us = self.endpoint.peer_stats(member.id)?.rtt.as_micros();
+            Some((member.name, u64::try_from(us).unwrap_or(u64::MAX)))
+        });
+        let mut vitals = self.driver.vitals();
+        vitals.round_trips_us = round_trips.collect();
+        vitals
+    }
+
     pub(super) fn begin_survey(&mut self, answer: oneshot::Sender<Overview>) {
         let is_first = self.survey.asked_by.is_empty();
         self.survey.asked_by.push(answer);
         if is_first {
             self.survey.awaited = self.addresses.current_peers();
+            let admission = &self.admission;
+            self.survey.awaited.retain(|peer| admission.is_open(*peer));
             self.survey.ends_at = self.driver.ticks() + PATIENCE_TICKS;
             for peer in &self.survey.awaited {
                 self.send(NodeId(*peer), &PeerMessage::ReportAsk);
@@ -63,8 +92,17 @@ impl Shell {
     }
 
     pub(super) fn send_report(&self, to: u64) {
+        if self.driver.speaks(NodeId(to), VITALS_VERSION) {
+            self.send(NodeId(to), &PeerMessage::Vitals(Box::new(self.vitals())));
+        }
         let report = PeerMessage::Report(Box::new(self.driver.report()));
         self.send(NodeId(to), &report);
+    }
+
+    pub(super) fn take_vitals(&mut self, from: u64, vitals: Vitals) {
+        if self.survey.awaited.contains(&from) {
+            self.survey.vitals.insert(from, vitals);
+        }
     }
 
     pub(super) fn take_report(&mut self, from: u64, report: MemberReport) {
@@ -84,14 +122,24 @@ impl Shell {
         }
         let Survey {
             asked_by,
+            awaited,
             mut reports,
+            mut vitals,
             ..
         } = std::mem::take(survey);
-        reports.insert(self.driver.node().id().0, self.driver.report());
+        let own = self.driver.node().id().0;
+        reports.insert(own, self.driver.report());
+        vitals.insert(own, self.vitals());
+        let linked = self.addresses.linked_peers();
+        let is_shut_out = |peer: &&u64| !self.admission.is_open(**peer);
         let overview = Overview {
+            own,
             members: self.driver.members(),
             reports,
-            linked: self.addresses.linked_peers(),
+            vitals,
+            overdue: &awaited & &linked,
+            shut_out: linked.iter().filter(is_shut_out).copied().collect(),
+            linked,
         };
         for answer in asked_by {
             // The send fails if the client has disconnected.

@@ -121,7 +121,8 @@ impl Shell {
     }
 }
 
-/// `None` for requests that are not answered by the loop, or not at once.
+/// `None` for requests that are not answered by the loop, or not at once. A watch waits for
+/// changes.
 fn op_of(request: &Request) -> Option<Op> {
     if matches!(request, Request::Write { .. }) {
         return Some(Op::Write);
@@ -132,7 +133,7 @@ fn op_of(request: &Request) -> Option<Op> {
     );
     let is_long = matches!(
         request,
-        Request::Backup { .. } | Request::BackupOn | Request::Scrub
+        Request::Backup { .. } | Request::BackupOn | Request::Scrub | Request::Watch { .. }
     );
     match is_read {
         true => Some(Op::Read),

@@ -15,6 +15,7 @@ use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::vec_at_most;
 use kvd_api::command::{HISTORY_VERSION, HashAt, STATE_HASH_VERSION, STRICT_VERSION};
 use kvd_api::envelope::SessionRef;
+use kvd_api::health::Vitals;
 use kvd_api::protocol::Response;
 use kvd_api::{DecodeError, codec};
 use raft_core::{Entry, EntryKind, Envelope, LogIndex, Message, Term, UnknownEntryKind};
@@ -56,6 +57,8 @@ const STRICT_PROTOCOL: u16 = 5;
 
 /// Version that introduced [`PeerMessage::UseReserve`].
 pub(crate) const RESERVE_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Vitals`].
+pub(crate) const VITALS_VERSION: u8 = 5;
 /// Version that introduced [`LineageBody::StatementWithLog`] and calls.
 const CALL_VERSION: u8 = 5;
 
@@ -119,6 +122,8 @@ pub enum PeerMessage {
     /// The leader can commit nothing without the receiver, whose disk is full. The receiver stores
     /// the entries that wait in the space that should stay free. Version 5.
     UseReserve,
+    /// The vitals of the sender, ahead of its [`PeerMessage::Report`]. Version 5.
+    Vitals(Box<Vitals>),
 }
 
 impl PeerMessage {
@@ -224,6 +229,7 @@ enum Head<'a> {
     ReportAsk,
     Report(Box<MemberReport>),
     UseReserve,
+    Vitals(Box<Vitals>),
 }
 
 impl Head<'_> {
@@ -233,6 +239,7 @@ impl Head<'_> {
             Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => FIRST_VERSION,
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
             Head::UseReserve => RESERVE_VERSION,
+            Head::Vitals(_) => VITALS_VERSION,
             Head::Lineage(message) => match message.body {
                 LineageBody::Statement(_)
                 | LineageBody::News(_)
@@ -306,6 +313,10 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::UseReserve => {
             let head = Head::UseReserve;
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Vitals(vitals) => {
+            let head = Head::Vitals(vitals.clone());
             vec![codec::encode(head.version(), &head).into()]
         }
         PeerMessage::Report(report) => {
@@ -414,6 +425,10 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::UseReserve => {
             no_tail(tail)?;
             Ok(PeerMessage::UseReserve)
+        }
+        Head::Vitals(vitals) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Vitals(vitals))
         }
         Head::Report(report) => {
             no_tail(tail)?;

@@ -23,6 +23,7 @@ mod event_source;
 mod examples;
 mod formats;
 mod group_access;
+mod health;
 mod http_ports;
 mod https;
 mod key_files;

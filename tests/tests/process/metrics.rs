@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use kvd_tests::{Cluster, eventually};
+use kvd_tests::{Cluster, eventually, http_request};
 use serde_json::Value;
+
+/// Each of these writes ends one request of a watch.
+const WATCHED_WRITES: u32 = 20;
 
 /// The value of a metric, by its name and labels.
 pub(crate) fn value(text: &str, metric: &str) -> Option<f64> {
@@ -49,7 +52,7 @@ fn metrics_follow_the_work_and_rules_and_dashboard_use_existing_ones() {
         ("kvd_raft_has_leader", 1.0),
         ("kvd_raft_commit_index", 21.0),
         ("kvd_raft_voters", 3.0),
-        ("kvd_raft_leader_changes_total", 1.0),
+        ("kvd_raft_leader_changes_total", 0.0),
         ("kvd_wal_fsync_duration_seconds_count", 20.0),
         ("kvd_disk_free_bytes", 1.0),
         ("kvd_requests_total{op=\"write\",result=\"ok\"}", 0.0),
@@ -77,7 +80,6 @@ fn metrics_follow_the_work_and_rules_and_dashboard_use_existing_ones() {
             "{text}"
         );
     }
-    assert!(text.ends_with("# EOF\n"), "{text}");
 
     let rules = include_str!("../../../deploy/prometheus.rules.yml");
     let dashboard = include_str!("../../../deploy/grafana.json");
@@ -92,6 +94,63 @@ fn metrics_follow_the_work_and_rules_and_dashboard_use_existing_ones() {
         let unknown: Vec<_> = used.difference(&known).collect();
         assert!(unknown.is_empty(), "{unknown:?}");
     }
+}
+
+#[test]
+fn format_follows_the_accept_header() {
+    let cluster = Cluster::builder().nodes(1).build();
+    for (accept, is_open) in [
+        ("text/plain", false),
+        ("application/openmetrics-text", true),
+    ] {
+        let headers = [("Accept", accept)];
+        let answer = http_request(cluster.nodes[0].http, "GET", "/metrics", &headers, b"");
+        let answer = answer.expect("it runs");
+        let (kind, text) = (answer.header("content-type"), answer.text());
+        assert!(kind.is_some_and(|it| it.starts_with(accept)), "{accept}");
+        assert_eq!(text.ends_with("# EOF\n"), is_open, "{text}");
+        assert!(text.contains("\nkvd_build_info{version="), "{text}");
+    }
+}
+
+#[test]
+fn first_leader_is_no_change_and_a_leader_of_a_newer_term_is_one() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let read = |cluster: &Cluster, metric: &str| {
+        let text = cluster.nodes[0].get("/metrics").expect("it runs").text();
+        value(&text, metric).expect("the metric exists")
+    };
+    cluster.leader();
+    assert_eq!(read(&cluster, "kvd_raft_leader_changes_total"), 0.0);
+    cluster.add_node("n2", &["add"]);
+    eventually("n2 to lead", || {
+        cluster.kvctl_line("leader transfer n2").code == 0
+    });
+    eventually("the change to count", || {
+        read(&cluster, "kvd_raft_leader_changes_total") >= 1.0
+    });
+}
+
+#[test]
+fn watches_are_no_requests_and_buckets_reach_beyond_ten_seconds() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let node = &cluster.nodes[0];
+    let read = || node.get("/metrics").expect("it runs").text();
+    let count = |op: &str| {
+        let metric = format!("kvd_request_duration_seconds_count{{op=\"{op}\"}}");
+        value(&read(), &metric).expect("the metric exists")
+    };
+    let mut watch = kvd_tests::http_events(node.http, "/watch/color", &[]).expect("a stream");
+    for _ in 0..WATCHED_WRITES {
+        let answer = http_request(node.http, "POST", "/set/color", &[], b"red");
+        assert_eq!(answer.expect("it runs").code, 200);
+        assert!(watch.any(|event| event.data.contains("color")));
+    }
+    eventually("the writes to count", || {
+        count("write") >= f64::from(WATCHED_WRITES)
+    });
+    assert!(count("other") < f64::from(WATCHED_WRITES), "{}", read());
+    assert!(read().contains("le=\"13.1072\""), "{}", read());
 }
 
 #[test]

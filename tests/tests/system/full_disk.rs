@@ -81,7 +81,7 @@ fn leader_with_a_full_disk_hands_over() {
 
         let name = format!("n{}", full + 1);
         let health = small.cluster.kvctl(&["health"]).ok();
-        assert!(health.contains("healthy: 2 of 3 voters"), "{health}");
+        assert!(health.contains("degraded: 2 of 3 voters"), "{health}");
         assert!(
             health.contains(&format!("{name}: no space left")),
             "{health}"

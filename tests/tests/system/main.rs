@@ -19,6 +19,7 @@ mod model;
 mod namespaces;
 mod package_scripts;
 mod packages;
+mod prometheus;
 mod released;
 mod restart_loop;
 mod site;

@@ -134,7 +134,7 @@ impl View for Look {
         };
         let (id, name) = self.status.cluster();
         push("time", &[self.time()]);
-        push("cluster", &[name, id, self.status.summary.sentence()]);
+        push("cluster", &[name, id, self.status.health.to_string()]);
         for row in self.status.rows() {
             push("node", &row);
         }

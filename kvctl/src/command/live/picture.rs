@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use indicatif::BinaryBytes;
-use kvd_api::status::NodeStatus;
+use kvd_api::health::State;
 use kvd_client::client::NodeReport;
 
 use super::super::records::entry_fields;
@@ -97,12 +97,12 @@ impl Picture {
     fn draw_head(&self, page: &mut Page) {
         let status = &self.look.status;
         let (_, name) = status.cluster();
-        let summary = &status.summary;
-        let tone = match summary.is_healthy() {
-            true => Tone::Good,
-            false => Tone::Bad,
+        let tone = match status.health.state {
+            State::Healthy => Tone::Good,
+            State::Degraded => Tone::Warning,
+            State::Unavailable => Tone::Bad,
         };
-        page.put(tone, &format!("cluster {name}  {}", summary.sentence()));
+        page.wrap(tone, &format!("cluster {name}  {}", status.health));
         let writes = self.look.writes.map(|writes| {
             let [rate, total, queue, log, quorum, apply, slowest] = writes.fields();
             match writes.slowest_us {
@@ -118,8 +118,7 @@ impl Picture {
 
     fn draw_nodes(&self, page: &mut Page) {
         let nodes = &self.look.status.cluster_status.nodes;
-        let leader = self.look.leader.as_ref();
-        let rows: Vec<_> = nodes.iter().map(|node| row(node, leader)).collect();
+        let rows: Vec<_> = nodes.iter().map(|node| row(node, &self.look)).collect();
         for (at, line) in table(&COLUMNS, &rows).lines().enumerate() {
             let tone = match at.checked_sub(1).map(|at| &nodes[at].status) {
                 None => Tone::Head,
@@ -131,8 +130,8 @@ impl Picture {
     }
 }
 
-/// A node in the table. `leader` knows how far the others are.
-fn row(node: &NodeReport, leader: Option<&NodeStatus>) -> Vec<String> {
+/// A node in the table.
+fn row(node: &NodeReport, look: &Look) -> Vec<String> {
     let name = node.name.clone().unwrap_or_else(|| node.address.clone());
     let status = match &node.status {
         Ok(status) => status,
@@ -142,7 +141,7 @@ fn row(node: &NodeReport, leader: Option<&NodeStatus>) -> Vec<String> {
             return row;
         }
     };
-    let behind = leader.and_then(|leader| {
+    let behind = look.leader.as_ref().and_then(|leader| {
         let matched = match leader.name == status.name {
             true => leader.last_index,
             false => *leader.match_index.get(&status.name)?,
@@ -152,14 +151,14 @@ fn row(node: &NodeReport, leader: Option<&NodeStatus>) -> Vec<String> {
     let storage = &status.storage;
     vec![
         name,
-        status.role.as_str().to_owned(),
+        look.status.state_word(status).to_owned(),
         status.term.to_string(),
         status.commit_index.to_string(),
         behind.map_or_else(|| "-".to_owned(), |entries| entries.to_string()),
         milliseconds(storage.sync_p99_us),
         BinaryBytes(storage.disk_free_bytes).to_string(),
         BinaryBytes(storage.log_bytes).to_string(),
-        storage.state.as_str().to_owned(),
+        look.status.storage_word(status).to_owned(),
     ]
 }
 

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use kvd_api::health::assess;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{ClientError, ClientOptions, NodeReport, Reachability};
 
-use crate::command::status::Summary;
 use crate::connect::Session;
 use crate::fault::Fault;
 
@@ -21,7 +21,7 @@ pub(super) async fn check_remaining(removed: &[String], session: &Session) -> Re
         ..session.options.clone()
     });
     let status = client.cluster_status().await;
-    let summary = Summary::of(&status, &client.concerns(&status).await);
+    let survey = status.survey(&client.concerns(&status).await);
     client.close().await;
     let mut remaining = status.voters();
     let voters = remaining.len();
@@ -33,9 +33,9 @@ pub(super) async fn check_remaining(removed: &[String], session: &Session) -> Re
             .filter(|it| it.name.as_ref() == Some(name));
         let has_told =
             |it: &NodeReport| matches!(it.status, Ok(_) | Err(Reachability::ConnectionRefused));
-        summary.reported.contains(name) || nodes.any(has_told)
+        survey.concerns.contains_key(name) || nodes.any(has_told)
     };
-    let hindered = summary.unhealthy.iter();
+    let hindered = assess(&survey).problems.into_iter();
     let hindered = hindered.filter(|(name, _)| remaining.contains(name) && is_certain(name));
     let hindered: Vec<String> = hindered
         .map(|(name, why)| format!("{name}: {why}"))

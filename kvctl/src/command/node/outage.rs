@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use kvd_api::control::NodeOrder;
+use kvd_api::health::{Health, assess};
 use kvd_api::protocol::Quorum;
 use kvd_client::client::{Client, ClientOptions, ClusterStatus, NodeError, NodeReport};
 use serde_json::json;
@@ -13,7 +14,6 @@ use super::targets;
 use crate::cli::{Global, OutageArgs};
 use crate::command::member::quorum_json;
 use crate::command::nodes::fault_of;
-use crate::command::status::{Summary, could_not_ask};
 use crate::command::{Answer, context, name_cluster};
 use crate::connect::Session;
 use crate::exit::ExitCode;
@@ -85,38 +85,17 @@ pub(super) async fn stop(
 }
 
 /// The quorum while this node is away. A voter counts if `kvctl health` counts it.
-fn quorum_without(name: &str, status: &ClusterStatus, summary: &Summary) -> Quorum {
+fn quorum_without(name: &str, status: &ClusterStatus, health: &Health) -> Quorum {
     let is_voter = status.voters().iter().any(|voter| voter == name);
-    let counts = is_voter && !summary.unhealthy.contains_key(name);
+    let counts = is_voter && !health.problems.contains_key(name);
     let newest = status.answers().max_by_key(|it| (it.term, it.commit_index));
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     Quorum {
-        voters: number(summary.voters),
-        quorum: number(summary.quorum()),
-        reachable: number(summary.voters_healthy - usize::from(counts)),
+        voters: number(health.voters.count),
+        quorum: number(health.voters.quorum()),
+        reachable: number(health.voters.well.saturating_sub(counts.into())),
         learners: number(newest.map_or(0, |it| it.learners.len())),
     }
-}
-
-/// Counts the voters that kvctl has no certificate for, as over an admin socket, if the node that
-/// answers has a link to them and reports nothing against them.
-async fn count_unasked(
-    summary: &mut Summary,
-    status: &ClusterStatus,
-    client: &Client,
-) -> Result<(), Fault> {
-    let mut unasked = status.voters();
-    unasked.retain(|name| could_not_ask(status, name) && !summary.reported.contains(name));
-    if unasked.is_empty() {
-        return Ok(());
-    }
-    for member in client.member_list().await?.members {
-        if member.reachable && unasked.contains(&member.address.name) {
-            summary.unhealthy.remove(&member.address.name);
-            summary.voters_healthy += 1;
-        }
-    }
-    Ok(())
 }
 
 struct Outage {
@@ -139,10 +118,12 @@ impl Outage {
         if let Err(why) = &node.status {
             return Err(fault_of(&name, &NodeError::Unreachable(why.clone())));
         }
-        let mut summary = Summary::of(&status, &client.concerns(&status).await);
-        count_unasked(&mut summary, &status, &client).await?;
+        let mut survey = status.survey(&client.concerns(&status).await);
+        // Over an admin socket, kvctl may have no certificate for the other voters.
+        client.count_linked(&mut survey).await?;
+        let health = assess(&survey);
         let is_voter = status.voters().contains(&name);
-        let after = quorum_without(&name, &status, &summary);
+        let after = quorum_without(&name, &status, &health);
         let outage = Outage {
             client,
             name,
@@ -152,7 +133,7 @@ impl Outage {
         if is_voter && !outage.leaves_quorum() && !args.force {
             let what = format!("the cluster would have no quorum without {}", outage.name);
             let fault = Fault::new(ExitCode::Refused, what).with_known(after);
-            let troubles = summary.troubles().into_iter();
+            let troubles = health.problem_lines().into_iter();
             return Err(troubles
                 .fold(fault, Fault::with_known)
                 .with_known("nothing was changed")

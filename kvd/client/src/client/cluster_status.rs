@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvd_api::health::Vitals;
 use kvd_api::protocol::{
-    Concern, LINE_PROTOCOL, MemberAddress, Request, Response, SCAN_PROTOCOL, two_lines,
+    Concern, LINE_PROTOCOL, MemberAddress, Request, Response, SCAN_PROTOCOL, SURVEY_PROTOCOL,
+    two_lines,
 };
 use kvd_api::status::NodeStatus;
 use tokio::task::JoinSet;
@@ -237,6 +239,8 @@ pub struct Concerns {
     /// The names of the nodes by the name of their line: the history that began with the bootstrap
     /// of the cluster, or with a recovery. Nodes of older releases are missing.
     pub lines: BTreeMap<String, BTreeSet<String>>,
+    /// The vitals of the nodes by their names. Nodes of older releases are missing.
+    pub vitals: BTreeMap<String, Vitals>,
 }
 
 impl Concerns {
@@ -272,6 +276,7 @@ pub(crate) async fn concerns(
     let mut found: BTreeMap<String, Concern> = BTreeMap::new();
     let mut notes = Vec::new();
     let mut lines: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let mut vitals = BTreeMap::new();
     while let Some(told) = tasks.join_next().await {
         let told = told.expect("asking a node does not panic");
         let told = told.ok().flatten().unwrap_or_default();
@@ -279,6 +284,7 @@ pub(crate) async fn concerns(
             found.entry(concern.member.clone()).or_insert(concern);
         }
         notes.extend(told.notes);
+        vitals.extend(told.vitals);
         for (line, nodes) in told.lines {
             lines.entry(line).or_default().extend(nodes);
         }
@@ -290,6 +296,7 @@ pub(crate) async fn concerns(
         concerns: found.into_values().collect(),
         notes,
         lines,
+        vitals,
     }
 }
 
@@ -308,7 +315,13 @@ async fn ask_concerns(
     if link.protocol >= LINE_PROTOCOL
         && let Response::Line { name: Some(name) } = ask(&mut link, Request::Line).await.ok()?
     {
-        lines.insert(name, [greeting.node].into());
+        lines.insert(name, [greeting.node.clone()].into());
+    }
+    let mut vitals = BTreeMap::new();
+    if link.protocol >= SURVEY_PROTOCOL
+        && let Ok(Response::Vitals(told)) = ask(&mut link, Request::Vitals).await
+    {
+        vitals.insert(greeting.node, *told);
     }
     link.close().await;
     let Response::Concerns { concerns, notes } = answer else {
@@ -318,6 +331,7 @@ async fn ask_concerns(
         concerns,
         notes,
         lines,
+        vitals,
     })
 }
 

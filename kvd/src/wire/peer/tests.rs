@@ -175,6 +175,7 @@ fn samples() -> Vec<PeerMessage> {
     samples.push(PeerMessage::Report(Box::new(report())));
     samples.push(PeerMessage::UseReserve);
     samples.extend(call_samples());
+    samples.push(PeerMessage::Vitals(Box::default()));
     samples
 }
 
@@ -355,6 +356,7 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_)
+            | PeerMessage::Vitals(_)
             | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
@@ -399,7 +401,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_) => 3,
-            PeerMessage::UseReserve => 5,
+            PeerMessage::UseReserve | PeerMessage::Vitals(_) => 5,
             PeerMessage::StateHash(_) | PeerMessage::StateAsk { .. } => 2,
             PeerMessage::Raft(_)
             | PeerMessage::Forward { .. }

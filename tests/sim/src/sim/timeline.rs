@@ -117,7 +117,7 @@ impl Timeline {
             PeerMessage::StateAsk { covering, .. } => format!("wants a state from {covering} on"),
             PeerMessage::Addresses(found) => format!("members found: {found:?}"),
             PeerMessage::ReportAsk => "asks for a report".to_owned(),
-            PeerMessage::Report(_) => "report".to_owned(),
+            PeerMessage::Report(_) | PeerMessage::Vitals(_) => "report".to_owned(),
             PeerMessage::UseReserve => "use the reserve".to_owned(),
             other => format!("{other:?}"),
         };

@@ -29,6 +29,12 @@ fn assert_alarm(cluster: &Cluster, nodes: [&str; 2]) {
     }
     let status = cluster.kvctl(&["status", "-o", "json"]).json();
     assert_eq!(status["cluster"]["healthy"], false, "{status}");
+    assert_eq!(status["cluster"]["state"], "unavailable", "{status}");
+    for node in status["nodes"].as_array().expect("a list") {
+        let has_alarm = node["state_hash"]["alarm"].is_string();
+        assert!(!has_alarm || node["role"] != "leader", "{node}");
+        assert_eq!(node["halted"], has_alarm, "{node}");
+    }
     let warnings = status["warnings"].to_string();
     assert!(warnings.contains(ALARM), "{status}");
     assert!(!warnings.contains("kvd recover plan"), "{status}");

@@ -1,0 +1,259 @@
+//! Whether a cluster is healthy, degraded or unavailable.
+//!
+//! An observer, which is `kvctl` or a node, collects what the members report in a [`Survey`].
+//! [`assess`] turns that into the [`Health`] of the cluster.
+
+mod member;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+
+pub use self::survey::{Contact, Survey, Vitals, grouped};
+
+/// The state of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    /// The cluster serves, and all members are well.
+    Healthy,
+    /// The cluster serves, but a member is not well or has a slow disk.
+    Degraded,
+    /// The cluster takes no writes, as far as the observer can tell.
+    Unavailable,
+}
+
+impl State {
+    /// All states, from the best to the worst.
+    pub const ALL: [State; 3] = [State::Healthy, State::Degraded, State::Unavailable];
+
+    /// The name of the state in messages to users.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            State::Healthy => "healthy",
+            State::Degraded => "degraded",
+            State::Unavailable => "unavailable",
+        }
+    }
+}
+
+/// The health of a cluster. It is serialized as the object `health` of the JSON answers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Health {
+    /// The state.
+    pub state: State,
+    /// One sentence without the state, such as `3 of 3 voters, leader n2, term 1`.
+    pub summary: String,
+    /// Why the cluster is not healthy; one line each.
+    pub reasons: Vec<String>,
+    /// The number of further voters that may fail before writes stop.
+    pub survives: usize,
+    /// The leader.
+    #[serde(skip)]
+    pub leader: Option<String>,
+    /// The highest term that a member reports.
+    #[serde(skip)]
+    pub term: Option<u64>,
+    /// The voters. During a change of members, these are the new voters.
+    #[serde(skip)]
+    pub voters: Voters,
+    /// Why the cluster is unavailable.
+    #[serde(skip)]
+    pub cause: Option<String>,
+    /// The nodes that cannot take a write, and why. This includes addresses of the survey that
+    /// belong to no member, although they do not affect the state.
+    #[serde(skip)]
+    pub problems: BTreeMap<String, String>,
+    /// The members that take writes slowly, and why.
+    #[serde(skip)]
+    pub slow: BTreeMap<String, String>,
+}
+
+impl Health {
+    /// Whether the cluster takes writes. This is the field `healthy` of the JSON answers.
+    pub fn serves(&self) -> bool {
+        self.state != State::Unavailable
+    }
+
+    /// `n1: no space left for its log`, for each node with a problem.
+    pub fn problem_lines(&self) -> Vec<String> {
+        self.problems.iter().map(line).collect()
+    }
+
+    /// `n1: its disk is slow: ...`, for each member with a slow disk.
+    pub fn slow_lines(&self) -> Vec<String> {
+        self.slow.iter().map(line).collect()
+    }
+}
+
+/// The state and the summary.
+impl fmt::Display for Health {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.state.as_str(), self.summary)
+    }
+}
+
+/// The counts of one set of voters.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Voters {
+    /// All voters.
+    pub count: usize,
+    /// The voters that can take a write.
+    pub well: usize,
+    /// The voters that answer, well or not, or that could not be asked.
+    pub not_lost: usize,
+}
+
+impl Voters {
+    fn of(names: &[String], survey: &Survey, problems: &BTreeMap<String, String>) -> Voters {
+        let is_well = |name: &&String| !problems.contains_key(*name);
+        let may_run = |name: &&String| survey.members.get(*name).is_some_and(Contact::may_run);
+        Voters {
+            count: names.len(),
+            well: names.iter().filter(is_well).count(),
+            not_lost: names.iter().filter(may_run).count(),
+        }
+    }
+
+    /// The number of voters that must agree.
+    pub fn quorum(&self) -> usize {
+        self.count / 2 + 1
+    }
+
+    /// The number of voters that may fail; `None` without a quorum.
+    fn spare(&self) -> Option<usize> {
+        self.well.checked_sub(self.quorum())
+    }
+
+    /// `1 voter is well, 2 are needed`
+    fn need(&self) -> String {
+        let well = counted(self.well, "voter is", "voters are");
+        format!(
+            "{well} well, {} needed",
+            counted(self.quorum(), "is", "are")
+        )
+    }
+}
+
+/// Judges a cluster by what its members report.
+pub fn assess(survey: &Survey) -> Health {
+    let leader = survey.leader();
+    let problems = member::problems(survey, leader);
+    let members = survey.configured();
+    let voters = Voters::of(survey.voters(), survey, &problems);
+    // During a change of members, a write needs a majority of the old voters as well.
+    let outgoing = Some(survey.outgoing_voters()).filter(|names| !names.is_empty());
+    let outgoing = outgoing.map(|names| Voters::of(names, survey, &problems));
+    let spare = voters.spare().min(outgoing.unwrap_or(voters).spare());
+    let cause = cause(survey, leader, voters, outgoing);
+    let mut health = Health {
+        state: State::Healthy,
+        summary: String::new(),
+        reasons: Vec::new(),
+        survives: spare.filter(|_| cause.is_none()).unwrap_or(0),
+        leader: leader.map(str::to_owned),
+        term: survey.statuses().map(|status| status.term).max(),
+        voters,
+        cause,
+        slow: member::slow_disks(survey, &problems),
+        problems,
+    };
+    health.reasons = reasons(&health, &members);
+    if health.cause.is_some() {
+        health.state = State::Unavailable;
+    } else if !health.reasons.is_empty() {
+        health.state = State::Degraded;
+    }
+    health.summary = summary(&health, survey);
+    health
+}
+
+/// Why the cluster takes no writes.
+fn cause(
+    survey: &Survey,
+    leader: Option<&str>,
+    voters: Voters,
+    outgoing: Option<Voters>,
+) -> Option<String> {
+    if let Some(alarm) = &survey.two_lines {
+        return Some(alarm.clone());
+    }
+    if voters.count == 0 {
+        return Some("no leader: no member answers".to_owned());
+    }
+    let outgoing = outgoing.filter(|old| old.spare().is_none() && voters.spare().is_some());
+    let need = match outgoing {
+        Some(old) => format!("before the change of members under way, {}", old.need()),
+        None => voters.need(),
+    };
+    let Some(leader) = leader else {
+        return Some(format!("no leader: {need}"));
+    };
+    if voters.spare().is_none() || outgoing.is_some() {
+        return Some(format!("no quorum: {need}"));
+    }
+    survey.vitals(leader)?.standstill.clone()
+}
+
+fn reasons(health: &Health, members: &BTreeSet<&str>) -> Vec<String> {
+    let troubles = health.problems.iter().chain(&health.slow);
+    let of_members = troubles.filter(|(name, _)| members.contains(name.as_str()));
+    let cause = health.cause.iter().cloned();
+    cause.chain(of_members.map(line)).collect()
+}
+
+fn summary(health: &Health, survey: &Survey) -> String {
+    if survey.two_lines.is_some() {
+        return "split into lines by a recovery".to_owned();
+    }
+    let Some(term) = health.term else {
+        return "no member answers".to_owned();
+    };
+    let leader = match &health.leader {
+        Some(leader) => format!("leader {leader}"),
+        None => "no leader".to_owned(),
+    };
+    let Voters { count, well, .. } = health.voters;
+    let count = counted(count, "voter", "voters");
+    let mut parts = vec![format!("{well} of {count}, {leader}, term {term}")];
+    if health.state == State::Degraded {
+        parts.extend(degradation(health, survey));
+    }
+    parts.join("; ")
+}
+
+/// What the count of voters does not say about a degraded cluster.
+fn degradation(health: &Health, survey: &Survey) -> Vec<String> {
+    let mut parts = Vec::new();
+    let learners = survey.learners().iter();
+    let learners = learners.filter(|name| health.problems.contains_key(*name));
+    match learners.count() {
+        0 => {}
+        count => parts.push(counted(count, "learner is", "learners are") + " not well"),
+    }
+    if !health.slow.is_empty() {
+        parts.push(counted(health.slow.len(), "slow disk", "slow disks"));
+    }
+    parts.push(match health.survives {
+        0 => "the next failure stops the cluster".to_owned(),
+        count => {
+            let failures = counted(count, "more failure", "more failures");
+            format!("the cluster survives {failures}")
+        }
+    });
+    parts
+}
+
+fn line((name, why): (&String, &String)) -> String {
+    format!("{name}: {why}")
+}
+
+fn counted(count: usize, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
