@@ -736,7 +736,11 @@ impl Driver {
             // Handled by the shell, which dials.
             PeerMessage::Addresses(_) => {}
             // Handled by the shell, which serves HTTP.
-            PeerMessage::ReportAsk | PeerMessage::Report(_) | PeerMessage::Vitals(_) => {}
+            PeerMessage::ReportAsk
+            | PeerMessage::Report(_)
+            | PeerMessage::Vitals(_)
+            | PeerMessage::RecordsAsk(_)
+            | PeerMessage::Records(_) => {}
         }
     }
 

@@ -18,6 +18,7 @@ mod events;
 mod expiry;
 mod facts;
 mod freshness;
+mod gathering;
 mod http;
 mod inbox;
 mod knocks;

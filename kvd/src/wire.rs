@@ -10,6 +10,7 @@ pub mod lineage;
 #[cfg(feature = "server")]
 pub mod peer;
 #[cfg(feature = "server")]
+pub mod records;
 pub mod report;
 #[cfg(feature = "server")]
 pub(crate) mod standing;

@@ -33,8 +33,15 @@ const OWN_CHECK_TICKS: u64 = 1_000 / TICK_MS;
 #[derive(Clone, Copy, Debug)]
 struct Linked {
     remote: SocketAddr,
+    /// The protocol version in its handshake.
+    protocol: u16,
+}
+
+impl Linked {
     /// Whether its release knows messages about addresses.
-    knows_addresses: bool,
+    fn knows_addresses(&self) -> bool {
+        self.protocol >= LINEAGE_PROTOCOL
+    }
 }
 
 pub(super) struct Addresses {
@@ -84,9 +91,14 @@ impl Addresses {
         self.linked.keys().copied().collect()
     }
 
+    /// The protocol version of a peer with a link.
+    pub(super) fn protocol_of(&self, peer: u64) -> Option<u16> {
+        self.linked.get(&peer).map(|linked| linked.protocol)
+    }
+
     /// The peers with a link that know all messages of this release.
     pub(super) fn current_peers(&self) -> BTreeSet<u64> {
-        let current = self.linked.iter().filter(|(_, it)| it.knows_addresses);
+        let current = self.linked.iter().filter(|(_, it)| it.knows_addresses());
         current.map(|(id, _)| *id).collect()
     }
 
@@ -128,7 +140,7 @@ impl Shell {
         };
         let linked = Linked {
             remote: stats.remote,
-            knows_addresses: hello.version >= LINEAGE_PROTOCOL,
+            protocol: hello.version,
         };
         self.addresses.linked.insert(peer, linked);
         let newest = self.addresses.book.newest();
@@ -321,7 +333,7 @@ impl Shell {
             .addresses
             .linked
             .get(&to)
-            .filter(|it| it.knows_addresses)
+            .filter(|it| it.knows_addresses())
         else {
             return;
         };

@@ -10,8 +10,12 @@ mod caller;
 mod cluster;
 mod conditions;
 mod connections;
+mod history;
+mod list;
+mod live;
 mod page;
 mod secure;
+mod target;
 mod txn;
 mod value;
 mod watch;
@@ -38,12 +42,12 @@ use tokio::time::{Instant, sleep};
 
 use self::body::WholeBody;
 use self::caller::{Caller, admit, shield};
-use self::conditions::{
-    Condition, conditions, etag, instead_of_value, number, parameters, unknown,
-};
+use self::conditions::{Condition, conditions, etag, instead_of_value, number, unknown};
 use self::connections::Bounded;
 pub(super) use self::connections::{WatcherPlaces, share_descriptors};
+pub(super) use self::live::LiveCache;
 use self::secure::Secured;
+use self::target::Target;
 use self::value::value_of;
 
 use super::Asker;
@@ -66,6 +70,7 @@ pub(super) struct Site {
     pub(super) asker: Asker,
     pub(super) metrics: Arc<Metrics>,
     pub(super) recent: Arc<Recent>,
+    pub(super) live: LiveCache,
     pub(super) cluster: ClusterConfig,
     /// Name of this node.
     pub(super) node: String,
@@ -107,7 +112,11 @@ pub(super) async fn serve(
         .route("/", get(page::page))
         .route("/cluster", get(cluster::cluster))
         .route("/events", get(page::events))
+        .route("/page.json", get(live::live))
+        .route("/get/", get(get_key))
         .route("/get/{*key}", get(get_key))
+        .route("/history/", get(history::history))
+        .route("/history/{*key}", get(history::history))
         .route("/set/{*key}", post(set_key).put(set_key))
         .route("/del/{*key}", delete(delete_key))
         .route("/txn", post(txn::run))
@@ -161,19 +170,23 @@ fn bad_request(why: &str) -> HttpResponse {
 }
 
 /// The read of a key, now or at a past revision.
-fn read_request(key: String, query: Option<&str>) -> Result<Request, String> {
+fn read_request(target: Target) -> Result<Request, String> {
+    if target.key.is_empty() {
+        return Err("the path lacks a key; ?prefix lists all keys".to_owned());
+    }
+    if target.after.is_some() {
+        return Err("after needs ?prefix".to_owned());
+    }
     let mut consistency = Consistency::Linearizable;
     let mut revision = None;
-    for (name, value) in parameters(query)? {
-        match (name.as_str(), value.as_str()) {
-            ("consistency", "linearizable") => consistency = Consistency::Linearizable,
-            ("consistency", "local") => consistency = Consistency::Local,
-            ("consistency", _) => return Err("consistency is linearizable or local".to_owned()),
-            ("rev", value) => revision = Some(number("rev", value)?),
-            _ => return Err(unknown(&name, "consistency, rev=N")),
+    for (name, value) in target.parameters {
+        match name.as_str() {
+            "consistency" => consistency = conditions::consistency(&value)?,
+            "rev" => revision = Some(number("rev", &value)?),
+            _ => return Err(unknown(&name, "consistency, rev=N, prefix, key=KEY")),
         }
     }
-    let query = RangeQuery::key(key);
+    let query = RangeQuery::key(target.key);
     let timeout_ms = TIMEOUT_MS;
     Ok(match revision {
         None => Request::Read {
@@ -190,13 +203,12 @@ fn read_request(key: String, query: Option<&str>) -> Result<Request, String> {
     })
 }
 
-async fn get_key(
-    endpoint: Endpoint,
-    Path(key): Path<String>,
-    RawQuery(query): RawQuery,
-    headers: HeaderMap,
-) -> HttpResponse {
-    let request = match read_request(key, query.as_deref()) {
+async fn get_key(endpoint: Endpoint, uri: Uri, headers: HeaderMap) -> HttpResponse {
+    let request = match Target::parse(&uri) {
+        Ok(target) if target.has("prefix") => return list::list(endpoint, target).await,
+        target => target.and_then(read_request),
+    };
+    let request = match request {
         Ok(request) => request,
         Err(why) => return bad_request(&why),
     };

@@ -25,7 +25,7 @@ use super::certificates::Certificates;
 use super::clients::{Clients, NewClient};
 use super::facts::FactFinder;
 use super::freshness::FreshnessKeeper;
-use super::http::{Site, WatcherPlaces, share_descriptors};
+use super::http::{LiveCache, Site, WatcherPlaces, share_descriptors};
 use super::inbox::{Inbox, Queued};
 use super::knocks::{Handshake, Knocks};
 use super::known_problems::{self, KnownProblems};
@@ -153,6 +153,8 @@ pub(super) struct Shell {
     pub(super) recorder: Recorder,
     pub(super) witness: Witness,
     pub(super) started: Instant,
+    pub(super) recent: Arc<Recent>,
+    pub(super) serves_http: bool,
     pub(super) metrics: Arc<Metrics>,
     pub(super) tally: Tally,
     /// Microseconds since the loop began, at the begin of this turn.
@@ -238,6 +240,7 @@ impl Shell {
                     asker,
                     metrics: metrics.clone(),
                     recent: recent.clone(),
+                    live: LiveCache::default(),
                     cluster: config.cluster.clone(),
                     node: config.node.name.clone(),
                     endpoint: endpoint.clone(),
@@ -271,8 +274,9 @@ impl Shell {
         let scheduled = ScheduledBackups::start(config, controls.clone())
             .map_err(|error| Failure::start("a thread", &error))?;
         let (data, bytes) = (&config.node.data, config.recorder_bytes);
-        let recorder = Recorder::start(data, bytes, &config.node.name, boot_counter, recent)
-            .map_err(|error| Failure::start("a thread", &error))?;
+        let recorder =
+            Recorder::start(data, bytes, &config.node.name, boot_counter, recent.clone())
+                .map_err(|error| Failure::start("a thread", &error))?;
         // The receiver is `Node::start`, which waits for this.
         let _ = ready.send(Bound { address, http });
         let mut shell = Shell {
@@ -305,6 +309,8 @@ impl Shell {
             recorder,
             witness: Witness::new(0),
             started: Instant::now(),
+            recent,
+            serves_http: http.is_some(),
             metrics,
             tally: Tally::default(),
             clock_us: 0,
@@ -481,6 +487,7 @@ impl Shell {
         self.driver.handle(Event::Tick);
         self.follow_addresses();
         self.follow_survey();
+        self.follow_gathering();
     }
 
     fn handle_event(&mut self, queued: Queued) {
@@ -548,6 +555,12 @@ impl Shell {
                 }
                 Ok(PeerMessage::Report(report)) => self.take_report(from, *report),
                 Ok(PeerMessage::Vitals(vitals)) => self.take_vitals(from, *vitals),
+                Ok(PeerMessage::RecordsAsk(ask)) if self.admission.is_open(from) => {
+                    self.send_records(from, ask);
+                }
+                Ok(PeerMessage::Records(answer)) if self.admission.is_open(from) => {
+                    self.take_records(from, &answer);
+                }
                 Ok(message) if self.admission.is_open(from) => {
                     let from = NodeId(from);
                     self.witness.note_message(from, &message);

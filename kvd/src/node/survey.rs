@@ -80,6 +80,7 @@ impl Shell {
         let is_first = self.survey.asked_by.is_empty();
         self.survey.asked_by.push(answer);
         if is_first {
+            self.gather();
             self.survey.awaited = self.addresses.current_peers();
             let admission = &self.admission;
             self.survey.awaited.retain(|peer| admission.is_open(*peer));

@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use self::head::RaftHead;
 use super::addresses::{FOUND_CEILING, FoundAt};
 use super::lineage::{LineageBody, LineageMessage};
+use super::records::{RecentRecords, RecordsAsk};
 use super::report::MemberReport;
 
 mod head;
@@ -64,6 +65,12 @@ const CALL_VERSION: u8 = 5;
 
 /// From this protocol version on, nodes state their last index, and answer calls.
 pub const CALL_PROTOCOL: u16 = CALL_VERSION as u16;
+
+/// Version that introduced [`PeerMessage::RecordsAsk`] and [`PeerMessage::Records`].
+const RECORDS_VERSION: u8 = 5;
+
+/// From this protocol version on, nodes send their recent records when they are asked.
+pub(crate) const RECORDS_PROTOCOL: u16 = RECORDS_VERSION as u16;
 
 /// The newest command version that a node knows, according to its protocol version in the
 /// handshake.
@@ -124,6 +131,10 @@ pub enum PeerMessage {
     UseReserve,
     /// The vitals of the sender, ahead of its [`PeerMessage::Report`]. Version 5.
     Vitals(Box<Vitals>),
+    /// Asks for [`PeerMessage::Records`]. Version 5.
+    RecordsAsk(RecordsAsk),
+    /// Recent records of the sender, for the live page of the receiver. Version 5.
+    Records(RecentRecords),
 }
 
 impl PeerMessage {
@@ -230,6 +241,8 @@ enum Head<'a> {
     Report(Box<MemberReport>),
     UseReserve,
     Vitals(Box<Vitals>),
+    RecordsAsk(RecordsAsk),
+    Records(RecentRecords),
 }
 
 impl Head<'_> {
@@ -240,6 +253,7 @@ impl Head<'_> {
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
             Head::UseReserve => RESERVE_VERSION,
             Head::Vitals(_) => VITALS_VERSION,
+            Head::RecordsAsk(_) | Head::Records(_) => RECORDS_VERSION,
             Head::Lineage(message) => match message.body {
                 LineageBody::Statement(_)
                 | LineageBody::News(_)
@@ -317,6 +331,14 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::Vitals(vitals) => {
             let head = Head::Vitals(vitals.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::RecordsAsk(ask) => {
+            let head = Head::RecordsAsk(*ask);
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Records(records) => {
+            let head = Head::Records(records.clone());
             vec![codec::encode(head.version(), &head).into()]
         }
         PeerMessage::Report(report) => {
@@ -429,6 +451,14 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::Vitals(vitals) => {
             no_tail(tail)?;
             Ok(PeerMessage::Vitals(vitals))
+        }
+        Head::RecordsAsk(ask) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::RecordsAsk(ask))
+        }
+        Head::Records(records) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Records(records))
         }
         Head::Report(report) => {
             no_tail(tail)?;

@@ -1,6 +1,6 @@
 //! Tests the answers from which the live page of a node is drawn.
 
-use kvd_tests::{Cluster, PATIENCE, eventually, wait_for};
+use kvd_tests::{Cluster, Load, PATIENCE, eventually, wait_for};
 use serde_json::Value;
 
 #[test]
@@ -43,4 +43,65 @@ fn node_reports_members_and_events_as_they_are() {
     assert!(newer.starts_with(&all[1..]), "{newer:?} of {all:?}");
     assert!(events(&format!("/events?after={}", u64::MAX)).is_empty());
     assert_eq!(get("/events?since=1").code, 400);
+}
+
+/// The answer for the page of a node, as soon as it passes a test.
+fn page_data(cluster: &Cluster, node: usize, what: &str, passes: impl Fn(&Value) -> bool) -> Value {
+    wait_for(what, PATIENCE, || {
+        Some(cluster.nodes[node].get("/page.json")?.json()).filter(&passes)
+    })
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().expect("a list")
+}
+
+#[test]
+fn follower_has_the_writes_and_events_of_a_leader_that_hangs_and_dies() {
+    let mut cluster = Cluster::start();
+    let old = cluster.leader();
+    let (asked, name) = ((old + 1) % 3, cluster.nodes[old].name.clone());
+    let load = Load::writing(&cluster, 1, "live");
+    let before = page_data(&cluster, asked, "writes", |it| it["writes"][1].is_object());
+    drop(load.finish());
+    assert!(before["writes"][0]["count"].as_u64() > Some(0), "{before}");
+    assert!(
+        before["writes"][0]["mean_us"].as_u64() > Some(0),
+        "{before}"
+    );
+
+    let is_silent = |data: &Value| {
+        let is_old = |node: &&Value| node["name"] == *name;
+        let node = list(&data["nodes"]).iter().find(is_old);
+        node.is_some_and(|node| node["silent"] == true)
+    };
+    cluster.nodes[old].pause();
+    page_data(&cluster, asked, "the hanging node", is_silent);
+    cluster.nodes[old].kill();
+    let after = page_data(&cluster, asked, "the failover", |data| {
+        let last = list(&data["reigns"]).last();
+        is_silent(data) && last.is_some_and(|reign| reign["node"] != *name)
+    });
+    assert_ne!(after["health"]["state"], "healthy", "{after}");
+    assert!(!list(&after["outages"]).is_empty(), "{after}");
+    assert_eq!(after["writes"][0], before["writes"][0]);
+    for node in &cluster.nodes {
+        let is_own = |event: &Value| event["node"] == *node.name;
+        assert!(list(&after["events"]).iter().any(is_own), "{after}");
+    }
+}
+
+#[test]
+fn pages_that_ask_at_the_same_time_share_an_answer() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let made = || {
+        cluster.nodes[0]
+            .get("/page.json")
+            .expect("an answer")
+            .json()["now_us"]
+            .clone()
+    };
+    eventually("the same answer twice", || made() == made());
+    let first = made();
+    eventually("a new answer", || made() != first);
 }

@@ -24,6 +24,7 @@ mod examples;
 mod formats;
 mod group_access;
 mod health;
+mod http_pages;
 mod http_ports;
 mod https;
 mod key_files;

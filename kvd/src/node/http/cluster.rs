@@ -49,7 +49,7 @@ fn warnings(health: &Health, survey: &Survey) -> Vec<String> {
     health.cause.iter().cloned().chain(grouped(&all)).collect()
 }
 
-fn node_json(member: &MemberAddress, survey: &Survey) -> Value {
+pub(super) fn node_json(member: &MemberAddress, survey: &Survey) -> Value {
     let contact = survey.members.get(&member.name);
     let mut value = match contact.and_then(Contact::status) {
         Some(status) => json!(status),

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use percent_encoding::percent_decode;
 
 use kvd_api::command::{CmpOp, Compare, Test};
+use kvd_api::protocol::Consistency;
 
 /// The tag that every value matches.
 const ANY: &[u8] = b"*";
@@ -45,6 +46,15 @@ pub(super) fn flag(name: &str, value: &str) -> Parsed<bool> {
 pub(super) fn number(name: &str, value: &str) -> Parsed<u64> {
     let number = value.parse();
     number.map_err(|_| format!("{name} takes a number, found {value:?}"))
+}
+
+/// `?consistency=`.
+pub(super) fn consistency(value: &str) -> Parsed<Consistency> {
+    match value {
+        "linearizable" => Ok(Consistency::Linearizable),
+        "local" => Ok(Consistency::Local),
+        _ => Err("consistency is linearizable or local".to_owned()),
+    }
 }
 
 /// The message for a parameter that a path does not support.

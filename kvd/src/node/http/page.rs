@@ -1,4 +1,6 @@
-//! `GET /`: a page that shows the cluster live, and `GET /events`, from which it has the events.
+//! `GET /`: a page that shows the cluster live, and `GET /events`.
+
+use std::sync::LazyLock;
 
 use axum::Json;
 use axum::extract::RawQuery;
@@ -10,8 +12,23 @@ use serde_json::{Value, json};
 use super::conditions::{Parsed, number, parameters, unknown};
 use super::{Endpoint, bad_request};
 
+/// The scripts share one scope. Each uses only those before it.
+const SCRIPT: &str = concat!(
+    include_str!("page/elements.js"),
+    include_str!("page/nodes.js"),
+    include_str!("page/lanes.js"),
+    include_str!("page/graphs.js"),
+    include_str!("page/chart.js"),
+    include_str!("page/keys.js"),
+    include_str!("page/follow.js"),
+);
+
 /// The page, with `NONCE` where its own style and script are marked as such.
-const PAGE: &str = include_str!("page.html");
+static PAGE: LazyLock<String> = LazyLock::new(|| {
+    include_str!("page/index.html")
+        .replacen("SCRIPT", SCRIPT, 1)
+        .replacen("STYLE", include_str!("page/style.css"), 1)
+});
 
 /// The page needs nothing from elsewhere, and nothing that gets into it by mistake is carried out.
 pub(super) async fn page() -> HttpResponse {
@@ -52,7 +69,7 @@ fn after(query: Option<&str>) -> Parsed<u64> {
     Ok(after)
 }
 
-fn event_json(record: &Record) -> Value {
+pub(super) fn event_json(record: &Record) -> Value {
     let mut json = json!(record);
     // Events that have a text of their own say the same.
     json["text"] = json!(record.event.to_string());

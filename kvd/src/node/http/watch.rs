@@ -112,23 +112,13 @@ pub(super) async fn watch(
 
 /// Where a watch begins.
 async fn first_revision(endpoint: &Endpoint, options: &Options) -> Result<u64, Response> {
-    let mut query = RangeQuery::new(KeyRange::All);
-    query.count_only = true;
-    let request = Request::Read {
-        consistency: Consistency::Linearizable,
-        query,
-        timeout_ms: TIMEOUT_MS,
-    };
-    let response = endpoint.ask(request).await;
-    let Response::Range { result, .. } = response else {
-        return Err(response);
-    };
-    let next = result.revision + 1;
+    let newest = endpoint.newest_revision().await?;
+    let next = newest + 1;
     let after_last = options.last.map(|last| last.saturating_add(1));
     let from = after_last.or(options.from).unwrap_or(next);
     if from > next {
         // The node would wait for it without a word.
-        let (asked, newest) = (options.last.unwrap_or(from), result.revision);
+        let asked = options.last.unwrap_or(from);
         let why = format!("revision {asked} does not exist yet; the newest one is {newest}");
         return Err(Response::Refused(Refusal::BadRequest { why }));
     }
@@ -136,7 +126,26 @@ async fn first_revision(endpoint: &Endpoint, options: &Options) -> Result<u64, R
 }
 
 impl Endpoint {
-    async fn changes(&self, query: &WatchQuery, timeout_ms: u32) -> Result<Changes, Response> {
+    pub(super) async fn newest_revision(&self) -> Result<u64, Response> {
+        let mut query = RangeQuery::new(KeyRange::All);
+        query.count_only = true;
+        let request = Request::Read {
+            consistency: Consistency::Linearizable,
+            query,
+            timeout_ms: TIMEOUT_MS,
+        };
+        let response = self.ask(request).await;
+        let Response::Range { result, .. } = response else {
+            return Err(response);
+        };
+        Ok(result.revision)
+    }
+
+    pub(super) async fn changes(
+        &self,
+        query: &WatchQuery,
+        timeout_ms: u32,
+    ) -> Result<Changes, Response> {
         let request = Request::Watch {
             query: query.clone(),
             timeout_ms,

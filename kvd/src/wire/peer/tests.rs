@@ -9,6 +9,7 @@ use raft_core::*;
 use super::*;
 use crate::lineage::{Known, Starts};
 use crate::wire::lineage::{Call, LineageBody, Statement};
+use crate::wire::records::RecordPlace;
 
 const CLUSTER: u32 = 0xc0ff_ee42;
 
@@ -176,7 +177,22 @@ fn samples() -> Vec<PeerMessage> {
     samples.push(PeerMessage::UseReserve);
     samples.extend(call_samples());
     samples.push(PeerMessage::Vitals(Box::default()));
+    samples.extend(records_samples());
     samples
+}
+
+fn records_samples() -> [PeerMessage; 2] {
+    let ask = RecordsAsk {
+        after: RecordPlace { boot: 2, n: 70 },
+        clock_us: 100,
+    };
+    let answer = RecentRecords {
+        asked_us: 100,
+        clock_us: 101,
+        lines: Bytes::from_static(b"{}\n"),
+        more: true,
+    };
+    [PeerMessage::RecordsAsk(ask), PeerMessage::Records(answer)]
 }
 
 fn report() -> MemberReport {
@@ -357,6 +373,8 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_)
             | PeerMessage::Vitals(_)
+            | PeerMessage::RecordsAsk(_)
+            | PeerMessage::Records(_)
             | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
@@ -401,7 +419,10 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_) => 3,
-            PeerMessage::UseReserve | PeerMessage::Vitals(_) => 5,
+            PeerMessage::UseReserve
+            | PeerMessage::Vitals(_)
+            | PeerMessage::RecordsAsk(_)
+            | PeerMessage::Records(_) => 5,
             PeerMessage::StateHash(_) | PeerMessage::StateAsk { .. } => 2,
             PeerMessage::Raft(_)
             | PeerMessage::Forward { .. }

@@ -1,0 +1,99 @@
+//! `GET /history/{key}`: the kept changes of a key in pages, the newest first.
+
+mod search;
+
+use axum::Json;
+use axum::http::Uri;
+use axum::response::{IntoResponse as _, Response as HttpResponse};
+use bytes::Bytes;
+use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange};
+use kvd_api::history::{Position, WatchQuery};
+use kvd_api::protocol::{Refusal, Response};
+use kvd_client::text::json::change_json;
+use serde_json::{Value, json};
+
+use self::search::Search;
+use super::conditions::{Parsed, number, unknown};
+use super::target::{Target, encode, limit};
+use super::{Endpoint, bad_request, refused};
+
+/// Changes in a page without `?limit`.
+const LIMIT_DEFAULT: u32 = 100;
+
+/// Which page is wanted.
+struct Wanted {
+    key: Bytes,
+    limit: u32,
+    /// The newest revision of interest.
+    revision: Option<u64>,
+}
+
+impl Wanted {
+    fn parse(uri: &Uri) -> Parsed<Wanted> {
+        const KNOWN: &str = "limit=N, rev=N, key=KEY";
+        let target = Target::parse(uri)?;
+        if target.key.is_empty() {
+            return Err("the path lacks a key".to_owned());
+        }
+        if target.after.is_some() {
+            return Err(unknown("after", KNOWN));
+        }
+        let mut wanted = Wanted {
+            key: target.key,
+            limit: LIMIT_DEFAULT,
+            revision: None,
+        };
+        for (name, value) in target.parameters {
+            match name.as_str() {
+                "limit" => wanted.limit = limit(&value, ANSWER_ITEMS_CEILING as u32)?,
+                "rev" => wanted.revision = Some(number(&name, &value)?),
+                _ => return Err(unknown(&name, KNOWN)),
+            }
+        }
+        Ok(wanted)
+    }
+
+    fn json(&self, search: &Search) -> Value {
+        let (key, limit) = (encode(&self.key), self.limit);
+        let link = |revision| format!("/history/?key={key}&rev={revision}&limit={limit}");
+        let changes = search.found().iter().map(|it| change_json(it, false));
+        json!({
+            "v": 1,
+            "changes": changes.collect::<Vec<_>>(),
+            "oldest_revision": search.oldest(),
+            "next": search.rest().map(link),
+        })
+    }
+}
+
+pub(super) async fn history(endpoint: Endpoint, uri: Uri) -> HttpResponse {
+    let wanted = match Wanted::parse(&uri) {
+        Ok(wanted) => wanted,
+        Err(why) => return bad_request(&why),
+    };
+    match find(&endpoint, &wanted).await {
+        Ok(search) => Json(wanted.json(&search)).into_response(),
+        Err(response) => refused(response),
+    }
+}
+
+async fn find(endpoint: &Endpoint, wanted: &Wanted) -> Result<Search, Response> {
+    let newest = endpoint.newest_revision().await?;
+    let asked = wanted.revision.unwrap_or(newest);
+    if asked > newest {
+        let why = format!("revision {asked} does not exist yet; the newest one is {newest}");
+        return Err(Response::Refused(Refusal::BadRequest { why }));
+    }
+    let mut search = Search::new(asked, wanted.limit as usize);
+    while let Some(from) = search.question() {
+        let query = WatchQuery::new(KeyRange::Key(wanted.key.clone()), Position::at(from));
+        match endpoint.changes(&query, 1).await {
+            Ok(answer) => search.take(from, answer),
+            Err(Response::Refused(Refusal::NoSuchRevision { oldest, .. })) => {
+                search.note_oldest(oldest);
+            }
+            Err(response) => return Err(response),
+        }
+    }
+    Ok(search)
+}

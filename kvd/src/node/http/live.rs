@@ -1,0 +1,71 @@
+//! `GET /page.json`: everything that the live page shows, except the keys.
+//!
+//! All open pages share one answer, so their number does not matter to the other members.
+
+mod events;
+mod view;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::header;
+use axum::response::{IntoResponse as _, Response as HttpResponse};
+use bytes::Bytes;
+use kvd_api::protocol::{MemberAddress, Refusal, Request, Response};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use self::view::View;
+use super::{Endpoint, Site, refused};
+use crate::driver::refuse_rights;
+use crate::node::recorder::now_us;
+
+/// How long an answer is used again. Less than the pause of a page, which thus never gets the same
+/// answer twice.
+const FRESH: Duration = Duration::from_millis(700);
+
+/// The last answer, and when it was made.
+#[derive(Default)]
+pub(in crate::node) struct LiveCache(Mutex<Option<(Instant, Bytes)>>);
+
+pub(super) async fn live(endpoint: Endpoint) -> HttpResponse {
+    if let Some(refusal) = refuse_rights(&endpoint.principal, &Request::Status) {
+        return refused(Response::Refused(refusal));
+    }
+    match shared_answer(&endpoint.site).await {
+        Some(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
+        None => refused(Response::Refused(Refusal::Stopping)),
+    }
+}
+
+/// `None` if the node has ended.
+async fn shared_answer(site: &Arc<Site>) -> Option<Bytes> {
+    let mut last = site.live.0.lock().await;
+    if let Some((made, json)) = &*last
+        && made.elapsed() < FRESH
+    {
+        return Some(json.clone());
+    }
+    let view = look(site).await?;
+    // The endpoint shares its thread with the consensus.
+    let json = tokio::task::spawn_blocking(move || Bytes::from(view.into_json().to_string()));
+    let json = json.await.ok()?;
+    *last = Some((Instant::now(), json.clone()));
+    Some(json)
+}
+
+async fn look(site: &Site) -> Option<View> {
+    let overview = site.asker.survey().await?;
+    let gathered = |member: &MemberAddress| match member.id == overview.own {
+        true => Some(site.recent.of_this_node()),
+        false => site.recent.of_peer(member.id),
+    };
+    let members = overview.members.iter();
+    Some(View {
+        cluster: site.cluster.name.clone(),
+        node: site.node.clone(),
+        survey: overview.survey(),
+        members: members.map(|it| (it.clone(), gathered(it))).collect(),
+        now_us: i64::try_from(now_us()).unwrap_or(i64::MAX),
+    })
+}

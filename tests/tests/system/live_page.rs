@@ -1,0 +1,152 @@
+//! Uses the live page of a node in headless Chromium.
+
+use kvd_tests::{Cluster, Load, NodeProcess};
+use serde_json::json;
+use test_tier::{need_programs, skip};
+
+use crate::tab::{Tab, element};
+
+/// Text that becomes an element if it is not treated as text.
+const MARKUP: &str = "<img src=x onerror=\"document.title='broken'\">";
+
+const PHONE_WIDTH: u32 = 400;
+
+/// The elements that stick out of the window, and the texts that stick out of their drawing.
+const OVERFLOWING: &str = "[...document.querySelectorAll('body *')].filter((it) => {
+    const { left, right, width } = it.getBoundingClientRect();
+    const frame = (it.ownerSVGElement ?? document.documentElement).getBoundingClientRect();
+    return width && (left < frame.left - 1 || right > frame.right + 1);
+}).map((it) => it.outerHTML.slice(0, 200))";
+
+fn open(node: &NodeProcess) -> Tab {
+    Tab::open(&format!("http://{}/", node.http), PHONE_WIDTH)
+}
+
+fn wait_for_state(tab: &mut Tab, state: &str) {
+    tab.wait_until(&format!("document.title == 'test: {state}'"));
+    assert_eq!(tab.value(OVERFLOWING), json!([]));
+}
+
+#[test]
+fn dead_follower_is_not_shown_as_healthy() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let mut cluster = Cluster::start();
+    let leader = cluster.leader();
+    let dead = (leader + 1) % 3;
+    cluster.nodes[dead].kill();
+    let mut tab = open(&cluster.nodes[leader]);
+    tab.wait_until("document.title.startsWith('test: ')");
+    assert_ne!(tab.value("document.title"), "test: healthy");
+    tab.wait_for_text("#state", "the next failure stops the cluster");
+    tab.wait_for_text("#state", &format!("{}: ", cluster.nodes[dead].name));
+}
+
+#[test]
+fn live_page_follows_a_failover_a_lost_majority_and_the_death_of_its_own_node() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let mut cluster = Cluster::start();
+    let old = cluster.leader();
+    let (own, other) = ((old + 1) % 3, (old + 2) % 3);
+    let old_name = cluster.nodes[old].name.clone();
+    let load = Load::writing(&cluster, 1, "live");
+    load.wait_for_more(20);
+    drop(load.finish());
+    let mut tab = open(&cluster.nodes[own]);
+    wait_for_state(&mut tab, "healthy");
+    tab.wait_until("document.querySelectorAll('#chart .curve').length >= 2");
+    tab.wait_until("document.querySelectorAll('#map .link:not(.lost)').length == 3");
+
+    cluster.nodes[old].kill();
+    wait_for_state(&mut tab, "degraded");
+    tab.wait_for_text("#map .trouble:has(.disc)", &old_name);
+    tab.wait_for_text("#chart", "no leader for");
+    tab.wait_for_text("#answers", "no leader for");
+    tab.wait_for_text("#events", &format!("lost the link to {old_name}"));
+    // The red bar is wide enough to be seen, and ends where the new reign begins.
+    tab.wait_until(
+        "(() => {
+            const last = (kind) => [...document.querySelectorAll(kind)].at(-1).getBBox();
+            const [outage, reign] = [last('.outage'), last('.reign')];
+            return outage.width >= 3 && Math.abs(outage.x + outage.width - reign.x) <= 3;
+        })()",
+    );
+    assert_ne!(tab.value("document.title"), "test: healthy");
+
+    cluster.nodes[other].kill();
+    wait_for_state(&mut tab, "unavailable");
+    tab.wait_for_text("#chart", "no leader since");
+    tab.wait_for_text("#list-pager", "may be behind");
+
+    cluster.nodes[old].start();
+    cluster.nodes[other].start();
+    wait_for_state(&mut tab, "healthy");
+    cluster.nodes[own].pause();
+    wait_for_state(&mut tab, "no answer");
+    cluster.nodes[own].kill();
+    tab.wait_for_text("#state", "cannot be reached");
+    cluster.nodes[own].start();
+    wait_for_state(&mut tab, "healthy");
+}
+
+#[test]
+fn keys_are_listed_in_pages_with_their_history_and_stay_text() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    let lines: String = (100..160).map(|it| format!("k/{it}\tv\n")).collect();
+    cluster.kvctl_with(&["import", "-"], lines.as_bytes()).ok();
+    let (key, long) = (format!("{MARKUP}/../{}", "w".repeat(200)), "w".repeat(900));
+    for value in [MARKUP, &long, "last\u{202e}"] {
+        cluster.kvctl(&["set", &key, value]).ok();
+    }
+    let mut tab = open(&cluster.nodes[0]);
+    tab.wait_for_text("#list li", MARKUP);
+    tab.click("#list button");
+    tab.wait_for_text("#history li:nth-child(1)", "last\\u{202e}");
+    tab.wait_for_text("#history li:nth-child(3)", MARKUP);
+    tab.wait_for_text("#chosen", &key);
+    assert_eq!(tab.value("document.images.length"), 0);
+    assert_eq!(tab.value(OVERFLOWING), json!([]));
+
+    cluster.kvctl(&["set", &key, "fresh"]).ok();
+    tab.wait_for_text("#history li", "fresh");
+
+    tab.click("#list-pager button:last-child");
+    tab.wait_for_text("#list-pager", "11 keys");
+    tab.wait_for_text("#list li", "k/149");
+    tab.click("#list-pager button");
+    tab.wait_for_text("#list-pager", "50 keys");
+
+    tab.value(&format!("{}.value = 'k/159'", element("#prefix")));
+    tab.click("#search button");
+    tab.wait_for_text("#list-pager", "1 key at");
+}
+
+#[test]
+fn what_nodes_say_stays_text() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    let mut tab = open(&cluster.nodes[0]);
+    wait_for_state(&mut tab, "healthy");
+    // From here on the name of the node is markup, wherever an answer has it.
+    let markup = json!(json!(MARKUP).to_string().trim_matches('"'));
+    tab.value(&format!(
+        "{{ const real = fetch;
+            fetch = async (...all) =>
+                new Response((await (await real(...all)).text()).replaceAll('n1', {markup})); }}"
+    ));
+    for part in [
+        "#state", "#members", "#map", "#chart", "#answers", "#events",
+    ] {
+        tab.wait_for_text(part, MARKUP);
+    }
+    assert_eq!(tab.value("document.images.length"), 0);
+    assert_eq!(tab.value(OVERFLOWING), json!([]));
+}
