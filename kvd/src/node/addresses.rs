@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use kvd_api::names::check_address;
 use raft_core::NodeId;
@@ -50,6 +51,8 @@ pub(super) struct Addresses {
     /// Addresses in the configuration file that were changed since this node joined.
     configured: BTreeMap<u64, String>,
     linked: BTreeMap<u64, Linked>,
+    /// When the link to each peer was last lost.
+    lost: BTreeMap<u64, Instant>,
     moved: mpsc::UnboundedReceiver<FoundAt>,
     moved_sender: mpsc::UnboundedSender<FoundAt>,
 }
@@ -68,6 +71,7 @@ impl Addresses {
             file: Arc::new(Mutex::new(file)),
             configured: changed.collect(),
             linked: BTreeMap::new(),
+            lost: BTreeMap::new(),
             moved,
             moved_sender,
         }
@@ -89,6 +93,12 @@ impl Addresses {
     /// The peers with a link.
     pub(super) fn linked_peers(&self) -> BTreeSet<u64> {
         self.linked.keys().copied().collect()
+    }
+
+    /// The peers whose link was lost within this time.
+    pub(super) fn lost_within(&self, time: Duration) -> BTreeSet<u64> {
+        let lost = self.lost.iter().filter(|(_, at)| at.elapsed() < time);
+        lost.map(|(id, _)| *id).collect()
     }
 
     /// The protocol version of a peer with a link.
@@ -159,6 +169,7 @@ impl Shell {
     }
 
     pub(super) fn lost_peer(&mut self, peer: u64) {
+        self.addresses.lost.insert(peer, Instant::now());
         self.addresses.linked.remove(&peer);
     }
 

@@ -19,6 +19,9 @@ pub(crate) struct Overview {
     pub(super) vitals: BTreeMap<u64, Vitals>,
     /// Members with a link to this node.
     pub(super) linked: BTreeSet<u64>,
+    /// Members whose link to this node was lost a moment ago. The links of the others to a dead
+    /// member time out at about the same time, so they prove nothing yet.
+    pub(super) just_lost: BTreeSet<u64>,
     /// Linked members that were asked and did not answer in time.
     pub(super) overdue: BTreeSet<u64>,
     /// Linked members that the admission keeps from taking part.
@@ -56,11 +59,12 @@ impl Overview {
             };
         }
         let has_link = |vitals: &Vitals| vitals.round_trips_us.contains_key(&member.name);
+        let is_reached = self.vitals.values().any(has_link) && !self.just_lost.contains(&member.id);
         let why = if self.overdue.contains(&member.id) {
             "connected, but sends no report: it hangs or is overloaded"
         } else if self.shut_out.contains(&member.id) {
             "connected, but not admitted to the cluster"
-        } else if self.linked.contains(&member.id) || self.vitals.values().any(has_link) {
+        } else if self.linked.contains(&member.id) || is_reached {
             // Its release makes no reports, or only its link to this node is down.
             return Contact::Linked;
         } else {
@@ -114,10 +118,12 @@ mod tests {
     }
 
     #[test]
-    fn member_that_only_another_one_reaches_is_linked() {
+    fn member_that_only_another_one_reaches_is_linked_unless_it_may_just_have_died() {
         let mut overview = alone();
         let vitals = overview.vitals.entry(2).or_default();
         vitals.round_trips_us.insert("n3".to_owned(), 100);
         assert_eq!(overview.survey().members["n3"], Contact::Linked);
+        overview.just_lost = [3].into();
+        assert_ne!(overview.survey().members["n3"], Contact::Linked);
     }
 }

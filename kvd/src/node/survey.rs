@@ -4,6 +4,7 @@
 //! most once at a time, however many pages are open.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kvd_api::auth::Principal;
 use kvd_api::health::Vitals;
@@ -21,6 +22,9 @@ use crate::wire::report::MemberReport;
 
 /// Ticks for which a survey waits for members.
 const PATIENCE_TICKS: u64 = 500 / TICK_MS;
+
+/// When a node dies, all links to it are lost within this time.
+const LOSS_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The survey that is under way.
 #[derive(Default)]
@@ -140,6 +144,7 @@ impl Shell {
             vitals,
             overdue: &awaited & &linked,
             shut_out: linked.iter().filter(is_shut_out).copied().collect(),
+            just_lost: self.addresses.lost_within(LOSS_PATIENCE),
             linked,
         };
         for answer in asked_by {
