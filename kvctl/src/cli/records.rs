@@ -39,7 +39,7 @@ pub(crate) struct TimelineArgs {
     /// Write a picture; `-`: standard output.
     #[arg(long, value_name = "FILE")]
     pub(crate) svg: Option<PathBuf>,
-    /// Write a page with a filter and a zoom, in one file; `-`: standard output.
+    /// Write a page with the picture, a zoom and all events, in one file; `-`: standard output.
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Write a sequence diagram for Markdown pages; `-`: standard output.

@@ -23,7 +23,9 @@ mod course;
 mod formats;
 mod order;
 mod parse;
+mod phrases;
 mod record;
+mod rows;
 #[cfg(test)]
 mod sample;
 mod text;

@@ -1,24 +1,34 @@
-//! A diagram of characters: one lane for each node, time downwards.
+//! A diagram of characters: narrow lanes on the left, time downwards, and words on the right.
 
 use std::fmt::Write as _;
-use std::ops::RangeInclusive;
 
+use crate::course::{Course, Trouble};
 use crate::order::{Entry, Story};
+use crate::phrases::{
+    mark_length, outage_words, period, precise_clock, printable, trouble_words, wrap,
+};
 use crate::record::{Event, Role};
+use crate::rows::{Row, rows};
+use crate::words::length;
 
-/// Columns of a lane. Texts that are longer cross the lanes to their right.
-const LANE_WIDTH: RangeInclusive<usize> = 24..=46;
-/// Columns that a line to another member takes beside its text.
-const ARROW_WIDTH: usize = 9;
-/// Columns in front of the first lane: the time since the first entry.
-const TIME_WIDTH: usize = 12;
+/// Columns of a terminal.
+const WIDTH: usize = 80;
+/// Columns in front of the first lane: the clock, and the sign of an outage.
+const TIME_WIDTH: usize = 15;
+const LANE_WIDTH: usize = 4;
+/// Columns that the words get even if there are many lanes.
+const WORDS_WIDTH_MIN: usize = 28;
 
 /// The characters of a diagram.
 struct Signs {
     alive: char,
-    silent: char,
+    leads: char,
+    away: char,
+    unknown: char,
     event: char,
-    leader: char,
+    elected: char,
+    trouble: char,
+    outage: char,
     line: char,
     to_left: char,
     to_right: char,
@@ -26,9 +36,13 @@ struct Signs {
 
 const UNICODE: Signs = Signs {
     alive: '\u{2502}',
-    silent: '\u{2506}',
-    event: '\u{2588}',
-    leader: '\u{2605}',
+    leads: '\u{2588}',
+    away: '\u{2506}',
+    unknown: '?',
+    event: '\u{25cf}',
+    elected: '\u{2605}',
+    trouble: '\u{2717}',
+    outage: '!',
     line: '\u{2500}',
     to_left: '\u{25c0}',
     to_right: '\u{25b6}',
@@ -36,175 +50,181 @@ const UNICODE: Signs = Signs {
 
 const ASCII: Signs = Signs {
     alive: '|',
-    silent: ':',
+    leads: 'L',
+    away: ':',
+    unknown: '?',
     event: '#',
-    leader: '*',
+    elected: '*',
+    trouble: 'X',
+    outage: '!',
     line: '-',
     to_left: '<',
     to_right: '>',
 };
 
-/// Draws a story, with `ascii` in plain ASCII. Control characters in names and texts are escaped.
+struct Diagram<'a> {
+    story: &'a Story,
+    course: &'a Course,
+    signs: &'a Signs,
+    text: String,
+}
+
+/// Draws a story, with `ascii` in plain ASCII. It fits into 80 columns for up to nine nodes.
+/// Control characters in names and texts are escaped.
 #[must_use]
 pub fn draw_text(story: &Story, ascii: bool) -> String {
-    let signs = if ascii { &ASCII } else { &UNICODE };
-    let mut text = format!("{:TIME_WIDTH$}", "time");
-    let width = lane_width(story);
-    for lane in &story.lanes {
-        let _ = write!(text, "{:width$}", printable(&lane.node));
-    }
-    end_line(&mut text);
-    let begin = story.entries.first().map_or(0, |entry| entry.at_us);
-    for (place, entry) in story.entries.iter().enumerate() {
-        let since = offset(entry.at_us - begin);
-        let _ = write!(text, "{since:TIME_WIDTH$}");
-        text.extend(row(story, place, entry, signs, width));
-        end_line(&mut text);
-    }
-    for note in &story.notes {
-        let _ = writeln!(text, "note: {}", printable(note));
-    }
-    text
-}
-
-/// The width at which the texts of this story fit into their lanes.
-fn lane_width(story: &Story) -> usize {
-    let names = story.lanes.iter().map(|lane| lane.node.chars().count() + 1);
-    let events = story.entries.iter().map(|entry| {
-        let event = &entry.record.event;
-        let arrow = event.toward().map_or(3, |_| ARROW_WIDTH);
-        event.to_string().chars().count() + arrow
-    });
-    let widest = names.chain(events).max().unwrap_or(0);
-    widest.clamp(*LANE_WIDTH.start(), *LANE_WIDTH.end())
-}
-
-fn end_line(text: &mut String) {
-    text.truncate(text.trim_end().len());
-    text.push('\n');
-}
-
-/// Milliseconds since the beginning.
-pub(crate) fn offset(us: i64) -> String {
-    let ms = us.max(0) / 1_000;
-    format!("+{}.{:03}", ms / 1_000, ms % 1_000)
-}
-
-/// One row: the event in its lane, and a line to the member that it is about.
-fn row(story: &Story, place: usize, entry: &Entry, signs: &Signs, width: usize) -> Vec<char> {
-    let mut row = vec![' '; story.lanes.len() * width];
-    for lane in 0..story.lanes.len() {
-        row[lane * width] = match story.is_silent(lane, place) {
-            true => signs.silent,
-            false => signs.alive,
-        };
-    }
-    let event = &entry.record.event;
-    let own = entry.lane * width;
-    let is_election = matches!(
-        event,
-        Event::Role {
-            to: Role::Leader,
-            ..
-        }
-    );
-    row[own] = if is_election {
-        signs.leader
-    } else {
-        signs.event
+    let course = story.course();
+    let mut diagram = Diagram {
+        story,
+        course: &course,
+        signs: if ascii { &ASCII } else { &UNICODE },
+        text: String::new(),
     };
-    let other = event.toward().and_then(|name| {
-        let mut lanes = story.lanes.iter();
-        lanes.position(|lane| lane.node == name)
-    });
-    let mut words = printable(&event.to_string());
-    // A text that does not fit between the two lanes names the other member instead.
-    let fits = |other: &usize| words.chars().count() + ARROW_WIDTH <= own.abs_diff(*other);
-    let to = other.map(|lane| lane * width).filter(fits);
-    if let (None, Some(name)) = (to, event.toward()) {
-        words = format!("to {}: {words}", printable(name));
+    diagram.paragraph(&story.headline());
+    if course.to_us > course.from_us {
+        diagram.paragraph(&period(&course));
     }
-    match to {
-        Some(other) if other < own => {
-            let between = &mut row[other + 1..own - 1];
-            between.fill(signs.line);
-            between[1] = signs.to_left;
-            between[0] = ' ';
-            put(&mut row, other + 4, own - 3, &format!(" {words} "));
-        }
-        Some(other) if other > own => {
-            let between = &mut row[own + 2..other];
-            between.fill(signs.line);
-            between[other - own - 4] = signs.to_right;
-            between[other - own - 3] = ' ';
-            put(&mut row, own + 4, other - 3, &format!(" {words} "));
-        }
-        Some(_) | None => {
-            // The text may cross the lanes to the right: it is more important than they are.
-            let end = own + 2 + words.chars().count() + 1;
-            row.resize(row.len().max(end), ' ');
-            put(&mut row, own + 2, end, &format!("{words} "));
-        }
+    diagram.heading();
+    for (at_us, row) in rows(story, &course) {
+        diagram.row(at_us, row);
     }
-    row
+    diagram.legend();
+    for note in &story.notes {
+        diagram.paragraph(&format!("note: {note}"));
+    }
+    diagram.text
 }
 
-fn put(row: &mut [char], from: usize, to: usize, words: &str) {
-    for (place, letter) in row[from..to].iter_mut().zip(words.chars()) {
-        *place = letter;
+impl Diagram<'_> {
+    fn line(&mut self, line: &str) {
+        let _ = writeln!(self.text, "{}", line.trim_end());
     }
-}
 
-/// Names are chosen by people, so control characters never reach the terminal.
-pub(crate) fn printable(text: &str) -> String {
-    let escaped = text.chars().map(|letter| match letter.is_control() {
-        true => letter.escape_default().to_string(),
-        false => letter.to_string(),
-    });
-    escaped.collect()
-}
+    fn paragraph(&mut self, text: &str) {
+        for line in wrap(text, |line| line.chars().count() <= WIDTH) {
+            self.line(&line);
+        }
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::parse::NodeRecords;
-    use crate::sample::{node, role};
+    /// The names above their lanes. One that is wider than a lane ends its line.
+    fn heading(&mut self) {
+        self.line("");
+        let mut line = format!("{:TIME_WIDTH$}", "time");
+        for (place, lane) in self.story.lanes.iter().enumerate() {
+            let name = printable(&lane.node);
+            let _ = write!(line, "{name:LANE_WIDTH$}");
+            if name.chars().count() >= LANE_WIDTH {
+                self.line(&line);
+                let passed = format!("{:LANE_WIDTH$}", self.signs.alive).repeat(place + 1);
+                line = format!("{:TIME_WIDTH$}{passed}", "");
+            }
+        }
+        self.line(&line);
+    }
 
-    fn story() -> Story {
-        let timeout = role("follower", "pre_candidate", 1, "election_timeout");
-        let elected = role("candidate", "leader", 2, "election_won");
-        let n1 = [(1_000, r#""appended","first":4,"last":9,"term":1"#)];
-        let n2 = [
-            (301_000, r#""link_down","peer":"n1""#),
-            (412_000, &timeout),
-            (413_000, r#""votes_asked","term":2"#),
-            (415_000, &elected),
+    /// Explains the signs that the diagram has.
+    fn legend(&mut self) {
+        let (signs, course) = (self.signs, self.course);
+        let lacks_records = (0..self.story.lanes.len()).any(|it| self.story.lacks_records(it));
+        let all = [
+            (!course.reigns.is_empty(), signs.leads, "leads"),
+            (!course.outages.is_empty(), signs.outage, "no leader"),
+            (!course.marks.is_empty(), signs.trouble, "trouble begins"),
+            (!course.marks.is_empty(), signs.away, "down or cut off"),
+            (lacks_records, signs.unknown, "no records"),
         ];
-        let n3 = [(414_000, r#""vote_granted","term":2,"to":"n2""#)];
-        Story::merge(vec![node("n1", &n1), node("n2", &n2), node("n3", &n3)])
+        let present = all.iter().filter(|(is_present, ..)| *is_present);
+        let explained = present.map(|(_, sign, words)| format!("{sign} {words}   "));
+        self.line(&format!("\n{}", explained.collect::<String>()));
     }
 
-    #[test]
-    fn diagram_shows_the_death_of_a_leader() {
-        let drawn = draw_text(&story(), true);
-        let expected = "\
-time        n1                          n2                          n3
-+0.000      # append 4..9               |                           |
-+0.300      :                           # lost the link to n1       |
-+0.411      :                           # election timeout, term 1  |
-+0.412      :                           # asks for votes, term 2    |
-+0.413      :                           | <- vote for n2, term 2 -- #
-+0.414      :                           * leader, term 2: elected   |
-";
-        assert_eq!(drawn, expected);
-        assert!(!draw_text(&story(), false).is_ascii());
+    fn row(&mut self, at_us: i64, row: Row<'_>) {
+        let mut lanes = self.lanes(at_us);
+        let mut time = precise_clock(at_us);
+        let name = |lane: usize| &self.story.lanes[lane].node;
+        let words = match row {
+            Row::Event(entry) => {
+                self.put_event(&mut lanes, entry);
+                format!("{}: {}", name(entry.lane), entry.record.event)
+            }
+            Row::Trouble(mark) => {
+                lanes[mark.lane * LANE_WIDTH] = self.signs.trouble;
+                let trouble = trouble_words(mark.trouble).to_uppercase();
+                let length = mark_length(mark, self.course).unwrap_or_default();
+                format!("{}: {trouble} {length}", name(mark.lane))
+            }
+            Row::Outage(outage) => outage_words(outage).replace("no leader", "NO LEADER"),
+            Row::Lull(us) => {
+                time.clear();
+                format!("... {} ...", length(us))
+            }
+        };
+        let room = WIDTH.saturating_sub(TIME_WIDTH + lanes.len());
+        let room = room.max(WORDS_WIDTH_MIN);
+        let outage = self.outage_sign(at_us);
+        for words in wrap(&words, |line| line.chars().count() <= room) {
+            let drawn: String = lanes.iter().collect();
+            self.line(&format!("{time:12} {outage} {drawn}{words}"));
+            time.clear();
+            lanes = self.lanes(at_us);
+        }
     }
 
-    #[test]
-    fn names_cannot_break_the_terminal() {
-        let node = NodeRecords::missing("n1\u{1b}[2J", "it\nhangs");
-        let drawn = draw_text(&Story::merge(vec![node]), true);
-        assert!(drawn.contains("n1\\u{1b}[2J"), "{drawn}");
-        assert_eq!(drawn.lines().count(), 2);
+    fn outage_sign(&self, at_us: i64) -> char {
+        let mut outages = self.course.outages.iter();
+        match outages.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
+            true => self.signs.outage,
+            false => ' ',
+        }
+    }
+
+    /// What lasts to the end of the story includes its last instant.
+    fn covers(&self, from_us: i64, to_us: i64, at_us: i64) -> bool {
+        from_us <= at_us && (at_us < to_us || to_us == self.course.to_us)
+    }
+
+    /// The columns of all lanes, each with the state of its node.
+    fn lanes(&self, at_us: i64) -> Vec<char> {
+        let mut lanes = vec![' '; self.story.lanes.len() * LANE_WIDTH];
+        for (lane, columns) in lanes.chunks_mut(LANE_WIDTH).enumerate() {
+            columns[0] = self.state(lane, at_us);
+        }
+        lanes
+    }
+
+    fn state(&self, lane: usize, at_us: i64) -> char {
+        let mut reigns = self.course.reigns.iter().filter(|it| it.lane == lane);
+        let marks = self.course.marks.iter();
+        let mut absences = marks.filter(|it| it.lane == lane && it.trouble != Trouble::SlowDisk);
+        if reigns.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
+            self.signs.leads
+        } else if absences.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
+            self.signs.away
+        } else if self.story.lacks_records(lane) {
+            self.signs.unknown
+        } else {
+            self.signs.alive
+        }
+    }
+
+    /// Marks the lane of an event, and draws an arrow to its receiver.
+    fn put_event(&self, lanes: &mut [char], entry: &Entry) {
+        let own = entry.lane * LANE_WIDTH;
+        let event = &entry.record.event;
+        lanes[own] = match matches!(event, Event::Role { to, .. } if *to == Role::Leader) {
+            true => self.signs.elected,
+            false => self.signs.event,
+        };
+        match self.story.receiver(entry).map(|lane| lane * LANE_WIDTH) {
+            Some(other) if other < own => {
+                lanes[other + 1..own].fill(self.signs.line);
+                lanes[other + 1] = self.signs.to_left;
+            }
+            Some(other) => {
+                lanes[own + 1..other].fill(self.signs.line);
+                lanes[other - 1] = self.signs.to_right;
+            }
+            None => {}
+        }
     }
 }

@@ -1,8 +1,8 @@
-//! No command destroys a private key, or a link to a file.
+//! No command destroys a private key, a backup, or a link to a file.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use kvd::durable_file;
 use kvd_tests::Cluster;
@@ -90,4 +90,54 @@ fn output_overwrites_no_key_and_no_link() {
     symlink("first", &link).expect("a new link");
     cluster.kvctl_line("snapshot save latest --force").ok();
     assert!(link.is_symlink());
+}
+
+/// All files in and below a directory.
+fn files_in(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).expect("a directory of the test");
+    let paths = entries.map(|entry| entry.expect("it can be listed").path());
+    let files = paths.flat_map(|path| match path.is_dir() {
+        true => files_in(&path),
+        false => vec![path],
+    });
+    files.collect()
+}
+
+#[test]
+fn drawing_replaces_a_drawing_but_no_file_of_kvd() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("snapshot save backup").ok();
+    cluster.kvctl_line("cert issue app").ok();
+    cluster.nodes[0].stop();
+    let data = cluster.nodes[0].data_dir().to_owned();
+    let draw = |option: &str, file: &Path| {
+        let (data, file) = (data.to_string_lossy(), file.to_string_lossy());
+        cluster.kvctl(&[
+            "timeline",
+            "--timeout",
+            "100ms",
+            "--data-dir",
+            &data,
+            option,
+            &file,
+        ])
+    };
+    let mut files = files_in(data.parent().expect("the directory of the node"));
+    files.retain(|file| file.metadata().is_ok_and(|it| it.is_file() && it.len() > 0));
+    files.extend(["backup", "app.pem"].map(|name| cluster.home().join(name)));
+    let options = ["--svg", "--html", "--mermaid"];
+    for (file, option) in files.iter().rev().zip(options.into_iter().cycle()) {
+        let before = fs::read(file).expect("it exists");
+        let ran = draw(option, file);
+        assert!(
+            ran.code != 0 && ran.stderr.contains("never overwrit"),
+            "{file:?}: {ran:?}"
+        );
+        assert!(fs::read(file).expect("it exists") == before, "{file:?}");
+    }
+    let drawing = cluster.home().join("drawing");
+    for option in options {
+        draw(option, &drawing).expect_code(0);
+    }
+    assert!(read(&drawing).starts_with("sequenceDiagram"));
 }

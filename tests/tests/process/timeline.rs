@@ -21,8 +21,8 @@ fn check_diagram(diagram: &str, old: &str, new: &str) {
     let timeout = lines.iter().rposition(|it| it.contains("election timeout"));
     let timeout = timeout.expect("an election timeout");
     let vote = find(&lines, timeout, &[&format!(" vote for {new}, term")]);
-    let elected = find(&lines, vote, &["* leader, term"]);
-    let commit = find(&lines, elected, &["# commit"]);
+    let elected = find(&lines, vote, &[" * ", "leader, term"]);
+    let commit = find(&lines, elected, &[": commit"]);
     let column = lines
         .iter()
         .find_map(|line| line.starts_with("time").then(|| line.find(old)))
@@ -33,6 +33,8 @@ fn check_diagram(diagram: &str, old: &str, new: &str) {
         let is_silent = line[column..].starts_with([':', '-']);
         assert!(is_silent, "{old} is silent:\n{diagram}");
     }
+    find(&lines[..timeout], 0, &[" ! ", "NO LEADER for "]);
+    assert!(lines.iter().all(|line| line.len() <= 80), "{diagram}");
 }
 
 #[test]

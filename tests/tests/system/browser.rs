@@ -1,17 +1,12 @@
-//! Opens a page of another origin and the page of a timeline in headless Chromium.
+//! Opens a page of another origin in headless Chromium.
 
-use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
 use kvd_tests::Cluster;
-use kvd_timeline::{NodeRecords, Story, draw_html};
 use test_tier::{need_programs, skip};
 
 use crate::chromium::open_page;
-
-/// A name that becomes an element if it is not treated as text.
-const HOSTILE: &str = "<img src=x onerror=\"document.title='broken'\">";
 
 #[test]
 fn page_of_another_origin_runs_no_value_and_learns_no_key() {
@@ -56,33 +51,4 @@ fn serve(page: String) -> String {
         }
     });
     format!("http://{address}/")
-}
-
-#[test]
-fn timeline_works_in_a_browser_and_names_stay_text() {
-    if let Err(missing) = need_programs(&["chromium"]) {
-        return skip(&missing);
-    }
-    let name = serde_json::to_string(HOSTILE).expect("text");
-    let line = |n: u64, event: &str| {
-        format!("{{\"n\":{n},\"t\":{n},\"node\":\"n2\",\"boot\":1,\"event\":{event}}}\n")
-    };
-    let lines = [
-        line(1, &format!("\"vote_granted\",\"term\":2,\"to\":{name}")),
-        line(2, "\"stopping\""),
-    ];
-    let nodes = vec![
-        NodeRecords::missing(HOSTILE, "it is down"),
-        NodeRecords::parse("n2", lines.concat().as_bytes()),
-    ];
-    let dir = tempfile::tempdir().expect("a directory for a test");
-    let file = dir.path().join("timeline.html");
-    fs::write(&file, draw_html(&Story::merge(nodes))).expect("our directory");
-
-    // The part after the number sign is a filter.
-    let page = open_page(&format!("file://{}#vote%20for", file.display()));
-    assert!(page.contains("<title>kvd timeline</title>"), "{page}");
-    let row = |class: &str| page.contains(&format!("<tr class=\"{class}\">"));
-    let hidden = |class: &str| page.contains(&format!("<tr class=\"{class}\" hidden=\"\">"));
-    assert!(row("election") && hidden("node"), "{page}");
 }

@@ -26,6 +26,7 @@ mod restart_loop;
 mod site;
 mod stress;
 mod tab;
+mod timeline;
 mod unit;
 mod upgrade;
 mod year;
