@@ -7,6 +7,7 @@ mod cli;
 mod command;
 mod complete;
 mod connect;
+mod duration;
 mod exit;
 mod fault;
 mod job;

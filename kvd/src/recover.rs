@@ -30,6 +30,7 @@ use std::path::Path;
 
 use kvd_api::limits::StoreLimits;
 use kvd_api::protocol::MemberAddress;
+use kvd_api::wording::counted;
 use kvd_store::store::Store;
 use raft_core::{
     Configuration, Entry, EntryId, EntryKind, LogIndex, SnapshotMeta, Term, UnknownEntryKind,
@@ -148,11 +149,15 @@ impl fmt::Display for Findings {
             write!(f, ", snapshot {id} may be of another log")?;
         }
         if self.covered > 0 {
-            write!(f, ", {} damaged entries covered by it", self.covered)?;
+            write!(
+                f,
+                ", {} covered by it",
+                counted(self.covered, "damaged entry")
+            )?;
         }
         if !self.faulty.is_empty() {
-            let count = self.faulty.len();
-            write!(f, ", {count} damaged entries to be repaired from peers")?;
+            let damaged = counted(self.faulty.len(), "damaged entry");
+            write!(f, ", {damaged} to be repaired from peers")?;
         }
         Ok(())
     }

@@ -220,7 +220,7 @@ pub enum Rejected {
     #[error("malformed repair message")]
     MalformedRepair,
     /// This node repairs its log, and cannot do that before it has finished.
-    #[error("{count} entries are being repaired")]
+    #[error("{count} {} being repaired", if *.count == 1 { "entry is" } else { "entries are" })]
     Repairing {
         /// How many.
         count: u64,

@@ -49,7 +49,7 @@ pub enum PrintError {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// Something is damaged. Everything was printed.
-    #[error("{entries} damaged entries, {copies} damaged copies and indexes")]
+    #[error("damaged entries: {entries}, damaged copies and indexes: {copies}")]
     Damaged {
         /// Damaged entries.
         entries: usize,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
+use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError};
 use kvd_client::text::size::format_bytes;
 use serde_json::json;
@@ -11,6 +12,7 @@ use serde_json::json;
 use super::{Answer, name_cluster};
 use crate::cli::CompactArgs;
 use crate::connect::Session;
+use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
 
@@ -79,7 +81,7 @@ async fn plan_compaction(
     }
     let count = revision.saturating_sub(oldest);
     let dropped = Sentence {
-        text: format!("{count} revisions before {revision}"),
+        text: format!("{} before {revision}", counted(count, "revision")),
         facts: json!({ "oldest": revision, "dropped": count }),
     };
     let is_empty = revision == newest && oldest > newest;
@@ -103,7 +105,7 @@ fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (Option<HistoryCha
     let dropped = Sentence {
         text: format!(
             "revisions older than {} or beyond {size}",
-            humantime::format_duration(age)
+            format_duration(age)
         ),
         facts: json!({ "max_age_ms": limits.max_age_ms, "max_bytes": limits.max_bytes }),
     };

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use kvd_api::wording::counted;
 use kvd_client::durable_file;
 use serde_json::json;
 
@@ -47,8 +48,9 @@ pub(super) async fn run(
         .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))?;
     let events = story.shown().count();
     let text = format!(
-        "wrote {}: the status of all nodes and {events} events, but no keys, values or certificates",
-        file.display()
+        "wrote {}: the status of all nodes and {}, but no keys, values or certificates",
+        file.display(),
+        counted(events, "event")
     );
     let facts = json!({ "ok": true, "file": file, "events": events });
     Ok(Answer::confirmed(Sentence { text, facts }, printer))

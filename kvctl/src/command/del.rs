@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd_api::protocol::Consistency;
 use kvd_api::transaction::{Condition, Step, Transaction};
+use kvd_api::wording::counted;
 use kvd_client::client::Client;
 use serde_json::json;
 
@@ -32,7 +33,7 @@ pub(super) async fn run(
         if args.prefix {
             let count = count(&client, &ranges).await?;
             let cluster = client.connect().await?.cluster_name;
-            let question = format!("Remove {} from cluster {cluster}?", keys_of(count));
+            let question = format!("Remove {} from cluster {cluster}?", counted(count, "key"));
             confirm(&question, global)?;
         }
         remove(&client, &ranges, args.prefix, args.fence, session).await
@@ -53,13 +54,6 @@ fn ranges(mut keys: Vec<Bytes>, by_prefix: bool) -> Vec<KeyRange> {
     keys.into_iter().map(range).collect()
 }
 
-fn keys_of(count: u64) -> String {
-    match count {
-        1 => "1 key".to_owned(),
-        count => format!("{count} keys"),
-    }
-}
-
 async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, Fault> {
     let mut count = 0;
     for range in ranges {
@@ -75,7 +69,10 @@ async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, Fault> {
 
 async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Result<Answer, Fault> {
     let count = count(client, ranges).await?;
-    let what = format!("would remove {}; nothing was removed", keys_of(count));
+    let what = format!(
+        "would remove {}; nothing was removed",
+        counted(count, "key")
+    );
     let cluster = name_cluster(client, &session.printer, &what).await?;
     Ok(Answer::done(Sentence {
         text: count.to_string(),
@@ -92,7 +89,7 @@ async fn remove(
 ) -> Result<Answer, Fault> {
     let what = match (by_prefix, ranges.len()) {
         (true, _) => "removing all keys with this prefix".to_owned(),
-        (false, count) => format!("removing {}", keys_of(count as u64)),
+        (false, count) => format!("removing {}", counted(count as u64, "key")),
     };
     let cluster = name_cluster(client, &session.printer, &what).await?;
     let (mut count, mut revision) = (0, 0);
@@ -100,7 +97,7 @@ async fn remove(
         let result = client.write(removal(ranges, fence)).await?;
         if let Some(fence) = fence.filter(|_| !result.succeeded) {
             return Err(Fault::no(format!("the lock {fence} is not held any more"))
-                .with_known(format!("{} removed", keys_of(count))));
+                .with_known(format!("{} removed", counted(count, "key"))));
         }
         revision = result.revision;
         count += result.results.iter().map(removed).sum::<u64>();

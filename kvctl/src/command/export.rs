@@ -5,6 +5,7 @@ mod leased;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
+use kvd_api::wording::counted;
 use kvd_client::client::Client;
 use serde_json::json;
 
@@ -45,7 +46,9 @@ pub(super) async fn run(args: ExportArgs, session: &Session) -> Result<Answer, F
     client.close().await;
     let count = exported?;
     if io::stderr().is_terminal() && !io::stdout().is_terminal() {
-        session.printer.note(format_args!("exported {count} keys"));
+        session
+            .printer
+            .note(format_args!("exported {}", counted(count, "key")));
     }
     Ok(Answer::printed())
 }

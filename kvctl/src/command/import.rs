@@ -17,9 +17,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use indicatif::{HumanBytes, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use kvd_api::command::{CmpOp, Command, Compare, Op, Test, Txn};
 use kvd_api::protocol::Refusal;
+use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError, ClientOptions, PendingWrite};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -30,6 +31,7 @@ use self::report::FileReport;
 use super::Answer;
 use crate::cli::{ImportArgs, ImportFormat};
 use crate::connect::Session;
+use crate::duration::format_elapsed;
 use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::json::bytes_value;
 use crate::output::{Printer, Sentence, View, record};
@@ -434,7 +436,7 @@ impl<'a> Import<'a> {
         self.bytes_written += sent.bytes as u64;
         self.progress.maybe_store(self.keys_written);
         self.bar.inc(sent.file_bytes as u64);
-        self.bar.set_message(format!("{} keys", self.keys_written));
+        self.bar.set_message(counted(self.keys_written, "key"));
         Ok(())
     }
 
@@ -460,10 +462,10 @@ impl<'a> Import<'a> {
         let per_second = self.keys_written as f64 / elapsed.as_secs_f64().max(0.001);
         Sentence {
             text: format!(
-                "imported {} keys, {} in {} ({per_second:.0}/s)\n{}",
-                self.keys_written,
+                "imported {}, {} in {} ({per_second:.0}/s)\n{}",
+                counted(self.keys_written, "key"),
                 HumanBytes(self.bytes_written),
-                HumanDuration(elapsed),
+                format_elapsed(elapsed),
                 report.understood(),
             ),
             facts: json!({
@@ -518,8 +520,8 @@ impl View for Preview {
         if report.keys > report.first.len() as u64 {
             text.extend_from_slice(b"...\n");
         }
-        let (keys, understood) = (report.keys, report.understood());
-        text.extend(format!("{keys} keys would be written; {understood}\n").into_bytes());
+        let (keys, understood) = (counted(report.keys, "key"), report.understood());
+        text.extend(format!("{keys} would be written; {understood}\n").into_bytes());
         text
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kvd_api::lease::LeaseInfo;
 use kvd_api::protocol::Refusal;
+use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -12,6 +13,7 @@ use super::status::table;
 use super::{Answer, name_cluster};
 use crate::cli::LeaseVerb;
 use crate::connect::Session;
+use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Sentence, View, record};
 use crate::signals::Signals;
@@ -53,7 +55,7 @@ async fn grant(client: &Client, ttl: Duration) -> Result<Answer, Fault> {
 
 async fn keep_once(client: &Client, id: u64, session: &Session) -> Result<Answer, Fault> {
     let ttl = client.keep_lease(id).await?;
-    let text = format!("lease {id} lasts {} more", humantime::format_duration(ttl));
+    let text = format!("lease {id} lasts {} more", format_duration(ttl));
     let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     let facts = json!({ "id": id, "ttl_ms": ttl_ms });
     Ok(Answer::confirmed(
@@ -94,7 +96,7 @@ async fn revoke(client: &Client, id: u64, session: &Session) -> Result<Answer, F
     name_cluster(client, &session.printer, &format!("revoking lease {id}")).await?;
     let keys = client.revoke_lease(id).await?;
     let sentence = Sentence {
-        text: format!("lease {id} ended, {keys} keys deleted"),
+        text: format!("lease {id} ended, {} deleted", counted(keys, "key")),
         facts: json!({ "id": id, "deleted": keys }),
     };
     Ok(Answer::confirmed(sentence, &session.printer))
@@ -103,7 +105,10 @@ async fn revoke(client: &Client, id: u64, session: &Session) -> Result<Answer, F
 async fn preview_revoke(client: &Client, id: u64) -> Result<Answer, Fault> {
     let keys = find(client, id).await?.keys;
     Ok(Answer::done(Sentence {
-        text: format!("lease {id} would end, {keys} keys would be deleted"),
+        text: format!(
+            "lease {id} would end, {} would be deleted",
+            counted(keys, "key")
+        ),
         facts: json!({ "id": id, "deleted": keys, "dry_run": true }),
     }))
 }
@@ -137,8 +142,8 @@ struct Leases(Vec<LeaseInfo>);
 impl View for Leases {
     fn human(&self) -> Vec<u8> {
         let row = |lease: &LeaseInfo| {
-            let [ttl, left] = [lease.ttl_ms, lease.left_ms]
-                .map(|ms| humantime::format_duration(Duration::from_millis(ms)).to_string());
+            let [ttl, left] =
+                [lease.ttl_ms, lease.left_ms].map(|ms| format_duration(Duration::from_millis(ms)));
             vec![lease.id.to_string(), ttl, left, lease.keys.to_string()]
         };
         let rows: Vec<_> = self.0.iter().map(row).collect();

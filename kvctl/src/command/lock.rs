@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::{Answer, argument, shown};
 use crate::cli::{ElectArgs, LockArgs};
 use crate::connect::Session;
+use crate::duration::format_duration;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::job::{Job, Unstoppable, tied};
@@ -49,7 +50,7 @@ fn grace(args: &LockArgs) -> Result<Duration, Fault> {
     let most = ttl * 2 / 5;
     match args.grace {
         Some(grace) if grace > most => {
-            let most = humantime::format_duration(most);
+            let most = format_duration(most);
             Err(
                 Fault::usage(format!("--grace is more than {most}, two fifths of --ttl"))
                     .with_help("raise --ttl: the command must have ended before the lock does"),
@@ -167,7 +168,7 @@ async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault 
         Ok(Err(ClientError::Unknown { .. })) | Err(_) => return no_answer(args),
         Ok(Err(error)) => return error.into(),
     };
-    let waited = humantime::format_duration(session.options.timeout);
+    let waited = format_duration(session.options.timeout);
     let (when, help) = match args.no_wait {
         true => (String::new(), "without --no-wait, kvctl waits for it"),
         false => (format!(" within {waited}"), "wait longer with --timeout"),

@@ -12,6 +12,7 @@ use super::Answer;
 use super::nodes::{check_answered, chosen, fault_of};
 use crate::cli::{Global, NodeVerb};
 use crate::connect::Session;
+use crate::duration::format_duration;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};
@@ -24,7 +25,7 @@ pub(super) async fn run(
     match verb {
         NodeVerb::Reload { nodes } => tell(&nodes, NodeOrder::Reload, "reloaded", session).await,
         NodeVerb::LogLevel { level, nodes, time } => {
-            let until = time.map(|time| format!(" for {}", humantime::format_duration(time)));
+            let until = time.map(|time| format!(" for {}", format_duration(time)));
             let done = format!("logs {level}{}", until.unwrap_or_default());
             let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             let order = NodeOrder::LogLevel {

@@ -1,6 +1,7 @@
 //! `kvctl scrub`: lets nodes verify their logs, and reports damaged entries.
 
 use kvd_api::protocol::ScrubReport;
+use kvd_api::wording::counted;
 use serde_json::{Value, json};
 
 use super::Answer;
@@ -62,7 +63,11 @@ impl Node {
         match &self.found {
             Err(why) => why.clone(),
             Ok(report) => {
-                let read = format!("{} entries, {} bytes read", report.entries, report.bytes);
+                let read = format!(
+                    "{}, {} bytes read",
+                    counted(report.entries, "entry"),
+                    report.bytes
+                );
                 match (report.damaged, report.first_damaged) {
                     (0, _) => read,
                     (damaged, None) => format!("{read}, {damaged} damaged"),

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use kvd_api::protocol::Refusal;
+use kvd_api::wording::counted;
 use kvd_client::backup::{self, BackupError, BackupSummary, Progress, SaveError};
 use kvd_client::client::ClientError;
 use serde_json::{Value, json};
@@ -135,9 +136,9 @@ impl View for Saved {
         let BackupSummary {
             snapshot, bytes, ..
         } = &self.summary;
-        let (keys, revision) = (snapshot.keys, snapshot.header.revision);
+        let (keys, revision) = (counted(snapshot.keys, "key"), snapshot.header.revision);
         let file = self.file.display();
-        format!("Saved {keys} keys at revision {revision} in {file}, {bytes} bytes\n").into_bytes()
+        format!("Saved {keys} at revision {revision} in {file}, {bytes} bytes\n").into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {

@@ -9,6 +9,7 @@
 //! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses, rights.
 //! - [`limits`]: the largest commands, answers and sessions.
 //! - [`lock`]: which keys take part in a lock, and which of them holds it.
+//! - [`wording`]: numbers in sentences for users.
 //!
 //! This package is pure code without files, sockets or clocks. Decoders never panic, and the memory
 //! that they allocate is bounded by the size of their input.
@@ -31,6 +32,7 @@ pub mod names;
 pub mod protocol;
 pub mod status;
 pub mod transaction;
+pub mod wording;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod golden;

@@ -22,6 +22,7 @@ use crate::lease::LeaseInfo;
 use crate::limits::LimitError;
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
+use crate::wording::counted;
 use crate::{DecodeError, codec};
 
 #[cfg(test)]
@@ -463,11 +464,9 @@ impl Quorum {
 /// A sentence for users.
 impl fmt::Display for Quorum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} voters", self.voters)?;
-        match self.learners {
-            0 => {}
-            1 => f.write_str(" and 1 learner")?,
-            count => write!(f, " and {count} learners")?,
+        f.write_str(&counted(self.voters, "voter"))?;
+        if self.learners > 0 {
+            write!(f, " and {}", counted(self.learners, "learner"))?;
         }
         if self.reachable < self.voters {
             write!(f, ", {} of them available", self.reachable)?;
@@ -805,8 +804,9 @@ pub enum Refusal {
     },
     /// After the change, too few voters would be reachable.
     #[error(
-        "the change would lose the quorum: {reachable} of the {quorum} voters needed afterwards \
-         can take a write: {detail}"
+        "the change would lose the quorum: {reachable} of the {} needed afterwards \
+         can take a write: {detail}",
+        counted(.quorum, "voter")
     )]
     QuorumAtRisk {
         /// Voters of the new configuration that can take a write.

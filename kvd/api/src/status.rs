@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bounded::vec_at_most;
 use crate::protocol::MEMBERS_CEILING;
+use crate::wording::counted;
 
 /// The role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -109,7 +110,8 @@ impl fmt::Display for RepairProgress {
             first,
             waiting_for,
         } = self;
-        write!(f, "{damaged} damaged entries, the oldest {first}, ")?;
+        let damaged = counted(damaged, "damaged entry");
+        write!(f, "{damaged}, the oldest {first}, ")?;
         if waiting_for.is_empty() {
             f.write_str("waiting for a leader or a snapshot")
         } else {

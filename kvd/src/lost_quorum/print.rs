@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
+use kvd_api::wording::counted;
 use raft_core::{EntryId, NodeId};
 use serde_json::{Value, json};
 
@@ -188,12 +189,12 @@ impl Plan {
         text.push_str(members);
         let newest = self.newest();
         let dir = newest.dir.display();
-        let (lost, voters) = (self.lost.len(), self.voters.len());
+        let (lost, voters) = (self.lost.len(), counted(self.voters.len(), "voter"));
         let _ = writeln!(text, "plan");
         line(&mut text, "newest", &format!("{dir} ({})", newest.name));
         let lost = match self.lost_names().join(", ") {
-            names if names.is_empty() => format!("none of {voters} voters"),
-            names => format!("{names}: {lost} of {voters} voters"),
+            names if names.is_empty() => format!("none of {voters}"),
+            names => format!("{names}: {lost} of {voters}"),
         };
         line(&mut text, "lost", &lost);
         line(&mut text, "worst loss", &self.loss.in_time());

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::limits::StoreLimits;
+use kvd_api::wording::counted;
 use kvd_client::backup::{BackupError, BackupHeader, Front};
 use kvd_client::bootstrap::{self, BootstrapError, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
@@ -56,7 +57,7 @@ pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
         let _ = writeln!(text, "  {what:26} {meaning}");
     };
     line(
-        &format!("{keys} keys"),
+        &counted(keys, "key"),
         &format!(
             "at revision {revision}; the next write is revision {}",
             first_revision + 1

@@ -131,6 +131,7 @@ impl fmt::Display for VoteRefusal {
             VoteRefusal::LogBehind { candidate, own } => {
                 write!(f, "its log ends at {candidate}, ours at {own}")
             }
+            VoteRefusal::Repairing { count: 1 } => f.write_str("repairing 1 entry"),
             VoteRefusal::Repairing { count } => write!(f, "repairing {count} entries"),
             VoteRefusal::PreferredSelf { candidate, own } => {
                 write!(f, "its priority is {candidate}, ours {own}")

@@ -54,6 +54,7 @@ impl fmt::Display for Event {
             Event::DamagedTailDropped { from, last } => {
                 write!(f, "gives up {from}..={last}, which nobody else ever had")
             }
+            Event::PeerRepairing { peer, count: 1 } => write!(f, "{peer} repairs 1 entry"),
             Event::PeerRepairing { peer, count } => write!(f, "{peer} repairs {count} entries"),
             Event::SnapshotAccepted { meta } => write!(f, "installs {meta}"),
             Event::AcknowledgementLost {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvd_api::command::{Command, Op, RangeQuery};
 use kvd_api::protocol::Consistency;
+use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError, ClientOptions};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -84,7 +85,9 @@ pub(super) async fn run(
     let names: Vec<&str> = members.iter().map(|it| &it.address.name[..]).collect();
     let failed = all.failed + all.unknown.len() as u64;
     let numbers = format!(
-        "{writes} writes and {reads} reads through {}, {failed} failed",
+        "{} and {} through {}, {failed} failed",
+        counted(writes, "write"),
+        counted(reads, "read"),
         names.join(", ")
     );
     let (pass, text) = match check(&all) {

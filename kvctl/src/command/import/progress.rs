@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use kvd_api::wording::counted;
 use kvd_client::durable_file;
 
 use super::report::FileReport;
@@ -61,8 +62,8 @@ impl Progress {
         self.skipped =
             read.map_err(|error| Fault::usage(format!("{}: {error}", file.display())))?;
         self.printer.note(format_args!(
-            "skipping {} keys that were written before",
-            self.skipped
+            "skipping {} written before",
+            counted(self.skipped, "key")
         ));
         Ok(())
     }

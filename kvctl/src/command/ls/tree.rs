@@ -1,6 +1,7 @@
 //! Draws keys as a tree whose folders end with a slash.
 
 use kvd_api::command::KeyValue;
+use kvd_api::wording::counted;
 use serde_json::{Value, json};
 
 use crate::escape::escape;
@@ -69,8 +70,7 @@ impl View for Tree {
             let indent = "  ".repeat(entry.depth);
             let name = escape(&entry.path[entry.parent..]);
             match entry.keys {
-                Some(1) => format!("{indent}{name}  1 key\n"),
-                Some(keys) => format!("{indent}{name}  {keys} keys\n"),
+                Some(keys) => format!("{indent}{name}  {}\n", counted(keys, "key")),
                 None => format!("{indent}{name}\n"),
             }
         };

@@ -1,0 +1,36 @@
+//! Numbers in sentences for users.
+
+use std::fmt::Display;
+
+/// A number with its noun: "1 key", "2 keys", "0 damaged entries". `noun` is the singular. Its
+/// plural must end with `s`, or with `ies` in place of a `y` that follows a consonant.
+#[must_use]
+pub fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    if count == "1" {
+        return format!("1 {noun}");
+    }
+    match noun.strip_suffix('y') {
+        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{count} {stem}ies"),
+        Some(_) | None => format!("{count} {noun}s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::RepairProgress;
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!(counted(1, "entry"), "1 entry");
+        assert_eq!(counted(0, "damaged entry"), "0 damaged entries");
+        assert_eq!(counted(11, "key"), "11 keys");
+        assert_eq!(counted(2, "voter"), "2 voters");
+        let repair = RepairProgress {
+            damaged: 1,
+            ..RepairProgress::default()
+        };
+        assert!(repair.to_string().starts_with("1 damaged entry, "));
+    }
+}
