@@ -5,6 +5,7 @@
 
 #[macro_use]
 mod output;
+mod banner;
 mod changes;
 mod cluster;
 mod commands;
@@ -13,25 +14,31 @@ mod context;
 mod faults;
 mod input;
 mod line;
+mod prompt;
+mod repairs;
 mod shell;
 mod story;
 mod terminal;
+mod text;
 mod watcher;
 
 use std::io::{BufReader, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, Receiver};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::mpsc;
+
+use kvd_client::text::escape::printable;
 
 use crate::cli::{DemoArgs, DevArgs};
 use crate::exit::{ExitCode, Failure};
 
-use self::cluster::Cluster;
+use self::cluster::{Cluster, Ports};
 use self::conditions::Format;
 use self::faults::Faults;
 use self::input::{Input, Signals};
+use self::prompt::Prompt;
 use self::shell::Shell;
 use self::terminal::Terminal;
+use self::text::{Text, Tone};
 
 pub use self::conditions::DemoConditions;
 pub use self::output::print_above;
@@ -49,57 +56,36 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
 /// # Errors
 /// As for [`run`]; or the drawing could not be written.
 pub fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Failure> {
-    let begun = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
     let delay = conditions.latency.unwrap_or_default();
     let network = Faults::of_network(delay, conditions.loss.unwrap_or(0.0));
-    let cluster = Cluster::start(home.path(), usize::from(args.nodes), network)?;
-    print_welcome(&cluster);
+    let cluster = Cluster::start(home.path(), usize::from(args.nodes), Ports::Free, network)?;
+    let is_typed = !args.no_shell && args.script.is_none() && std::io::stdin().is_terminal();
+    if !is_typed {
+        banner::print_addresses(&cluster);
+    }
     let mut shell = Shell::new(cluster, signals.interrupt())?;
     let slowed = shell.slow_disks(conditions.slow);
     let outcome = match slowed {
         Err(why) => Err(Failure::new(ExitCode::CannotStart, why)),
         Ok(()) if args.no_shell => output::check().map(|()| signals.wait()),
-        Ok(()) => run_shell(&mut shell, signals, args.script.as_deref()),
+        Ok(()) if is_typed => converse(&mut shell, signals),
+        Ok(()) => run_script(&mut shell, signals, args.script.as_deref()),
     };
     let drawing = conditions.timeline_out.as_deref();
-    let drawn = drawing.map_or(Ok(()), |file| draw(&shell, file, begun));
+    let drawn = drawing.map_or(Ok(()), |file| draw(&shell, file));
     end(shell, home, outcome.and(drawn))
 }
 
-/// Draws what the nodes did since `begun`, a time since 1970.
-fn draw(shell: &Shell, file: &Path, begun: Duration) -> Result<(), Failure> {
+/// Draws what the nodes did.
+fn draw(shell: &Shell, file: &Path) -> Result<(), Failure> {
     let format = Format::of(file).ok_or_else(|| Failure::new(ExitCode::Usage, "unknown format"))?;
-    let drawing = shell.draw(format, begun);
+    let drawing = shell.draw(format);
     let drawing = drawing.map_err(|why| Failure::new(ExitCode::StorageIo, why))?;
     std::fs::write(file, drawing).map_err(|error| Failure::storage(file, &error))?;
     say!("{} shows what the nodes did", file.display());
     Ok(())
-}
-
-/// Executes the lines of a script, of a pipe or of a person.
-fn run_shell(shell: &mut Shell, signals: Signals, script: Option<&Path>) -> Result<(), Failure> {
-    let (sender, inputs) = mpsc::channel();
-    signals.forward(sender.clone());
-    if let Some(path) = script.filter(|path| *path != Path::new("-")) {
-        let file = std::fs::File::open(path)
-            .map_err(|error| Failure::new(ExitCode::Usage, error).in_file(path))?;
-        input::read_lines(sender, || BufReader::new(file));
-        return run_script(shell, &inputs);
-    }
-    let is_typed = script.is_none() && std::io::stdin().is_terminal();
-    if is_typed && std::io::stdout().is_terminal() {
-        let terminal = Terminal::open(sender)?;
-        return converse(shell, &inputs, Some(&terminal));
-    }
-    input::read_lines(sender, || std::io::stdin().lock());
-    match is_typed {
-        true => converse(shell, &inputs, None),
-        false => run_script(shell, &inputs),
-    }
 }
 
 /// Runs `kvd dev`: one node, until a signal arrives.
@@ -109,8 +95,12 @@ fn run_shell(shell: &mut Shell, signals: Signals, script: Option<&Path>) -> Resu
 pub fn run_dev(args: &DevArgs) -> Result<(), Failure> {
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
-    let cluster = Cluster::start(home.path(), 1, Faults::default())?;
-    print_welcome(&cluster);
+    let ports = match home {
+        Home::Kept(_) => Ports::Free,
+        Home::Temporary(_) => Ports::Default,
+    };
+    let cluster = Cluster::start(home.path(), 1, ports, Faults::default())?;
+    banner::print_addresses(&cluster);
     let shell = Shell::new(cluster, signals.interrupt())?;
     let outcome = output::check().map(|()| signals.wait());
     end(shell, home, outcome)
@@ -168,44 +158,18 @@ fn on_disk_temporary_directory() -> PathBuf {
     }
 }
 
-fn print_welcome(cluster: &Cluster) {
-    let kvctl = kvctl_command();
-    say!(
-        "{} nodes are up; data in {}",
-        cluster.len(),
-        cluster.dir().display()
-    );
-    for node in cluster.nodes() {
-        say!(
-            "  {}  quic {}  http {}",
-            node.name,
-            node.address,
-            node.http_text()
-        );
+/// Executes the lines of a file or of standard input, until one fails.
+fn run_script(shell: &mut Shell, signals: Signals, script: Option<&Path>) -> Result<(), Failure> {
+    let (sender, inputs) = mpsc::channel();
+    signals.forward(sender.clone());
+    match script.filter(|path| *path != Path::new("-")) {
+        Some(path) => {
+            let file = std::fs::File::open(path)
+                .map_err(|error| Failure::new(ExitCode::Usage, error).in_file(path))?;
+            input::read_lines(sender, || BufReader::new(file));
+        }
+        None => input::read_lines(sender, || std::io::stdin().lock()),
     }
-    say!("In a second terminal:");
-    say!("  {kvctl} {} set color red", cluster.kvctl_flags());
-    say!("  {kvctl} {} get color", cluster.kvctl_flags());
-    if let Some(http) = cluster.nodes().iter().find_map(|node| node.http) {
-        say!("  curl -d value=blue http://{http}/set/color");
-        say!("  curl http://{http}/get/color");
-        say!("  curl http://{http}/status");
-    }
-}
-
-/// The client beside this program, or the command that runs it from a checkout.
-fn kvctl_command() -> String {
-    let beside = std::env::current_exe()
-        .ok()
-        .map(|own| own.with_file_name("kvctl"));
-    match beside {
-        Some(path) if path.is_file() => path.display().to_string(),
-        _ => "cargo run -q --release -p kvctl --".into(),
-    }
-}
-
-/// Executes lines until one fails.
-fn run_script(shell: &mut Shell, inputs: &Receiver<Input>) -> Result<(), Failure> {
     let failed = |what: String| Err(Failure::new(ExitCode::ScriptFailed, what));
     for (number, input) in inputs.iter().enumerate() {
         let line = match input {
@@ -218,7 +182,10 @@ fn run_script(shell: &mut Shell, inputs: &Receiver<Input>) -> Result<(), Failure
         match shell.execute(&line) {
             Ok(shell::Flow::Go) => {}
             Ok(shell::Flow::Quit) => return Ok(()),
-            Err(why) => return failed(format!("line {}: {}: {why}", number + 1, line.trim())),
+            Err(why) => {
+                let what = format!("line {}: {}: {why}", number + 1, line.trim());
+                return failed(printable(what.as_bytes()));
+            }
         }
         output::check()?;
     }
@@ -227,20 +194,25 @@ fn run_script(shell: &mut Shell, inputs: &Receiver<Input>) -> Result<(), Failure
 
 /// The shell for people: prints the error of a failed line, and continues. Without a line editor,
 /// because the output is no terminal, it prints the prompt itself.
-fn converse(
-    shell: &mut Shell,
-    inputs: &Receiver<Input>,
-    terminal: Option<&Terminal>,
-) -> Result<(), Failure> {
-    say!("Type help for the commands, quit to leave.");
-    shell.report_changes()?;
+fn converse(shell: &mut Shell, signals: Signals) -> Result<(), Failure> {
+    let (sender, inputs) = mpsc::channel();
+    signals.forward(sender.clone());
+    let prompt = Prompt::default();
+    let terminal = if std::io::stdout().is_terminal() {
+        Some(Terminal::open(sender, prompt.clone())?)
+    } else {
+        input::read_lines(sender, || std::io::stdin().lock());
+        None
+    };
+    shell.greet();
+    shell.report_changes(prompt.clone())?;
     loop {
-        let prompt = format!("{} ", shell.prompt());
+        prompt.set(shell.leading());
         output::check()?;
-        match terminal {
+        match &terminal {
             _ if shell.is_interrupted() => return Ok(()),
-            Some(terminal) => terminal.ask(prompt, shell.node_names()),
-            None => output::write(format_args!("{prompt}")),
+            Some(terminal) => terminal.ask(shell.node_names()),
+            None => output::write(&prompt.text(prompt.width(&shell.node_names()))),
         }
         let line = match inputs.recv() {
             Ok(Input::Line(line)) => {
@@ -256,7 +228,7 @@ fn converse(
         match shell.execute(&line) {
             Ok(shell::Flow::Go) => {}
             Ok(shell::Flow::Quit) => return Ok(()),
-            Err(why) => say!("error: {why}"),
+            Err(why) => output::line(&Text::new(Tone::Bad, "error: ").then(Tone::Plain, why)),
         }
     }
 }

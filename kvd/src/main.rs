@@ -11,7 +11,7 @@ mod wal;
 
 use std::io::{ErrorKind, Write as _};
 
-use kvd::cli::{ConfigVerb, RunArgs, Verb};
+use kvd::cli::{ConfigVerb, DemoArgs, RunArgs, Verb};
 use kvd::config::{Config, ConfigError, Loaded, Sources};
 use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use tracing::Level;
@@ -50,9 +50,15 @@ fn main() -> std::process::ExitCode {
 }
 
 /// The shell of a demo is easier to read without the log lines of its nodes. Small network buffers
-/// only matter under load.
+/// only matter under load. The shell reports a damaged log in its own words, and a node that
+/// was paused refuses the handshakes that its peers gave up meanwhile.
 fn default_filter(verb: &AnyVerb) -> &'static str {
     match verb {
+        AnyVerb::First(Verb::Demo(DemoArgs {
+            no_shell: false, ..
+        })) => {
+            "warn,raft_net::socket=error,kvd::node[{corruption}]=off,kvd::node::shell[{reason}]=error"
+        }
         AnyVerb::First(Verb::Demo(_) | Verb::Dev(_)) => "warn,raft_net::socket=error",
         AnyVerb::First(_) | AnyVerb::Later(_) => "info",
     }

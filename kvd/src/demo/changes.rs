@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use super::prompt::Leading;
+
 /// How long there must be no leader until that is worth a line. An election usually takes less.
 const LASTING: Duration = Duration::from_secs(2);
 
@@ -68,6 +70,16 @@ impl Changes {
         Some(match lost {
             Some(lost) => format!("{line} after {} ms", (now - lost).as_millis()),
             None => line,
+        })
+    }
+
+    /// The leader for the prompt: the last one, until it cannot lead or its loss is reported.
+    pub(super) fn leading(&self, nodes: &[Seen]) -> Option<Leading> {
+        let leader = self.leader.as_ref()?;
+        let is_lost = leader.is_reported || disabled(&leader.name, nodes).is_some();
+        (!is_lost).then(|| Leading {
+            name: leader.name.clone(),
+            term: leader.term,
         })
     }
 

@@ -3,12 +3,13 @@
 
 mod corrupt;
 mod files;
+mod ports;
 mod torn;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::{self, NewNode};
@@ -17,9 +18,11 @@ use raft_net::Credentials;
 
 pub(super) use self::corrupt::Damage;
 use self::files::Files;
+pub(super) use self::ports::Ports;
 pub(super) use self::torn::Torn;
 use super::context::DemoContext;
 use super::faults::Faults;
+use super::repairs::Repairs;
 use super::watcher::{Board, Watched};
 use crate::config::{Config, Sources};
 use crate::data_dir::log_dir;
@@ -53,7 +56,7 @@ impl DemoNode {
         config.log.segment_bytes = SEGMENT_BYTES;
         config.log.max_bytes = LOG_BYTES_MAX;
         config.log.reserve_bytes = SEGMENT_BYTES;
-        let node = Node::start(config.clone())?;
+        let node = ports::start(&config)?;
         Ok(DemoNode {
             name: config.node.name.clone(),
             address: node.address(),
@@ -110,6 +113,8 @@ pub(super) struct PreparedNodes {
 pub(super) struct Cluster {
     dir: PathBuf,
     generation: u32,
+    /// When the nodes of this generation were started.
+    started: SystemTime,
     files: Files,
     nodes: Vec<DemoNode>,
     /// The faults of a new cluster.
@@ -117,20 +122,28 @@ pub(super) struct Cluster {
     faults: Faults,
     context: Option<DemoContext>,
     board: Board,
+    repairs: Repairs,
 }
 
 impl Cluster {
     /// Makes and starts `count` nodes below `dir`, or starts the existing ones.
-    pub(super) fn start(dir: &Path, count: usize, network: Faults) -> Result<Cluster, Failure> {
+    pub(super) fn start(
+        dir: &Path,
+        count: usize,
+        ports: Ports,
+        network: Faults,
+    ) -> Result<Cluster, Failure> {
         let mut cluster = Cluster {
             dir: dir.to_owned(),
             generation: 0,
-            files: Files::open(dir, count)?,
+            started: SystemTime::now(),
+            files: Files::open(dir, count, ports)?,
             nodes: Vec::new(),
             faults: network.clone(),
             network,
             context: None,
             board: Board::new(),
+            repairs: Repairs::default(),
         };
         cluster.start_listed()?;
         Ok(cluster)
@@ -139,14 +152,17 @@ impl Cluster {
     /// Stops all nodes and starts `count` new ones.
     pub(super) fn restart_fresh(&mut self, count: usize) -> Result<(), Failure> {
         self.stop_all()?;
-        self.nodes.clear();
+        for node in self.nodes.drain(..) {
+            self.repairs.forget(&node.name);
+        }
         self.faults = self.network.clone();
         self.generation += 1;
-        self.files = Files::open(&self.dir(), count)?;
+        self.files = Files::open(&self.dir(), count, Ports::Free)?;
         self.start_listed()
     }
 
     fn start_listed(&mut self) -> Result<(), Failure> {
+        self.started = SystemTime::now();
         for dir in self.files.list()? {
             self.nodes.push(DemoNode::start(&dir)?);
         }
@@ -168,11 +184,15 @@ impl Cluster {
 
     /// Whether the node answers and can talk to a majority, including itself.
     fn reaches_majority(&self, node: &DemoNode) -> bool {
-        let is_linked = |other: &&DemoNode| {
-            node.name == other.name || !self.faults.path(&node.name, &other.name).cut
-        };
+        node.answering().is_some() && self.reached_by(&node.name) > self.nodes.len() / 2
+    }
+
+    /// How many of the nodes that answer a node can talk to, including itself.
+    pub(super) fn reached_by(&self, name: &str) -> usize {
+        let is_linked =
+            |other: &&DemoNode| name == other.name || !self.faults.path(name, &other.name).cut;
         let up = self.nodes.iter().filter(|node| node.answering().is_some());
-        node.answering().is_some() && up.filter(is_linked).count() > self.nodes.len() / 2
+        up.filter(is_linked).count()
     }
 
     /// The nodes that can lead.
@@ -183,6 +203,11 @@ impl Cluster {
     /// The board on which the nodes are watched.
     pub(super) fn board(&self) -> &Board {
         &self.board
+    }
+
+    /// The entries that were damaged on purpose.
+    pub(super) fn repairs(&self) -> &Repairs {
+        &self.repairs
     }
 
     /// Updates the context with which `kvctl` finds the nodes.
@@ -198,6 +223,10 @@ impl Cluster {
             0 => self.dir.clone(),
             later => self.dir.join(format!("cluster-{later}")),
         }
+    }
+
+    pub(super) fn started(&self) -> SystemTime {
+        self.started
     }
 
     pub(super) fn len(&self) -> usize {
@@ -313,7 +342,7 @@ impl Cluster {
         if node.is_running() {
             return Err(format!("{name} is running"));
         }
-        let started = Node::start(node.config.clone()).map_err(|failure| failure.to_string())?;
+        let started = ports::start(&node.config).map_err(|failure| failure.to_string())?;
         node.http = started.http();
         node.running = Some(started);
         self.apply_faults();
@@ -376,7 +405,7 @@ impl Cluster {
                 return Err(format!("there is a node {name} already"));
             }
         }
-        files::new_members(names).map_err(|failure| failure.to_string())
+        files::new_members(names, Ports::Free).map_err(|failure| failure.to_string())
     }
 
     /// Makes certificates and directories for nodes that are to join. `present` are the present
@@ -421,6 +450,7 @@ impl Cluster {
         }
         self.nodes.retain(|node| node.name != name);
         self.faults.forget(name);
+        self.repairs.forget(name);
         self.apply_faults();
         self.remember_nodes().map_err(|failure| failure.to_string())
     }

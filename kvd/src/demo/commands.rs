@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use super::line::Role;
 use super::story::Story;
+use super::text::{Text, Tone};
 
 /// A command, and how to use it.
 struct Usage {
-    /// Its number in the menu, or nothing.
-    number: &'static str,
     word: &'static str,
     /// Its arguments by example. `n1` stands for a node and `[...]` for what may be left out; a last
     /// argument that ends with `...` may be repeated.
@@ -15,14 +15,14 @@ struct Usage {
     about: &'static str,
 }
 
-const fn usage(
-    number: &'static str,
-    word: &'static str,
-    arguments: &'static str,
-    about: &'static str,
-) -> Usage {
+/// Commands that `help` lists under one title.
+struct Group {
+    title: &'static str,
+    commands: &'static [Usage],
+}
+
+const fn usage(word: &'static str, arguments: &'static str, about: &'static str) -> Usage {
     Usage {
-        number,
         word,
         arguments,
         about,
@@ -30,154 +30,199 @@ const fn usage(
 }
 
 /// All commands, in the order of `help`.
-const COMMANDS: [Usage; 39] = [
-    usage("1", "cluster", "N", "stop all nodes, start N new ones"),
-    usage(
-        "2",
-        "set",
-        "KEY VALUE [@n2]",
-        "write, optionally through one node",
-    ),
-    usage("3", "get", "KEY [@n2]", "read, optionally through one node"),
-    usage("", "del", "KEY", "delete"),
-    usage("", "cas", "KEY OLD NEW", "write if the value is OLD"),
-    usage(
-        "",
-        "txn",
-        "if exists a ; put b 1",
-        "change several keys together, if all conditions hold",
-    ),
-    usage(
-        "",
-        "watch",
-        "[KEY]",
-        "print every change of a key; without one, end all watches",
-    ),
-    usage("", "lock", "NAME", "take a lock and keep it"),
-    usage("", "unlock", "NAME", "release a lock"),
-    usage(
-        "4",
-        "disconnect",
-        "n3 [n1]",
-        "cut a node off from all others, or from one",
-    ),
-    usage(
-        "",
-        "partition",
-        "n1 n2 | n3...",
-        "cut two groups off from each other",
-    ),
-    usage("5", "reconnect", "n3", "end the cuts of a node"),
-    usage("", "heal", "", "end all faults of links"),
-    usage(
-        "",
-        "delay",
-        "n1 n2 50ms",
-        "delay what they send to each other; 0ms ends it",
-    ),
-    usage(
-        "",
-        "loss",
-        "n1 n2 10%",
-        "drop a share of the datagrams between them; 0% ends it",
-    ),
-    usage(
-        "",
-        "slow-disk",
-        "n3 200ms",
-        "delay each sync of the log; 0ms ends it",
-    ),
-    usage(
-        "6",
-        "crash",
-        "n1 [torn]",
-        "stop a node between two steps, or while it writes to its log",
-    ),
-    usage("7", "restart", "n1", "start a stopped node again"),
-    usage("", "pause", "n1", "pause a node"),
-    usage("", "resume", "n1", "resume a paused node"),
-    usage("8", "shutdown", "n1", "stop a node cleanly"),
-    usage("9", "leader", "", "show the leader"),
-    usage("", "transfer", "n2", "transfer leadership"),
-    usage(
-        "11",
-        "add",
-        "n4...",
-        "add members: they learn, and vote once they have caught up",
-    ),
-    usage(
-        "12",
-        "remove",
-        "n2...",
-        "remove members for good, also the leader",
-    ),
-    usage("", "status", "", "overview of the cluster"),
-    usage("", "nodes", "", "one line per node"),
-    usage(
-        "",
-        "log",
-        "n2 [COUNT]",
-        "the newest entries of a node's log",
-    ),
-    usage(
-        "",
-        "timeline",
-        "[5m]",
-        "what each node did, the last minute if no time is given",
-    ),
-    usage(
-        "",
-        "corrupt",
-        "n2 [INDEX]",
-        "flip a bit in an entry of a node's log",
-    ),
-    usage(
-        "",
-        "scrub",
-        "n2",
-        "read a node's log through, and repair damage from the others",
-    ),
-    usage(
-        "",
-        "discard",
-        "n2",
-        "write a snapshot, and discard the old log",
-    ),
-    usage(
-        "",
-        "story",
-        "NAME",
-        "play an incident and explain it; Tab lists the names",
-    ),
-    usage("", "sleep", "500ms", "wait"),
-    usage(
-        "",
-        "expect",
-        "VALUE",
-        "fail unless the last value read is this one",
-    ),
-    usage("", "help", "", "this list; also: menu"),
-    usage("", "menu", "", ""),
-    usage("10", "quit", "", "leave; also: exit"),
-    usage("", "exit", "", ""),
+const GROUPS: [Group; 7] = [
+    Group {
+        title: "Keys",
+        commands: &[
+            usage(
+                "set",
+                "KEY VALUE [@n2]",
+                "write, optionally through one node; also: put",
+            ),
+            usage("get", "KEY [@n2]", "read, optionally through one node"),
+            usage("ls", "[PREFIX]", "list keys and their values"),
+            usage("del", "KEY", "delete"),
+            usage("cas", "KEY OLD NEW", "write if the value is OLD"),
+            usage(
+                "txn",
+                "if exists a ; put b 1",
+                "change several keys, if all conditions hold",
+            ),
+            usage(
+                "watch",
+                "[KEY]",
+                "print each change of a key; alone: end all watches",
+            ),
+            usage("lock", "NAME", "take a lock and keep it"),
+            usage("unlock", "NAME", "release a lock"),
+        ],
+    },
+    Group {
+        title: "See what happens",
+        commands: &[
+            usage(
+                "story",
+                "STORY",
+                "play an incident and explain it; Tab lists them",
+            ),
+            usage("why", "[slow]", "explain who leads, or why writes are slow"),
+            usage("status", "", "the health of the cluster, and its nodes"),
+            usage("leader", "", "who leads"),
+            usage("nodes", "", "one short line per node"),
+            usage(
+                "timeline",
+                "[5m]",
+                "draw what each node did; one minute by default",
+            ),
+            usage("log", "n2 [COUNT]", "the newest entries of a node's log"),
+            usage(
+                "addresses",
+                "",
+                "the live page, and commands for kvctl and curl",
+            ),
+        ],
+    },
+    Group {
+        title: "Break nodes",
+        commands: &[
+            usage(
+                "crash",
+                "n1 [torn]",
+                "stop a node at once; torn: in the middle of a write",
+            ),
+            usage("shutdown", "n1", "stop a node cleanly"),
+            usage("restart", "n1", "start a stopped node again"),
+            usage("pause", "n1", "freeze a node"),
+            usage("resume", "n1", "let a paused node go on"),
+        ],
+    },
+    Group {
+        title: "Break the network",
+        commands: &[
+            usage(
+                "disconnect",
+                "n3 [n1]",
+                "cut a node off from all others, or from one",
+            ),
+            usage(
+                "partition",
+                "n1 n2 | n3...",
+                "cut two groups off from each other",
+            ),
+            usage("delay", "n1 n2 50ms", "delay a link; 0ms ends it"),
+            usage("loss", "n1 n2 10%", "drop datagrams on a link; 0% ends it"),
+            usage("reconnect", "n3", "end the cuts of a node"),
+            usage("heal", "", "end all faults of links"),
+        ],
+    },
+    Group {
+        title: "Disks",
+        commands: &[
+            usage(
+                "slow-disk",
+                "n3 200ms",
+                "delay each sync of the log; 0ms ends it",
+            ),
+            usage(
+                "corrupt",
+                "n2 [INDEX]",
+                "flip a bit in an entry of a node's log",
+            ),
+            usage(
+                "scrub",
+                "n2",
+                "check a node's log, and repair it from the others",
+            ),
+            usage("discard", "n2", "write a snapshot, and discard the old log"),
+        ],
+    },
+    Group {
+        title: "Members",
+        commands: &[
+            usage("transfer", "n2", "make a node the leader"),
+            usage(
+                "add",
+                "n4...",
+                "add members, which vote once they have caught up",
+            ),
+            usage("remove", "n2...", "remove members for good"),
+            usage("cluster", "N", "stop all nodes, and start N new ones"),
+        ],
+    },
+    Group {
+        title: "Shell",
+        commands: &[
+            usage("sleep", "500ms", "wait"),
+            usage(
+                "expect",
+                "VALUE",
+                "fail unless the last value read is this one",
+            ),
+            usage("help", "[COMMAND]", "this list; also: ?"),
+            usage("quit", "", "leave; also: q"),
+        ],
+    },
 ];
 
-/// The list that `help` prints.
-pub(super) fn help() -> String {
-    let listed = COMMANDS.iter().filter(|it| !it.about.is_empty());
-    let lines = listed.map(|it| {
-        let usage = format!("{} {}", it.word, it.arguments);
-        format!("{:>2}  {usage:<24} {}", it.number, it.about)
-    });
-    let mut lines: Vec<String> = lines.collect();
-    lines.push("A value with spaces needs quotes: set greeting \"hello world\"".into());
-    lines.join("\n")
+/// Other words for commands. Scripts use the numbers.
+const ALIASES: [(&str, &str); 17] = [
+    ("put", "set"),
+    ("?", "help"),
+    ("menu", "help"),
+    ("q", "quit"),
+    ("exit", "quit"),
+    ("1", "cluster"),
+    ("2", "set"),
+    ("3", "get"),
+    ("4", "disconnect"),
+    ("5", "reconnect"),
+    ("6", "crash"),
+    ("7", "restart"),
+    ("8", "shutdown"),
+    ("9", "leader"),
+    ("10", "quit"),
+    ("11", "add"),
+    ("12", "remove"),
+];
+
+/// Columns for a command and its arguments in `help`.
+const USAGE_COLUMNS: usize = 26;
+
+/// The lines that `help` prints.
+pub(super) fn help() -> Vec<Text> {
+    let mut lines = Vec::new();
+    for group in &GROUPS {
+        lines.push(Text::new(Tone::Strong, group.title));
+        lines.extend(group.commands.iter().map(Usage::line));
+    }
+    let roles = Text::new(Tone::Plain, "In place of a node, say ")
+        .then(Tone::Command, "leader")
+        .then(Tone::Plain, " or ")
+        .then(Tone::Command, "follower")
+        .then(Tone::Plain, ": crash leader, get color @follower");
+    lines.extend([Text::default(), roles]);
+    lines
 }
 
-/// How a command is used, if there is one with this word or number.
-pub(super) fn usage_of(verb: &str) -> Option<String> {
-    let it = find(verb)?;
-    Some(format!("{verb} {}", it.arguments).trim_end().to_owned())
+/// The line of `help` for one command. The error is shown to the user.
+pub(super) fn help_on(verb: &str) -> Result<Text, String> {
+    find(verb).map(Usage::line).ok_or_else(|| misuse(verb))
+}
+
+/// The command that a verb stands for.
+pub(super) fn word_of(verb: &str) -> &str {
+    let alias = ALIASES.iter().find(|(alias, _)| *alias == verb);
+    alias.map_or(verb, |(_, word)| word)
+}
+
+/// The error for a line with this verb that is no valid command.
+pub(super) fn misuse(verb: &str) -> String {
+    match find(verb) {
+        Some(it) => format!("usage: {verb} {}", it.arguments)
+            .trim_end()
+            .to_owned(),
+        None => format!("{verb} is not a command; help lists them"),
+    }
 }
 
 /// What the last word of `line` may become, and the place where that word begins.
@@ -186,7 +231,7 @@ pub(super) fn complete(line: &str, nodes: &[String]) -> (usize, Vec<String>) {
     let (before, begun) = line.split_at(start);
     let mut words = before.split_whitespace();
     let candidates = match words.next() {
-        None => COMMANDS.iter().map(|it| it.word.to_owned()).collect(),
+        None => commands().map(|it| it.word.to_owned()).collect(),
         Some(verb) => find(verb).map_or_else(Vec::new, |it| it.values(words.count(), nodes)),
     };
     let fitting = candidates.into_iter().filter(|it| it.starts_with(begun));
@@ -199,7 +244,7 @@ pub(super) fn hint(line: &str) -> Option<(String, bool)> {
     let mut words = line.split_whitespace();
     let verb = words.next()?;
     if !line.ends_with(char::is_whitespace) {
-        let mut fitting = COMMANDS.iter().filter(|it| it.word.starts_with(verb));
+        let mut fitting = commands().filter(|it| it.word.starts_with(verb));
         let (only, None) = (fitting.next()?, fitting.next()) else {
             return None;
         };
@@ -211,12 +256,22 @@ pub(super) fn hint(line: &str) -> Option<(String, bool)> {
     (!missing.is_empty()).then_some((missing, false))
 }
 
+fn commands() -> impl Iterator<Item = &'static Usage> {
+    let groups: &[Group] = &GROUPS;
+    groups.iter().flat_map(|group| group.commands)
+}
+
 fn find(verb: &str) -> Option<&'static Usage> {
-    let mut commands = COMMANDS.iter();
-    commands.find(|it| it.word == verb || (it.number == verb && !verb.is_empty()))
+    commands().find(|it| it.word == word_of(verb))
 }
 
 impl Usage {
+    fn line(&self) -> Text {
+        let columns = USAGE_COLUMNS - self.word.len();
+        let rest = format!(" {:columns$}{}", self.arguments, self.about);
+        Text::new(Tone::Command, format!("  {}", self.word)).then(Tone::Plain, rest)
+    }
+
     /// Possible values of the argument at this place.
     fn values(&self, place: usize, nodes: &[String]) -> Vec<String> {
         let arguments: Vec<&str> = self.arguments.split(' ').collect();
@@ -228,16 +283,15 @@ impl Usage {
         if self.word == "add" {
             return vec![next_name(nodes)];
         }
-        if argument.starts_with("@n") {
-            return nodes.iter().map(|node| format!("@{node}")).collect();
-        }
-        if is_node(argument) {
-            return nodes.to_vec();
-        }
+        let roles = Role::ALL.map(|role| role.word().to_owned());
+        let nodes = nodes.iter().cloned().chain(roles);
         match argument {
-            "torn" => vec!["torn".to_owned()],
-            "NAME" => Story::ALL.map(|story| story.name().to_owned()).to_vec(),
-            "|" => [&["|".to_owned()], nodes].concat(),
+            "@n2" => nodes.map(|node| format!("@{node}")).collect(),
+            "torn" | "slow" => vec![argument.to_owned()],
+            "STORY" => Story::ALL.map(|story| story.name().to_owned()).to_vec(),
+            "COMMAND" => commands().map(|it| it.word.to_owned()).collect(),
+            "|" => ["|".to_owned()].into_iter().chain(nodes).collect(),
+            _ if is_node(argument) => nodes.collect(),
             _ => Vec::new(),
         }
     }
@@ -271,11 +325,17 @@ mod tests {
     fn commands_nodes_and_new_names_are_completed() {
         for (line, start, candidates) in [
             ("dis", 0, &["disconnect", "discard"][..]),
-            ("crash ", 6, &["n1", "n2", "n3"]),
+            ("crash ", 6, &["n1", "n2", "n3", "leader", "follower"]),
             ("6 n3", 2, &["n3"]),
-            ("set k v @", 8, &["@n1", "@n2", "@n3"]),
+            ("put k v @n", 8, &["@n1", "@n2", "@n3"]),
+            ("get k @l", 6, &["@leader"]),
+            ("lock ", 5, &[]),
             ("set k", 4, &[]),
-            ("partition n1 n2 ", 16, &["|", "n1", "n2", "n3"]),
+            (
+                "partition n1 n2 ",
+                16,
+                &["|", "n1", "n2", "n3", "leader", "follower"],
+            ),
             ("partition n1 | n2 n", 18, &["n1", "n2", "n3"]),
             ("remove n1 n", 10, &["n1", "n2", "n3"]),
             ("crash n1 ", 9, &["torn"]),

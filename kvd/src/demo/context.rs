@@ -24,7 +24,9 @@ impl DemoContext {
         let own = bootstrap::admin_context(dir, endpoints);
         let written = contexts::update(&file, |all| {
             let names = (2..).map(|number| format!("{NAME}-{number}"));
-            let is_free = |name: &String| all.contexts.get(name).is_none_or(is_dead);
+            // A demo that was killed may have had the ports on which this one listens.
+            let is_left = |old: &Context| old.endpoints == own.endpoints || is_dead(old);
+            let is_free = |name: &String| all.contexts.get(name).is_none_or(is_left);
             let mut names = [NAME.to_owned()].into_iter().chain(names);
             let name = names
                 .find(is_free)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvd_client::text::words::split;
 
-use super::commands::usage_of;
+use super::commands::{misuse, word_of};
 use super::story::Story;
 
 /// Entries that `log` shows by default.
@@ -25,6 +25,8 @@ pub(super) enum Line {
     },
     /// Read, optionally through one node.
     Get { key: String, via: Option<String> },
+    /// List the keys that begin with a prefix.
+    List { prefix: String },
     /// Delete a key.
     Del { key: String },
     /// Write if the key has a certain value.
@@ -87,6 +89,12 @@ pub(super) enum Line {
     Leader,
     /// Transfer leadership.
     Transfer { node: String },
+    /// Explain the present state and the changes of the leader.
+    WhyLeader,
+    /// Explain slow writes.
+    WhySlow,
+    /// Show how other programs reach the nodes.
+    Addresses,
     /// One line per node.
     Nodes,
     /// An overview of the cluster.
@@ -103,10 +111,17 @@ pub(super) enum Line {
     Sleep(Duration),
     /// Fail unless the last value read is this one.
     Expect(String),
-    /// List the commands.
-    Help,
+    /// List the commands, or explain one.
+    Help(Option<String>),
     /// Leave.
     Quit,
+}
+
+/// A word that may stand for the name of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Leader,
+    Follower,
 }
 
 /// How far back `timeline` looks by default.
@@ -130,16 +145,74 @@ impl Line {
         let Some((verb, rest)) = words.split_first() else {
             return Ok(Line::Nothing);
         };
-        let parsed = parse_data(verb, rest)
-            .or_else(|| parse_faults(verb, rest))
-            .or_else(|| parse_nodes(verb, rest))
-            .or_else(|| parse_shell(verb, rest));
-        parsed.unwrap_or_else(|| {
-            Err(match usage_of(verb) {
-                Some(usage) => format!("usage: {usage}"),
-                None => format!("{verb} is not a command; help lists them"),
-            })
-        })
+        let word = word_of(verb);
+        let parsed = parse_data(word, rest)
+            .or_else(|| parse_faults(word, rest))
+            .or_else(|| parse_nodes(word, rest))
+            .or_else(|| parse_shell(word, rest));
+        parsed.unwrap_or_else(|| Err(misuse(verb)))
+    }
+
+    /// The places where the line names existing nodes.
+    pub(super) fn nodes_mut(&mut self) -> Vec<&mut String> {
+        match self {
+            Line::Set { via, .. } | Line::Get { via, .. } => via.iter_mut().collect(),
+            Line::Disconnect { node, other } => [node].into_iter().chain(other).collect(),
+            Line::Partition(one, other) => one.iter_mut().chain(other).collect(),
+            Line::Delay { node, other, .. } | Line::Loss { node, other, .. } => vec![node, other],
+            Line::Remove(nodes) => nodes.iter_mut().collect(),
+            Line::Reconnect { node }
+            | Line::SlowDisk { node, .. }
+            | Line::Corrupt { node, .. }
+            | Line::Scrub { node }
+            | Line::Crash { node }
+            | Line::CrashTorn { node }
+            | Line::Restart { node }
+            | Line::Pause { node }
+            | Line::Resume { node }
+            | Line::Shutdown { node }
+            | Line::Transfer { node }
+            | Line::Log { node, .. }
+            | Line::Discard { node } => vec![node],
+            Line::Nothing
+            | Line::Cluster(_)
+            | Line::List { .. }
+            | Line::Del { .. }
+            | Line::Cas { .. }
+            | Line::Transaction(_)
+            | Line::Watch(_)
+            | Line::Lock(_)
+            | Line::Unlock(_)
+            | Line::Heal
+            | Line::Add(_)
+            | Line::Leader
+            | Line::WhyLeader
+            | Line::WhySlow
+            | Line::Addresses
+            | Line::Nodes
+            | Line::Status
+            | Line::Timeline(_)
+            | Line::Story(_)
+            | Line::Sleep(_)
+            | Line::Expect(_)
+            | Line::Help(_)
+            | Line::Quit => Vec::new(),
+        }
+    }
+}
+
+impl Role {
+    pub(super) const ALL: [Role; 2] = [Role::Leader, Role::Follower];
+
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Role::Leader => "leader",
+            Role::Follower => "follower",
+        }
+    }
+
+    pub(super) fn parse(word: &str) -> Option<Role> {
+        Role::ALL.into_iter().find(|role| role.word() == word)
     }
 }
 
@@ -148,28 +221,23 @@ type Parsed = Option<Result<Line, String>>;
 
 fn parse_data(verb: &str, rest: &[&str]) -> Parsed {
     let line = match (verb, rest) {
-        ("set" | "2", [key, value]) => Line::Set {
-            key: owned(key),
-            value: owned(value),
-            via: None,
-        },
-        ("set" | "2", [key, value, via]) => {
-            return Some(parse_via(via).map(|via| Line::Set {
-                key: owned(key),
-                value: owned(value),
-                via: Some(via),
-            }));
-        }
-        ("get" | "3", [key]) => Line::Get {
+        ("set", [key, words @ ..]) if !words.is_empty() => parse_set(key, words),
+        ("get", [key]) => Line::Get {
             key: owned(key),
             via: None,
         },
-        ("get" | "3", [key, via]) => {
+        ("get", [key, via]) => {
             return Some(parse_via(via).map(|via| Line::Get {
                 key: owned(key),
                 via: Some(via),
             }));
         }
+        ("ls", []) => Line::List {
+            prefix: String::new(),
+        },
+        ("ls", [prefix]) => Line::List {
+            prefix: owned(prefix),
+        },
         ("del", [key]) => Line::Del { key: owned(key) },
         ("cas", [key, old, new]) => Line::Cas {
             key: owned(key),
@@ -188,15 +256,15 @@ fn parse_data(verb: &str, rest: &[&str]) -> Parsed {
 
 fn parse_faults(verb: &str, rest: &[&str]) -> Parsed {
     let line = match (verb, rest) {
-        ("disconnect" | "4", [node]) => Line::Disconnect {
+        ("disconnect", [node]) => Line::Disconnect {
             node: owned(node),
             other: None,
         },
-        ("disconnect" | "4", [node, other]) => Line::Disconnect {
+        ("disconnect", [node, other]) => Line::Disconnect {
             node: owned(node),
             other: Some(owned(other)),
         },
-        ("reconnect" | "5", [node]) => Line::Reconnect { node: owned(node) },
+        ("reconnect", [node]) => Line::Reconnect { node: owned(node) },
         ("partition", groups) => return Some(parse_partition(groups)),
         ("heal", []) => Line::Heal,
         ("delay", [node, other, delay]) => {
@@ -226,16 +294,16 @@ fn parse_faults(verb: &str, rest: &[&str]) -> Parsed {
 
 fn parse_nodes(verb: &str, rest: &[&str]) -> Parsed {
     let line = match (verb, rest) {
-        ("cluster" | "1", [count]) => return Some(parse_count(count)),
-        ("crash" | "6", [node]) => Line::Crash { node: owned(node) },
-        ("crash" | "6", [node, "torn"]) => Line::CrashTorn { node: owned(node) },
-        ("restart" | "7", [node]) => Line::Restart { node: owned(node) },
+        ("cluster", [count]) => return Some(parse_count(count)),
+        ("crash", [node]) => Line::Crash { node: owned(node) },
+        ("crash", [node, "torn"]) => Line::CrashTorn { node: owned(node) },
+        ("restart", [node]) => Line::Restart { node: owned(node) },
         ("pause", [node]) => Line::Pause { node: owned(node) },
         ("resume", [node]) => Line::Resume { node: owned(node) },
-        ("shutdown" | "8", [node]) => Line::Shutdown { node: owned(node) },
-        ("add" | "11", [_, ..]) => Line::Add(all(rest)),
-        ("remove" | "12", [_, ..]) => Line::Remove(all(rest)),
-        ("leader" | "9", []) => Line::Leader,
+        ("shutdown", [node]) => Line::Shutdown { node: owned(node) },
+        ("add", [_, ..]) => Line::Add(all(rest)),
+        ("remove", [_, ..]) => Line::Remove(all(rest)),
+        ("leader", []) => Line::Leader,
         ("transfer", [node]) => Line::Transfer { node: owned(node) },
         ("nodes", []) => Line::Nodes,
         ("status", []) => Line::Status,
@@ -278,8 +346,12 @@ fn parse_shell(verb: &str, rest: &[&str]) -> Parsed {
         ("sleep", [duration]) => Some(parse_duration(duration).map(Line::Sleep)),
         ("story", []) => Some(Err(format!("say which story: {}", Story::names()))),
         ("story", [name]) => Some(Story::parse(name).map(Line::Story)),
-        ("help" | "menu", []) => Some(Ok(Line::Help)),
-        ("quit" | "exit" | "10", []) => Some(Ok(Line::Quit)),
+        ("why", [] | ["leader"]) => Some(Ok(Line::WhyLeader)),
+        ("why", ["slow"]) => Some(Ok(Line::WhySlow)),
+        ("addresses", []) => Some(Ok(Line::Addresses)),
+        ("help", []) => Some(Ok(Line::Help(None))),
+        ("help", [verb]) => Some(Ok(Line::Help(Some(owned(verb))))),
+        ("quit", []) => Some(Ok(Line::Quit)),
         _ => None,
     }
 }
@@ -296,6 +368,21 @@ fn parse_count(count: &str) -> Result<Line, String> {
     match count.parse() {
         Ok(count @ 1..=9) => Ok(Line::Cluster(count)),
         _ => Err(format!("{count}: a cluster has 1 to 9 nodes")),
+    }
+}
+
+/// The value is all words but a last `@n2`, joined by single spaces.
+fn parse_set(key: &str, words: &[&str]) -> Line {
+    let (value, via) = match words {
+        [value @ .., last] if !value.is_empty() && last.starts_with('@') => {
+            (value, Some(owned(&last[1..])))
+        }
+        _ => (words, None),
+    };
+    Line::Set {
+        key: owned(key),
+        value: value.join(" "),
+        via,
     }
 }
 
@@ -332,10 +419,9 @@ fn parse_partition(words: &[&str]) -> Result<Line, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::demo::commands::help;
 
     #[test]
-    fn the_old_numbers_are_aliases_and_stand_in_the_menu() {
+    fn numbers_and_short_words_stand_for_commands() {
         for (number, word) in [
             ("1 3", "cluster 3"),
             ("2 k v", "set k v"),
@@ -349,20 +435,16 @@ mod tests {
             ("10", "quit"),
             ("11 n4 n5", "add n4 n5"),
             ("12 n2", "remove n2"),
+            ("put k v", "set k v"),
+            ("?", "help"),
+            ("menu", "help"),
+            ("q", "quit"),
+            ("exit", "quit"),
         ] {
             let parsed = Line::parse(word);
             assert!(parsed.is_ok(), "{word}");
             assert_eq!(Line::parse(number), parsed, "{number}");
-            let (number, word) = (first(number), first(word));
-            let listed = help()
-                .lines()
-                .any(|line| line.split_whitespace().take(2).eq([number, word]));
-            assert!(listed || word == "quit", "{number} {word} is not listed");
         }
-    }
-
-    fn first(text: &str) -> &str {
-        text.split(' ').next().unwrap()
     }
 
     #[test]
@@ -376,7 +458,7 @@ mod tests {
                 via: Some("n2".into())
             }
         );
-        assert!(Line::parse("set color red n2").is_err());
+        assert!(Line::parse("get color n2").is_err());
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Prints the output of the demo. Once output fails, because the reader is gone or a disk is full,
 //! the demo stops cleanly.
 
-use std::fmt;
-use std::io::{self, ErrorKind, Write as _};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 use rustyline::ExternalPrinter;
 
+use super::text::{Medium, Text, Tone, wrap};
 use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 
 /// The first error of standard output. There is one for the whole process.
@@ -15,20 +15,73 @@ static FAILED: OnceLock<io::Error> = OnceLock::new();
 /// Prints above the line that is being typed. There is one terminal for the whole process.
 static ABOVE: Mutex<Option<Box<dyn ExternalPrinter + Send>>> = Mutex::new(None);
 
-/// Like `println!`, but does not panic.
+/// What standard output is.
+static MEDIUM: LazyLock<Medium> = LazyLock::new(|| {
+    let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+    let is_unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    match io::stdout().is_terminal() {
+        false => Medium::File,
+        true if is_dumb || is_unwanted => Medium::Terminal,
+        true => Medium::ColourTerminal,
+    }
+});
+
+/// Like `println!`, but does not panic. A tone may come first: `say!(Bad: "{node} crashed")`.
 macro_rules! say {
+    ($tone:ident: $($words:tt)*) => {
+        $crate::demo::output::line(&$crate::demo::text::Text::new(
+            $crate::demo::text::Tone::$tone,
+            std::fmt::format(format_args!($($words)*)),
+        ))
+    };
     ($($words:tt)*) => {
-        $crate::demo::output::write(format_args!("{}\n", format_args!($($words)*)))
+        say!(Plain: $($words)*)
     };
 }
 
-/// Writes to standard output. [`check`] returns errors.
-pub(super) fn write(text: fmt::Arguments<'_>) {
+/// The characters that show a text on standard output.
+pub(super) fn render(text: &Text) -> String {
+    text.render(*MEDIUM)
+}
+
+/// Writes a line to standard output. [`check`] returns errors.
+pub(super) fn line(text: &Text) {
+    write(&text.clone().then(Tone::Plain, "\n"));
+}
+
+/// Writes long lines. On a terminal they are broken between words.
+pub(super) fn paragraph(tone: Tone, words: &str) {
+    let size = rustix::termios::tcgetwinsize(io::stdout()).ok();
+    let columns = size.map(|size| size.ws_col).filter(|columns| *columns > 0);
+    line(&Text::new(
+        tone,
+        wrap(words, columns.map_or(usize::MAX, usize::from)),
+    ));
+}
+
+/// As [`line()`], without ending the line.
+pub(super) fn write(text: &Text) {
     let mut out = io::stdout().lock();
-    if let Err(error) = out.write_fmt(text).and_then(|()| out.flush()) {
+    if let Err(error) = out
+        .write_all(render(text).as_bytes())
+        .and_then(|()| out.flush())
+    {
         // The first error is the cause.
         let _ = FAILED.set(error);
     }
+}
+
+/// Prints a line from another thread than that of the shell: above the prompt, if there is one.
+pub(super) fn announce(text: &Text) {
+    if !print_above(&render(text)) {
+        line(text);
+    }
+}
+
+/// Makes the line editor draw its prompt again. It does so only after a line from outside, so this
+/// one moves the cursor up as far as its end moves it down.
+pub(super) fn redraw_prompt() {
+    print_above("\x1b[A");
 }
 
 /// From this call on, the line editor prints what [`print_above`] is given.

@@ -1,13 +1,17 @@
 //! The shell of the demo: executes lines on the cluster.
 
 mod coordination;
+mod damage;
 mod faults;
 mod keys;
+mod leader;
 mod log;
 mod members;
-mod show;
+mod roles;
+mod status;
 mod stories;
 mod timeline;
+mod why;
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -15,14 +19,18 @@ use std::time::{Duration, Instant};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeStatus;
+use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientOptions};
 use tokio::runtime::Runtime;
 
 use self::coordination::Lasting;
+use self::roles::Struck;
 use super::cluster::Cluster;
-use super::commands::help;
+use super::commands::{help, help_on};
 use super::input::Interrupt;
 use super::line::Line;
+use super::prompt::Prompt;
+use super::{banner, output};
 use crate::exit::{ExitCode, Failure};
 
 /// Timeout of a command; longer than two elections.
@@ -51,6 +59,12 @@ pub(super) struct Shell {
     slowness: Option<f64>,
     /// Watches and locks.
     lasting: Vec<Lasting>,
+    /// The faults that have not been ended, the newest last.
+    struck: Vec<Struck>,
+    /// A person has got the link to the live page, and needs another one for a new cluster.
+    is_greeted: bool,
+    /// When the last line ended.
+    idle_since: Instant,
 }
 
 impl Shell {
@@ -65,12 +79,16 @@ impl Shell {
             interrupt,
             slowness: None,
             lasting: Vec::new(),
+            struck: Vec::new(),
+            is_greeted: false,
+            idle_since: Instant::now(),
         })
     }
 
-    /// Prints changes of leadership from now on, above the prompt.
-    pub(super) fn report_changes(&self) -> Result<(), Failure> {
-        self.cluster.board().watch(new_runtime()?);
+    /// Prints changes of leadership and repairs from now on, and keeps the prompt current.
+    pub(super) fn report_changes(&self, prompt: Prompt) -> Result<(), Failure> {
+        let repairs = self.cluster.repairs().clone();
+        self.cluster.board().watch(new_runtime()?, prompt, repairs);
         Ok(())
     }
 
@@ -102,13 +120,23 @@ impl Shell {
 
     /// Executes one line. The error is shown to the user.
     pub(super) fn execute(&mut self, text: &str) -> Result<Flow, String> {
-        match Line::parse(text)? {
+        let flow = self.execute_with_roles(Line::parse(text)?);
+        self.idle_since = Instant::now();
+        self.report_repairs();
+        flow
+    }
+
+    /// Executes a line in which all nodes have their names.
+    fn carry_out(&mut self, line: Line) -> Result<Flow, String> {
+        match line {
             Line::Nothing => {}
             Line::Quit => return Ok(Flow::Quit),
-            Line::Help => say!("{}", help()),
+            Line::Help(None) => help().iter().for_each(output::line),
+            Line::Help(Some(verb)) => output::line(&help_on(&verb)?),
             Line::Cluster(count) => self.new_cluster(count)?,
             Line::Set { key, value, via } => self.set(key, value, via.as_deref())?,
             Line::Get { key, via } => self.get(key, via.as_deref())?,
+            Line::List { prefix } => self.list(prefix)?,
             Line::Del { key } => self.delete(key)?,
             Line::Cas { key, old, new } => self.compare_and_set(&key, old, new)?,
             Line::Transaction(text) => self.transaction(&text)?,
@@ -136,8 +164,11 @@ impl Shell {
             Line::Remove(names) => self.remove(&names)?,
             Line::Leader => self.show_leader()?,
             Line::Transfer { node } => self.transfer(node)?,
+            Line::WhyLeader => self.why_leader()?,
+            Line::WhySlow => self.why_slow()?,
+            Line::Addresses => banner::print_addresses(&self.cluster),
             Line::Nodes => self.show_nodes(),
-            Line::Status => self.show_status(),
+            Line::Status => self.show_status()?,
             Line::Log { node, count } => self.show_log(&node, count)?,
             Line::Timeline(since) => self.show_timeline(since)?,
             Line::Discard { node } => self.discard(&node)?,
@@ -179,7 +210,12 @@ impl Shell {
             .map_err(|failure| failure.to_string())?;
         self.client = client_of(&self.runtime, &self.cluster, None, TIMEOUT)
             .map_err(|failure| failure.to_string())?;
-        say!("{count} new nodes are running");
+        self.struck.clear();
+        let verb = if count == 1 { "is" } else { "are" };
+        say!(Good: "{} {verb} running", counted(count, "new node"));
+        if self.is_greeted {
+            self.page().into_iter().for_each(banner::print_page);
+        }
         self.slow_disks(self.slowness)
     }
 

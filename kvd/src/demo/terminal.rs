@@ -19,12 +19,13 @@ use rustyline::{ColorMode, CompletionType, Config, Context, Editor, Helper};
 use super::commands;
 use super::input::Input;
 use super::output;
+use super::prompt::Prompt;
+use super::text::{Medium, Text, Tone};
 use crate::exit::Failure;
 
 /// A request for the next line.
 struct Question {
-    prompt: String,
-    /// Names of the nodes, for completion.
+    /// Names of the nodes, for completion and for the width of the prompt.
     nodes: Vec<String>,
 }
 
@@ -37,23 +38,24 @@ pub(super) struct Terminal {
 
 impl Terminal {
     /// Starts the editor. It answers each question with one input.
-    pub(super) fn open(inputs: Sender<Input>) -> Result<Terminal, Failure> {
+    pub(super) fn open(inputs: Sender<Input>, prompt: Prompt) -> Result<Terminal, Failure> {
         let cannot = |error: &dyn std::fmt::Display| Failure::start("the line editor", error);
         let original = tcgetattr(io::stdin()).map_err(|error| cannot(&error))?;
-        let colours = match std::env::var_os("NO_COLOR") {
-            None => ColorMode::Enabled,
-            Some(_) => ColorMode::Disabled,
-        };
         let config = Config::builder()
             .completion_type(CompletionType::List)
-            .color_mode(colours)
+            // Only then does the editor ask for the prompt each time it draws. Whether there are
+            // colours is decided by `output::render`.
+            .color_mode(ColorMode::Forced)
             // Pasted lines are executed one after the other, as typed ones are.
             .bracketed_paste(false)
             .auto_add_history(true)
             .build();
         let history = MemHistory::with_config(&config);
         let mut editor = Editor::with_history(config, history).map_err(|error| cannot(&error))?;
-        editor.set_helper(Some(Typist::default()));
+        editor.set_helper(Some(Typist {
+            prompt,
+            ..Typist::default()
+        }));
         // A terminal without cursor movements has no printer, and then nothing is above the prompt.
         if let Ok(printer) = editor.create_external_printer() {
             output::print_above_with(printer);
@@ -67,9 +69,9 @@ impl Terminal {
     }
 
     /// Asks for the next line.
-    pub(super) fn ask(&self, prompt: String, nodes: Vec<String>) {
+    pub(super) fn ask(&self, nodes: Vec<String>) {
         // This fails if the editor has ended, and then its last input says so.
-        let _ = self.questions.send(Question { prompt, nodes });
+        let _ = self.questions.send(Question { nodes });
     }
 }
 
@@ -87,10 +89,11 @@ fn answer(
     questions: &Receiver<Question>,
     inputs: &Sender<Input>,
 ) {
-    for Question { prompt, nodes } in questions {
-        if let Some(typist) = editor.helper_mut() {
-            typist.nodes = nodes;
-        }
+    for Question { nodes } in questions {
+        let typist = editor.helper_mut().expect("the editor has a helper");
+        let width = typist.prompt.width(&nodes);
+        let prompt = typist.prompt.text(width).render(Medium::Terminal);
+        typist.nodes = nodes;
         let input = loop {
             match editor.readline(&prompt) {
                 Ok(line) => break Input::Line(Ok(line)),
@@ -126,6 +129,7 @@ fn failed(error: ReadlineError) -> Input {
 /// Completes and explains what is being typed.
 #[derive(Default)]
 struct Typist {
+    prompt: Prompt,
     nodes: Vec<String>,
     /// Whether there was text when the line last changed.
     has_text: Cell<bool>,
@@ -177,8 +181,21 @@ impl Completer for Typist {
 }
 
 impl Highlighter for Typist {
+    /// Replaces the prompt with which the line began by the present one.
+    fn highlight_prompt<'b, 's: 'b, 'p: 'b>(
+        &'s self,
+        first: &'p str,
+        is_own: bool,
+    ) -> Cow<'b, str> {
+        match is_own {
+            true => Cow::Owned(output::render(&self.prompt.text(first.len()))),
+            // The search in the history has a prompt of its own.
+            false => Cow::Borrowed(first),
+        }
+    }
+
     fn highlight_hint<'h>(&self, hint: &'h str) -> Cow<'h, str> {
-        Cow::Owned(format!("\x1b[2m{hint}\x1b[0m"))
+        Cow::Owned(output::render(&Text::new(Tone::Faint, hint)))
     }
 }
 

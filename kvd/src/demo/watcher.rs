@@ -1,4 +1,4 @@
-//! Reports changes of leadership while the user types.
+//! Reports changes of leadership and repairs while the user types.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -10,12 +10,18 @@ use tokio::runtime::Runtime;
 
 use super::changes::{Changes, Seen};
 use super::output;
+use super::prompt::Prompt;
+use super::repairs::Repairs;
+use super::text::{Text, Tone};
 use crate::node::Asker;
 
 /// Pause between two looks at the nodes: the reported times are this exact.
 const PAUSE: Duration = Duration::from_millis(10);
 /// A node that takes longer to answer is busy; it is asked again later.
 const PATIENCE: Duration = Duration::from_millis(200);
+
+/// Pause between two looks at damaged logs, which read files.
+const REPAIR_PAUSE: Duration = Duration::from_millis(250);
 
 /// The nodes of a demo, shared with the thread that watches them.
 #[derive(Clone)]
@@ -38,6 +44,15 @@ pub(super) struct Watched {
     pub(super) has_majority: bool,
     /// When one of the two has changed.
     pub(super) since: Instant,
+}
+
+/// The thread that watches the nodes.
+struct Watcher {
+    runtime: Runtime,
+    prompt: Prompt,
+    /// When the cluster was started to which `changes` belongs.
+    began: Instant,
+    changes: Changes,
 }
 
 impl Watched {
@@ -81,10 +96,20 @@ impl Board {
         self.change(|state| state.is_muted = is_muted);
     }
 
-    /// Starts the thread that prints changes. It ends when the last board is dropped.
-    pub(super) fn watch(&self, runtime: Runtime) {
+    /// Starts the thread that prints changes from now on, and keeps the prompt current. It ends when
+    /// the last board is dropped.
+    pub(super) fn watch(&self, runtime: Runtime, prompt: Prompt, repairs: Repairs) {
+        let began = self.change(|state| state.began);
+        let mut watcher = Watcher {
+            runtime,
+            prompt,
+            began,
+            changes: Changes::new(began),
+        };
+        // The first leader is no news: the prompt names it.
+        watcher.observe(self);
         let state = Arc::downgrade(&self.0);
-        std::thread::spawn(move || watch(&state, &runtime));
+        std::thread::spawn(move || watcher.run(&state, &repairs));
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
@@ -92,22 +117,47 @@ impl Board {
     }
 }
 
-fn watch(state: &Weak<Mutex<State>>, runtime: &Runtime) {
-    let mut began = None;
-    let mut changes = Changes::new(Instant::now());
-    while let Some(board) = state.upgrade().map(Board) {
-        let (start, nodes) = board.change(|state| (state.began, state.nodes.clone()));
-        if began.replace(start) != Some(start) {
-            changes = Changes::new(start);
+impl Watcher {
+    fn run(mut self, state: &Weak<Mutex<State>>, repairs: &Repairs) {
+        let mut looked = Instant::now();
+        while let Some(board) = state.upgrade().map(Board) {
+            match self.observe(&board) {
+                (Some(news), _) => output::announce(&news),
+                (None, true) => output::redraw_prompt(),
+                (None, false) => {}
+            }
+            drop(board);
+            if looked.elapsed() >= REPAIR_PAUSE {
+                for line in repairs.news() {
+                    output::announce(&Text::new(Tone::Good, line));
+                }
+                looked = Instant::now();
+            }
+            std::thread::sleep(PAUSE);
         }
-        let seen: Vec<Seen> = nodes.iter().map(|node| look(node, runtime)).collect();
-        let line = changes.observe(Instant::now(), &seen);
-        let is_current = board.change(|state| state.began == start && !state.is_muted);
-        if let Some(line) = line.filter(|_| is_current) {
-            output::print_above(&line);
+    }
+
+    /// Looks at the nodes and sets the prompt. Returns the news, and whether the prompt has changed.
+    fn observe(&mut self, board: &Board) -> (Option<Text>, bool) {
+        let (began, nodes) = board.change(|state| (state.began, state.nodes.clone()));
+        if std::mem::replace(&mut self.began, began) != began {
+            self.changes = Changes::new(began);
         }
-        drop(board);
-        std::thread::sleep(PAUSE);
+        let seen: Vec<Seen> = nodes.iter().map(|node| look(node, &self.runtime)).collect();
+        let news = self.changes.observe(Instant::now(), &seen);
+        if board.change(|state| state.began != began || state.is_muted) {
+            return (None, false);
+        }
+        let leading = self.changes.leading(&seen);
+        let tone = if leading.is_some() {
+            Tone::Good
+        } else {
+            Tone::Bad
+        };
+        (
+            news.map(|line| Text::new(tone, line)),
+            self.prompt.set(leading),
+        )
     }
 }
 

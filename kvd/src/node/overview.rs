@@ -34,7 +34,7 @@ impl Overview {
         &self.reports[&self.own].status
     }
 
-    pub(super) fn survey(&self) -> Survey {
+    pub(crate) fn survey(&self) -> Survey {
         let mut survey = Survey::default();
         for member in &self.members {
             let contact = self.contact(member);

@@ -43,7 +43,7 @@ pub(super) fn is_asked(frame: &RequestFrame) -> bool {
 
 impl Asker {
     /// Asks all members for reports. `None` if the node has ended.
-    pub(super) async fn survey(&self) -> Option<Overview> {
+    pub(crate) async fn survey(&self) -> Option<Overview> {
         let (answer, answered) = oneshot::channel();
         let controls = self.controls.upgrade()?;
         controls.send(Control::Survey(answer)).await.ok()?;

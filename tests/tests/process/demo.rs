@@ -1,6 +1,8 @@
 //! Tests `kvd demo`.
 
+mod dev;
 mod typed;
+mod words;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -17,8 +19,12 @@ fn home() -> TempDir {
 }
 
 fn command(home: &TempDir, words: &[&str]) -> Command {
+    program(home, "demo", words)
+}
+
+fn program(home: &TempDir, verb: &str, words: &[&str]) -> Command {
     let mut command = Command::new(&binaries().kvd);
-    command.arg("demo").args(words).current_dir(home.path());
+    command.arg(verb).args(words).current_dir(home.path());
     command.env("TMPDIR", home.path()).env("HOME", home.path());
     command
         .env("XDG_CONFIG_HOME", home.path())
@@ -155,7 +161,7 @@ fn bad_conditions_damage_and_a_drawing() {
         for line in [
             "the log of n3 waits",
             "a bit of entry 2 of n2 is flipped",
-            ", 1 damaged",
+            "n2 has found the damage in entry 2, and repaired it",
             "out.",
         ] {
             assert!(text.contains(line), "{line}:\n{text}");
@@ -196,7 +202,7 @@ fn members_come_and_go_by_script() {
         "n2 left for good",
         "after   4 voters; quorum is 3, 1 more may fail",
         "note: an even number of voters bears no more failures than one voter less",
-        "n2 vote",
+        "n2 votes",
         "n3 and n4 left for good",
         "after   3 voters; quorum is 2, 1 more may fail",
     ] {

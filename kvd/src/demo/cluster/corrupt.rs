@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use raft_log::{Depth, OsFs, inspect};
+use raft_log::{Depth, OsFs, ReadError, inspect};
 
 /// What was damaged.
 pub(in crate::demo) struct Damage {
@@ -28,8 +28,11 @@ pub(super) fn corrupt(log: &Path, index: Option<u64>) -> Result<Damage, String> 
     let (file, payload) = place.map_err(|error| said(&error))?;
     // An entry without a payload is damaged in its header.
     let offset = payload.end - 1;
-    let flipped = flip(&file, offset);
-    flipped.map_err(|error| said(&error))?;
+    // A second flip would undo the first.
+    let read = found.reader().entries(index..index + 1, u64::MAX);
+    if !matches!(read, Err(ReadError::Corrupt(_))) {
+        flip(&file, offset).map_err(|error| said(&error))?;
+    }
     Ok(Damage {
         index,
         file,

@@ -5,7 +5,7 @@
 //! after it. That of a later one also has its id, because the name of a removed node may be used
 //! again.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::MemberAddress;
@@ -14,6 +14,7 @@ use kvd_client::bundle::Bundle;
 use kvd_client::durable_file;
 use raft_net::pki::Authority;
 
+use super::ports::Ports;
 use crate::exit::{ExitCode, Failure};
 use crate::join::join;
 
@@ -34,11 +35,11 @@ pub(super) struct Files {
 
 impl Files {
     /// Opens the demo in `home`, or makes one with `count` nodes there.
-    pub(super) fn open(home: &Path, count: usize) -> Result<Files, Failure> {
+    pub(super) fn open(home: &Path, count: usize, ports: Ports) -> Result<Files, Failure> {
         // Written last: a directory that has it is complete.
         if !home.join("ca.key").exists() {
             std::fs::create_dir_all(home).map_err(|error| Failure::storage(home, &error))?;
-            make(home, count)?;
+            make(home, count, ports)?;
         }
         let cluster = bootstrap::load_admin(home)?.identity().cluster();
         let authority = bootstrap::load_authority(home, cluster).map_err(cannot)?;
@@ -89,9 +90,9 @@ impl Files {
 }
 
 /// Makes a cluster of `count` nodes, and joins them.
-fn make(home: &Path, count: usize) -> Result<(), Failure> {
+fn make(home: &Path, count: usize, ports: Ports) -> Result<(), Failure> {
     let names: Vec<String> = (1..=count).map(|number| format!("n{number}")).collect();
-    let cluster = NewCluster::of(CLUSTER, new_members(&names)?, CERTIFICATE_DAYS);
+    let cluster = NewCluster::of(CLUSTER, new_members(&names, ports)?, CERTIFICATE_DAYS);
     let cluster = cluster.map_err(cannot)?;
     for bundle in cluster.bundles().map_err(cannot)? {
         join_from_file(&bundle, &home.join(&bundle.node))?;
@@ -124,14 +125,12 @@ fn cannot(error: impl std::fmt::Display) -> Failure {
     Failure::new(ExitCode::CannotStart, error)
 }
 
-/// New ids, and addresses that are free now. Another program could take one before the node does;
-/// then the start says so.
-pub(super) fn new_members(names: &[String]) -> Result<Vec<NewNode>, Failure> {
-    let addresses = bootstrap::free_addresses(names.len())
-        .map_err(|error| Failure::start("a free port", &error))?;
+/// Plans nodes with new ids and addresses.
+pub(super) fn new_members(names: &[String], ports: Ports) -> Result<Vec<NewNode>, Failure> {
+    let addresses = ports.addresses(names.len())?;
     let member = |(name, address): (&String, SocketAddr)| {
         let mut node = NewNode::new(name, &address.to_string()).map_err(cannot)?;
-        node.http = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
+        node.http = Some(ports.http());
         Ok(node)
     };
     names.iter().zip(addresses).map(member).collect()

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 
 use super::{PATIENCE, Shell, TIMEOUT, client_of, new_runtime};
 use crate::demo::output;
+use crate::demo::text::{Text, Tone};
 
 /// Time to live of a lock whose holder is gone.
 const LOCK_TTL: Duration = Duration::from_secs(10);
@@ -49,7 +50,7 @@ impl Shell {
             false => "a condition does not hold",
         };
         say!("{held}, revision {}", result.revision);
-        output::write(format_args!("{}", transaction::result_text(&result)));
+        output::write(&Text::new(Tone::Plain, transaction::result_text(&result)));
         Ok(())
     }
 
@@ -175,9 +176,7 @@ fn print(change: &KeyChange) {
 
 /// Prints a line above the prompt, if there is one.
 fn print_line(line: &str) {
-    if !output::print_above(line) {
-        say!("{line}");
-    }
+    output::announce(&Text::new(Tone::Plain, line));
 }
 
 async fn hold(

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use kvd_api::protocol::{Request, Response};
-
 use super::{Shell, stories};
-use crate::demo::cluster::{Damage, Torn};
+use crate::demo::cluster::Torn;
 
 impl Shell {
     pub(super) fn crash(&mut self, node: &str) -> Result<(), String> {
         self.cluster.crash(node)?;
-        say!("{node} crashed");
+        say!(Bad: "{node} crashed");
         Ok(())
     }
 
@@ -23,32 +21,33 @@ impl Shell {
         let torn = self.cluster.tear(node, &leader.name)?;
         let Torn { index, bytes, kept } = torn;
         say!(
-            "the log of {node} ends with a part of entry {index}, as after a power cut: {kept} of {bytes} bytes"
+            Warning: "the log of {node} ends with a part of entry {index}, as after a power cut: \
+                {kept} of {bytes} bytes"
         );
         Ok(torn)
     }
 
     pub(super) fn restart(&mut self, node: &str) -> Result<(), String> {
         self.cluster.restart(node)?;
-        say!("{node} started");
+        say!(Good: "{node} started");
         Ok(())
     }
 
     pub(super) fn pause(&mut self, node: &str) -> Result<(), String> {
         self.cluster.pause(node)?;
-        say!("{node} is paused");
+        say!(Warning: "{node} is paused");
         Ok(())
     }
 
     pub(super) fn resume(&mut self, node: &str) -> Result<(), String> {
         self.cluster.resume(node)?;
-        say!("{node} resumed");
+        say!(Good: "{node} resumed");
         Ok(())
     }
 
     pub(super) fn shutdown(&mut self, node: &str) -> Result<(), String> {
         self.cluster.shutdown(node)?;
-        say!("{node} stopped");
+        say!(Warning: "{node} stopped");
         Ok(())
     }
 
@@ -58,11 +57,11 @@ impl Shell {
             Some(other) => {
                 self.check_pair(node, other)?;
                 self.cluster.change_faults(|faults| faults.cut(node, other));
-                say!("{node} and {other} are cut off from each other");
+                say!(Warning: "{node} and {other} are cut off from each other");
             }
             None => {
                 self.cluster.change_faults(|faults| faults.isolate(node));
-                say!("{node} is cut off from all others");
+                say!(Warning: "{node} is cut off from all others");
             }
         }
         Ok(())
@@ -71,7 +70,7 @@ impl Shell {
     pub(super) fn reconnect(&mut self, node: &str) -> Result<(), String> {
         self.cluster.node(node)?;
         self.cluster.change_faults(|faults| faults.reconnect(node));
-        say!("{node} reconnected");
+        say!(Good: "{node} reconnected");
         Ok(())
     }
 
@@ -84,7 +83,7 @@ impl Shell {
         });
         let verb = if one.len() == 1 { "is" } else { "are" };
         say!(
-            "{} {verb} cut off from {}",
+            Warning: "{} {verb} cut off from {}",
             one.join(" and "),
             other.join(" and ")
         );
@@ -94,15 +93,20 @@ impl Shell {
     pub(super) fn heal(&mut self) {
         self.cluster
             .change_faults(super::super::faults::Faults::heal);
-        say!("all links work again");
+        self.note_healed();
+        say!(Good: "all links work again");
     }
 
     pub(super) fn delay(&mut self, node: &str, other: &str, delay: Duration) -> Result<(), String> {
         self.check_pair(node, other)?;
         self.cluster
             .change_faults(|faults| faults.delay(node, other, delay));
-        let delay = humantime::format_duration(delay);
-        say!("messages between {node} and {other} are delayed by {delay} in each direction");
+        let link = format!("messages between {node} and {other}");
+        let time = humantime::format_duration(delay);
+        match delay.is_zero() {
+            true => say!(Good: "{link} have no added delay"),
+            false => say!(Warning: "{link} are delayed by {time} in each direction"),
+        }
         Ok(())
     }
 
@@ -111,7 +115,7 @@ impl Shell {
         self.cluster
             .change_faults(|faults| faults.lose(node, other, share));
         let percent = share * 100.0;
-        say!("{percent}% of the datagrams between {node} and {other} are lost");
+        say!(Warning: "{percent}% of the datagrams between {node} and {other} are lost");
         Ok(())
     }
 
@@ -119,8 +123,11 @@ impl Shell {
         self.cluster.node(node)?;
         self.cluster
             .change_faults(|faults| faults.slow_disk(node, delay));
-        let delay = humantime::format_duration(delay);
-        say!("the log of {node} waits {delay} before each sync");
+        let time = humantime::format_duration(delay);
+        match delay.is_zero() {
+            true => say!(Good: "the disk of {node} runs at full speed"),
+            false => say!(Warning: "the log of {node} waits {time} before each sync"),
+        }
         Ok(())
     }
 
@@ -136,36 +143,6 @@ impl Shell {
             })?;
             let delay = Duration::from_micros(synced).mul_f64(factor - 1.0);
             self.slow_disk(&node, delay)?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn corrupt(&self, node: &str, index: Option<u64>) -> Result<(), String> {
-        let Damage {
-            index,
-            file,
-            offset,
-        } = self.cluster.corrupt(node, index)?;
-        let file = file.file_name().unwrap_or_default().to_string_lossy();
-        say!("a bit of entry {index} of {node} is flipped, in {file} at {offset}");
-        Ok(())
-    }
-
-    /// As `kvctl scrub`, and waits until the damage is repaired.
-    pub(super) fn scrub(&self, node: &str) -> Result<(), String> {
-        let answer = self.ask(node, Request::Scrub)?;
-        let Response::Scrubbed(report) = answer else {
-            return Err(format!("{node} answered {answer:?}"));
-        };
-        let (entries, damaged) = (report.entries, report.damaged);
-        say!("{node} has read {entries} entries, {damaged} damaged");
-        if damaged > 0 {
-            self.await_that("the repair", || {
-                let answer = self.ask(node, Request::Scrub).ok()?;
-                let is_whole = matches!(answer, Response::Scrubbed(report) if report.damaged == 0);
-                is_whole.then_some(())
-            })?;
-            say!("the other nodes have sent what was damaged");
         }
         Ok(())
     }

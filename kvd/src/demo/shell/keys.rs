@@ -5,8 +5,15 @@ use kvd_api::command::{
     CmpOp, Command, CommandResult, Compare, KeyRange, Op, OpResult, RangeQuery, Test, Txn,
 };
 use kvd_api::protocol::Consistency;
+use kvd_client::text::escape::escape;
 
 use super::Shell;
+use super::log::shown;
+use crate::demo::output;
+use crate::demo::text::{Text, Tone};
+
+/// Keys that `ls` prints at most.
+const LISTED_MAX: u32 = 100;
 
 impl Shell {
     pub(super) fn set(
@@ -42,6 +49,30 @@ impl Shell {
         let text = String::from_utf8_lossy(&item.value).into_owned();
         say!("{text}");
         self.last_value = Some(text);
+        Ok(())
+    }
+
+    /// Prints the first keys that begin with a prefix, with their values.
+    pub(super) fn list(&self, prefix: String) -> Result<(), String> {
+        let mut query = RangeQuery::new(KeyRange::Prefix(prefix.clone().into()));
+        query.limit = LISTED_MAX;
+        let read = self.client.read(query, Consistency::Linearizable);
+        let found = self
+            .wait_for(read)?
+            .map_err(|error| error.to_string())?
+            .result;
+        for item in &found.items {
+            let key = Text::new(Tone::Strong, escape(&item.key));
+            output::line(&key.then(Tone::Plain, format!(" = {}", shown(&item.value))));
+        }
+        match found.items.len() {
+            0 if prefix.is_empty() => say!("there are no keys; set color red writes one"),
+            0 => say!("no key begins with {prefix}"),
+            count if found.more => {
+                say!(Faint: "more keys follow these {count}; ls PREFIX lists a part");
+            }
+            _ => {}
+        }
         Ok(())
     }
 
@@ -103,7 +134,8 @@ impl Shell {
 fn print_written(result: &CommandResult) -> Result<(), String> {
     match result.results.first() {
         Some(OpResult::Put { version, .. }) => {
-            say!("OK  version {version}, revision {}", result.revision);
+            let place = format!("  version {version}, revision {}", result.revision);
+            output::line(&Text::new(Tone::Good, "OK").then(Tone::Plain, place));
             Ok(())
         }
         other => Err(format!("the cluster answered {other:?}")),

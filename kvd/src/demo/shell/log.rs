@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op};
 use kvd_api::envelope::CommandEnvelope;
 use kvd_api::protocol::Request;
+use kvd_api::wording::counted;
 use raft_core::{Configuration, EntryKind};
 use raft_log::fs::OsFs;
 use raft_log::{Depth, StoredEntry, inspect};
@@ -100,14 +101,14 @@ fn command(payload: &[u8]) -> String {
         Ok(Command::Op(op)) => step(&op),
         Ok(Command::Txn(txn)) => {
             let steps: Vec<String> = txn.then.iter().map(step).collect();
-            let conditions = txn.compare.len();
-            format!("under {conditions} conditions: {}", steps.join(", "))
+            let conditions = counted(txn.compare.len(), "condition");
+            format!("under {conditions}: {}", steps.join(", "))
         }
         Ok(Command::CloseSession) => "close the session".into(),
         Ok(Command::KeepAlive) => "keep the session".into(),
         Ok(Command::Members(update)) => {
-            let changes = update.edits.len();
-            format!("member table: {changes} changes")
+            let changes = counted(update.edits.len(), "change");
+            format!("member table: {changes}")
         }
         Ok(Command::StateHash(agreed)) => {
             format!("a majority agrees on the state at {}", agreed.index)
@@ -131,7 +132,8 @@ fn step(op: &Op) -> String {
     }
 }
 
-fn shown(bytes: &Bytes) -> String {
+/// A key or a value, escaped, and cut if it is long.
+pub(super) fn shown(bytes: &Bytes) -> String {
     let text = String::from_utf8_lossy(bytes);
     let mut shown: String = text.escape_debug().take(SHOWN_CHARS).collect();
     if text.escape_debug().nth(SHOWN_CHARS).is_some() {

@@ -36,9 +36,13 @@ impl Shell {
         }
         let ids: Vec<u64> = prepared.members().iter().map(|member| member.id).collect();
         self.cluster.admit(prepared)?;
-        say!("{} learn, and vote once they have caught up", shown(names));
+        let (learn, vote) = match names {
+            [_] => ("learns, and votes once it has caught up", "votes"),
+            _ => ("learn, and vote once they have caught up", "vote"),
+        };
+        say!("{} {learn}", shown(names));
         self.wait_for_votes(&ids)?;
-        say!("{} vote", shown(names));
+        say!(Good: "{} {vote}", shown(names));
         // The leader must reach the new nodes to send them the log, so they count as reachable
         // here.
         let after = self.quorum()?;
@@ -62,6 +66,7 @@ impl Shell {
         for name in names {
             self.cluster.retire(name)?;
         }
+        self.struck.retain(|it| !names.contains(&it.node));
         say!("{} left for good", shown(names));
         say!("after   {after}");
         self.warn_if_even(&after);
@@ -70,7 +75,9 @@ impl Shell {
 
     fn warn_if_even(&self, quorum: &Quorum) {
         if quorum.voters.is_multiple_of(2) {
-            say!("note: an even number of voters bears no more failures than one voter less");
+            say!(
+                Warning: "note: an even number of voters bears no more failures than one voter less"
+            );
         }
     }
 
@@ -119,7 +126,7 @@ impl Shell {
     }
 
     /// The quorum, from the view of the leader.
-    pub(super) fn quorum(&self) -> Result<Quorum, String> {
+    fn quorum(&self) -> Result<Quorum, String> {
         let leader = self.leader().ok_or("no node leads")?;
         let answer = self.ask(&leader.name, Request::MemberTable)?;
         let Response::MemberTable { quorum, .. } = answer else {
@@ -147,7 +154,7 @@ impl Shell {
             }
             self.pause_for(PAUSE)?;
         }
-        say!("{node} leads");
+        say!(Good: "{node} leads");
         Ok(())
     }
 

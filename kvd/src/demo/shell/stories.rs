@@ -11,9 +11,12 @@ mod writer;
 use std::time::Instant;
 
 use kvd_api::status::{NodeRole, NodeStatus};
+use kvd_api::wording::counted;
 
 use super::{PATIENCE, Shell};
+use crate::demo::output;
 use crate::demo::story::Story;
+use crate::demo::text::Tone;
 
 /// The key that the stories write.
 pub(super) const KEY: &str = "story";
@@ -62,7 +65,7 @@ impl Shell {
             .filter(|node| !node.is_running());
         let stopped: Vec<String> = stopped.map(|node| node.name.clone()).collect();
         for name in &stopped {
-            self.cluster.restart(name)?;
+            self.execute(&format!("restart {name}"))?;
         }
         if self.cluster.has_bad_links() {
             self.heal();
@@ -74,29 +77,27 @@ impl Shell {
         let leader = self.await_that("a leader", || self.leader())?;
         let nodes = self.node_names().join(", ");
         let term = leader.term;
-        let (word, commit) = (
-            if is_told {
-                "The"
-            } else {
-                "The story failed, and the"
-            },
-            leader.commit_index,
-        );
-        say!(
-            "\n{word} cluster is healthy: {} leads term {term}, and {nodes} have all {commit} entries.",
+        let entries = counted(leader.commit_index, "entry");
+        let (tone, word) = match is_told {
+            true => (Tone::Good, "The"),
+            false => (Tone::Warning, "The story failed, and the"),
+        };
+        let end = format!(
+            "\n{word} cluster is healthy: {} leads term {term}, and {nodes} each have {entries}.",
             leader.name
         );
+        output::paragraph(tone, &end);
         Ok(())
     }
 
     /// Explains something.
     fn explain(&self, text: &str) {
-        say!("\n{text}");
+        output::paragraph(Tone::Plain, &format!("\n{text}"));
     }
 
     /// Executes a line as if the user had typed it.
     fn play(&mut self, line: &str) -> Result<(), String> {
-        say!("> {line}");
+        say!(Command: "> {line}");
         self.execute(line).map(drop)
     }
 

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::process::Command;
 
-use kvd_tests::{PATIENCE, Terminal, binaries, run_command, wait_for};
+use kvd_tests::{PATIENCE, Terminal, binaries, http_request, run_command, wait_for};
 use tempfile::TempDir;
 
 use super::{Running, assert_nothing_left, command, home};
@@ -18,13 +18,25 @@ struct Person(Terminal);
 impl Person {
     /// Starts a demo and waits for its prompt, which needs a leader.
     fn start(home: &TempDir, words: &[&str]) -> Person {
-        let terminal = Terminal::start(&command(home, words), SIZE.0, SIZE.1);
-        let person = Person(terminal);
-        person.wait_for("first prompt", |text| ends_with_prompt(text).then_some(()));
-        let text = person.text();
-        let last = text.lines().next_back();
-        assert!(last.is_some_and(|it| it.contains(" term ")), "{text}");
+        Person::run(command(home, words).env_remove("NO_COLOR"))
+    }
+
+    fn run(command: &Command) -> Person {
+        let person = Person(Terminal::start(command, SIZE.0, SIZE.1));
+        person.wait_for("first prompt", |text| {
+            let has_leader = text.lines().next_back()?.contains(" term ");
+            (has_leader && ends_with_prompt(text)).then_some(())
+        });
         person
+    }
+
+    /// Whether anything on the screen has a colour or a style.
+    fn sees_colour(&self) -> bool {
+        self.0.look(|screen| {
+            let places = (0..100).flat_map(|row| (0..80).map(move |column| (row, column)));
+            let mut cells = places.filter_map(|(row, column)| screen.cell(row, column));
+            cells.any(|cell| cell.bold() || cell.dim() || cell.fgcolor() != vt100::Color::Default)
+        })
     }
 
     fn press(&mut self, keys: &str) {
@@ -37,7 +49,7 @@ impl Person {
         self.press(&format!("{line}\r"));
         self.wait_for(&format!("prompt after {line:?}"), |text| {
             let mut lines = text.lines().skip(before);
-            lines.find(|it| it.trim_end().ends_with(&format!("> {line}")))?;
+            lines.find(|it| typed_in(it) == Some(line))?;
             let printed: Vec<&str> = lines.collect();
             let (last, printed) = printed.split_last()?;
             ends_with_prompt(last).then(|| printed.join("\n"))
@@ -84,15 +96,20 @@ impl Drop for Shown<'_> {
     }
 }
 
+/// What stands behind the prompt of a line.
+fn typed_in(line: &str) -> Option<&str> {
+    line.split_once("> ").map(|(_, typed)| typed.trim())
+}
+
 /// Whether the last line is a prompt behind which nothing was typed.
 fn ends_with_prompt(text: &str) -> bool {
     let last = text.lines().next_back().unwrap_or_default().trim_end();
     last == "no leader>" || (last.contains(" term ") && last.ends_with('>'))
 }
 
-/// The twelve numbers of the menu, `timeline`, quoted values, and errors that do not end the demo.
+/// The twelve numbers that stand for commands, `timeline`, quoted values, and errors that do not end the demo.
 #[test]
-fn the_menu_works_at_a_terminal() {
+fn numbers_work_at_a_terminal() {
     let home = home();
     let mut person = Person::start(&home, &["--nodes", "1"]);
     for (line, answer) in [
@@ -107,7 +124,7 @@ fn the_menu_works_at_a_terminal() {
         ("8 n2", "n2 stopped"),
         ("7 n2", "n2 started"),
         ("9", " leads term "),
-        ("11 n4", "n4 vote"),
+        ("11 n4", "n4 votes"),
         ("12 n4", "n4 left for good"),
         ("3 greeting", "hello world"),
         ("2 greeting", "usage: 2 KEY VALUE [@n2]"),
@@ -119,6 +136,83 @@ fn the_menu_works_at_a_terminal() {
     person.press("10\r");
     person.end();
     assert_nothing_left(&home);
+}
+
+/// The banner has three lines. Its command causes an election, and its page outlives that command
+/// and a restart of its node.
+#[test]
+fn what_the_banner_proposes_works() {
+    let home = home();
+    let mut person = Person::start(&home, &[]);
+    let text = person.text();
+    let lines: Vec<&str> = text.lines().collect();
+    let [page, story, crash, .., prompt] = lines[..] else {
+        panic!("no banner:\n{text}");
+    };
+    assert!(story.contains("story split-brain"), "{text}");
+    assert!(crash.contains("crash leader"), "{text}");
+    // On a busy machine the leader may change meanwhile.
+    let mut others = lines[3..].iter().filter(|line| !line.contains(" leads"));
+    assert_eq!(others.next(), Some(&prompt), "{text}");
+    let (_, url) = page.split_once("http://").expect("a link");
+    let address = url.trim_end_matches('/').parse().expect("an address");
+
+    person.enter("crash leader");
+    person.wait_for("election", |text| {
+        text.split_once(" crashed\n")?.1.find(" leads term ")
+    });
+    for line in [
+        "restart leader",
+        "crash n1",
+        "restart n1",
+        "crash n2",
+        "restart n2",
+        "crash n3",
+        "restart n3",
+    ] {
+        assert!(!person.enter(line).contains("error"), "{}", person.text());
+    }
+    let page = http_request(address, "GET", "/", &[], b"").expect("the page is served");
+    assert!(page.text().contains("<title>"), "{}", page.text());
+}
+
+#[test]
+fn a_terminal_has_colours_unless_they_are_unwanted_and_values_stay_text() {
+    let home = home();
+    assert!(Person::start(&home, &["--nodes", "1"]).sees_colour());
+
+    let kept = ["--nodes", "1", "--data-dir", "kept"];
+    super::demo(
+        &home,
+        &kept,
+        "set \x1b[1mkey \x1b[31mred\nset a \x1b[31mred\n",
+    )
+    .ok();
+    let mut person = Person::run(command(&home, &kept).env("NO_COLOR", "1"));
+    for line in ["get a", "ls", "cas a b c", "log n1"] {
+        assert!(person.enter(line).contains("[31mred"), "{}", person.text());
+    }
+    person.enter("help");
+    person.press("set ");
+    person.wait_for("hint", |text| text.ends_with("[@n2]").then_some(()));
+    assert!(!person.sees_colour(), "{}", person.text());
+}
+
+/// The node finds the damage by itself, and a later `scrub` still tells of the repair.
+#[test]
+fn a_repair_is_reported_when_it_happens() {
+    let home = home();
+    let mut person = Person::start(&home, &[]);
+    for line in ["set a 1", "set b 2", "get b @n2", "corrupt n2 2"] {
+        person.enter(line);
+    }
+    person.wait_for("repair", |text| {
+        let is_told = text.contains("n2 has found the damage in entry 2, and repaired it");
+        (is_told && ends_with_prompt(text)).then_some(())
+    });
+    let printed = person.enter("scrub n2");
+    assert!(printed.contains("has already repaired it"), "{printed}");
+    assert!(!person.text().contains("ERROR"), "{}", person.text());
 }
 
 /// Each story is played to its end. Stories check themselves what they tell.
@@ -146,8 +240,8 @@ fn stories_are_played_to_their_end() {
     assert_nothing_left(&home);
 }
 
-/// A new leader is reported above the prompt, and what is being typed stays. The arrow brings back
-/// an earlier line, Ctrl-C discards it, and Tab completes commands.
+/// A new leader is reported above the prompt and in it, and what is being typed stays. The arrow
+/// brings back an earlier line, Ctrl-C discards it, and Tab completes commands.
 #[test]
 fn a_change_of_leader_does_not_disturb_typing() {
     let home = home();
@@ -164,7 +258,8 @@ fn a_change_of_leader_does_not_disturb_typing() {
             return None;
         };
         let is_reported = above.starts_with("n2 leads term ");
-        (is_reported && typed.ends_with("> set color half")).then_some(())
+        let is_current = typed.starts_with("n2 term ");
+        (is_reported && is_current && typed_in(typed) == Some("set color half")).then_some(())
     });
     person.press("-done\r");
     person.wait_for("answer", |text| {
@@ -173,7 +268,7 @@ fn a_change_of_leader_does_not_disturb_typing() {
     assert!(person.enter("get color").contains("half-done"));
     person.press("\x1b[A\x1b[A\x1b[A");
     person.wait_for("earlier line", |text| {
-        text.ends_with("> transfer n1").then_some(())
+        (typed_in(text.lines().next_back()?) == Some("transfer n1")).then_some(())
     });
     person.press("\x03");
     person.wait_for("new prompt", |text| ends_with_prompt(text).then_some(()));

@@ -15,7 +15,7 @@ impl Shell {
         ));
         self.play("set story before")?;
         self.explain(&format!(
-            "Now {name} dies: nothing is flushed, and nobody is told. A client writes \"after\" at the\n\
+            "Now {name} dies: nothing is flushed, and nobody is told. A client writes \"after\" at the \
              same moment."
         ));
         let write = self.writer("after", None, PATIENCE)?;
@@ -25,7 +25,7 @@ impl Shell {
         let new = self.await_successor(old)?;
         let elected = ms_since(died);
         self.explain(&format!(
-            "After {elected} ms {} leads term {}: the others had heard nothing for an election timeout,\n\
+            "After {elected} ms {} leads term {}: the others had heard nothing for an election timeout, \
              and voted for it.",
             new.name, new.term
         ));

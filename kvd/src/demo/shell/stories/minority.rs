@@ -38,7 +38,7 @@ impl Shell {
         ));
         let held = self.read_locally(name)?;
         self.explain(&format!(
-            "{name} can still be asked for what it knows, without a promise that nothing is newer\n\
+            "{name} can still be asked for what it knows, without a promise that nothing is newer \
              (kvctl get --consistency local): it has \"{held}\"."
         ));
 
@@ -62,7 +62,7 @@ impl Shell {
         ));
         match self.last_value.as_deref() {
             Some("new") => self.explain(&format!(
-                "The write of \"new\" was still in the log of {name} and has taken effect now. So \"not\n\
+                "The write of \"new\" was still in the log of {name} and has taken effect now. So \"not \
                  acknowledged\" does not mean \"not written\"."
             )),
             Some("old") => self.explain("The write of \"new\" has never taken effect."),

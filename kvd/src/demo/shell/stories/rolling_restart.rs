@@ -7,7 +7,7 @@ use super::{PATIENCE, Shell};
 impl Shell {
     pub(super) fn rolling_restart(&mut self, leader: &NodeStatus) -> Result<(), String> {
         self.explain(&format!(
-            "{} leads term {}. All nodes are restarted one after the other, the leader last, while a\n\
+            "{} leads term {}. All nodes are restarted one after the other, the leader last, while a \
              client writes without a pause.",
             leader.name, leader.term
         ));
@@ -19,7 +19,7 @@ impl Shell {
             return Err(format!("a write failed: {error}"));
         }
         self.explain(&format!(
-            "All nodes were restarted. Meanwhile the client wrote {} times. No write failed, and the\n\
+            "All nodes were restarted. Meanwhile the client wrote {} times. No write failed, and the \
              slowest took {} ms.",
             streamed.written,
             streamed.longest.as_millis()

@@ -14,7 +14,7 @@ impl Shell {
         let (name, others) = (&old.name[..], self.others(&old.name));
         let majority = others.join(" and ");
         self.explain(&format!(
-            "{name} leads term {}. The network now separates it from {majority}. A client on its side\n\
+            "{name} leads term {}. The network now separates it from {majority}. A client on its side \
              writes \"left\" through {name}, which still believes that it leads.",
             old.term
         ));
@@ -43,7 +43,7 @@ impl Shell {
                 "{name} had given up after {ms} ms, because no majority answered it."
             )),
             None => self.explain(&format!(
-                "{name} does not know that yet: two nodes believe that they lead. That is harmless,\n\
+                "{name} does not know that yet: two nodes believe that they lead. That is harmless, \
                  because a write needs a majority, and {name} has none."
             )),
         }

@@ -16,13 +16,13 @@ impl Shell {
         let leader = self.await_that("a leader", || self.leader())?;
         self.await_follower(name, &leader)?;
         self.explain(&format!(
-            "Now {name} stops, and its log is left as if the power had failed while it wrote the next\n\
+            "Now {name} stops, and its log is left as if the power had failed while it wrote the next \
              entry: a part of the bytes is on the disk, the rest is not."
         ));
-        say!("> crash {name} torn");
+        say!(Command: "> crash {name} torn");
         let torn = self.crash_torn(name)?;
         self.explain(&format!(
-            "{name} never confirmed entry {}, because no sync had returned. So it may drop the torn\n\
+            "{name} never confirmed entry {}, because no sync had returned. So it may drop the torn \
              bytes. Damage to bytes that were synced would be reported, and repaired from the others.",
             torn.index
         ));
