@@ -1,7 +1,7 @@
 //! Tests the upgrade of clusters from the released programs.
 
 use kvd_tests::older_disk::{N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3};
-use kvd_tests::{Binaries, Cluster, Load, binaries, dump};
+use kvd_tests::{Binaries, Cluster, Load, binaries, dump, eventually, run_command};
 
 use crate::released::with_each_release;
 
@@ -69,6 +69,28 @@ fn old_and_new_nodes_link_whichever_has_the_lower_id() {
             cluster.leader();
             cluster.kvctl(&["set", "k", "both"]).ok();
         }
+    });
+}
+
+/// Old nodes report no vitals and make no survey, and those of the first release send no reports.
+#[test]
+fn state_of_a_cluster_with_old_nodes_is_known() {
+    with_each_release(|release| {
+        let mut cluster = Cluster::builder().programs(&release.programs).build();
+        upgrade(&mut cluster, N1);
+        cluster.programs = binaries().clone();
+        let is_in_state = |cluster: &Cluster, state: &str| {
+            let socket = format!("unix:{}", cluster.nodes[N2].dir.join("kvd.sock").display());
+            let mut on_server = cluster.kvctl_command(&["--endpoints", &socket, "health"]);
+            on_server.env("KVCTL_CONFIG", cluster.home().join("none"));
+            let printed = [cluster.kvctl(&["health"]), run_command(on_server, b"")];
+            let status = cluster.nodes[N1].get("/status").expect("it runs").json();
+            printed.iter().all(|ran| ran.text().starts_with(state))
+                && status["health"]["state"] == state
+        };
+        eventually("a healthy cluster", || is_in_state(&cluster, "healthy"));
+        cluster.nodes[N3].kill();
+        eventually("a degraded cluster", || is_in_state(&cluster, "degraded"));
     });
 }
 

@@ -30,11 +30,6 @@ fn assert_alarm(cluster: &Cluster, nodes: [&str; 2]) {
     let status = cluster.kvctl(&["status", "-o", "json"]).json();
     assert_eq!(status["cluster"]["healthy"], false, "{status}");
     assert_eq!(status["cluster"]["state"], "unavailable", "{status}");
-    for node in status["nodes"].as_array().expect("a list") {
-        let has_alarm = node["state_hash"]["alarm"].is_string();
-        assert!(!has_alarm || node["role"] != "leader", "{node}");
-        assert_eq!(node["halted"], has_alarm, "{node}");
-    }
     let warnings = status["warnings"].to_string();
     assert!(warnings.contains(ALARM), "{status}");
     assert!(!warnings.contains("kvd recover plan"), "{status}");
@@ -98,8 +93,13 @@ fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() 
         });
         assert!(node.log().contains("line initial (n2, n3)"));
     }
+    let table = cluster.kvctl_line("status -o plain").ok();
+    assert_eq!(table.matches("\thalted\t").count(), 3, "{table}");
     assert_alarm(&cluster, ["(n1)", "line initial (n2, n3)"]);
     for node in [N1, N2, N3] {
+        let status = cluster.nodes[node].get("/status").expect("it runs").json();
+        assert_eq!(status["role"], "follower", "{status}");
+        assert_eq!(status["health"]["state"], "unavailable", "{status}");
         let set = cluster.kvctl_at(node, &["set", "late", "v", "--timeout", "1s"]);
         assert_ne!(set.code, 0, "{set:?}");
         let ready = cluster.nodes[node].get("/readyz").expect("it runs");
