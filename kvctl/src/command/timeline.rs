@@ -17,9 +17,11 @@ use crate::output::{Printer, write};
 /// Bytes of an existing file that are read to tell what it is.
 const PROBE_BYTES: u64 = 4_096;
 
-/// How the texts begin that kvd and kvctl write: bundles, exported contexts and other sealed files,
-/// certificates, and event files.
-const OWN_BEGINNINGS: [&[u8]; 4] = [b"kvd-", b"kvctl-", b"-----BEGIN ", b"{\"n\":"];
+/// How drawings begin.
+const BEGINNINGS: [&[u8]; 3] = [b"<svg ", b"<!doctype html>", b"sequenceDiagram"];
+
+/// Endings of the names of documents. No file of kvd has one of them.
+const ENDINGS: [&str; 6] = ["svg", "html", "htm", "md", "mmd", "mermaid"];
 
 pub(super) async fn run(
     args: TimelineArgs,
@@ -67,7 +69,7 @@ fn save(file: &Path, text: &str, printer: &Printer) -> Result<(), Fault> {
     }
     let checked = kvd_client::durable_file::check_keys_stay(file, &[]);
     checked
-        .and_then(|()| check_is_no_file_of_kvd(file))
+        .and_then(|()| check_is_replaceable(file))
         .and_then(|()| std::fs::write(file, text))
         .map_err(|error| {
             let what = format!("{} cannot be written: {error}", file.display());
@@ -77,9 +79,9 @@ fn save(file: &Path, text: &str, printer: &Printer) -> Result<(), Fault> {
     Ok(())
 }
 
-/// A drawing replaces an earlier one, but a slip of the shell's completion must not cost a backup,
-/// a log or a configuration.
-fn check_is_no_file_of_kvd(file: &Path) -> io::Result<()> {
+/// A drawing replaces an earlier one, or a document. A slip of the shell's completion must not cost
+/// a backup, a log, a certificate or a configuration.
+fn check_is_replaceable(file: &Path) -> io::Result<()> {
     if !file.is_file() {
         return Ok(());
     }
@@ -87,18 +89,16 @@ fn check_is_no_file_of_kvd(file: &Path) -> io::Result<()> {
     File::open(file)?
         .take(PROBE_BYTES)
         .read_to_end(&mut begin)?;
+    let is_drawing = BEGINNINGS.iter().any(|it| begin.starts_with(it));
     let target = file.canonicalize()?;
-    // All binary formats of kvd have a zero byte in their first header.
-    let what = if begin.contains(&0) {
-        "a backup, a log or another binary file"
-    } else if OWN_BEGINNINGS.iter().any(|own| begin.starts_with(own)) {
-        "a file of kvd"
-    } else if target.extension().is_some_and(|ending| ending == "toml") {
-        "a configuration"
-    } else {
-        return Ok(());
-    };
-    Err(io::Error::other(format!(
-        "it is {what}, which a drawing never overwrites; choose another name"
-    )))
+    let ending = target.extension().unwrap_or_default();
+    // A backup can have any name, but it has a zero byte in its header.
+    let is_document =
+        ENDINGS.iter().any(|it| ending.eq_ignore_ascii_case(it)) && !begin.contains(&0);
+    match begin.is_empty() || is_drawing || is_document {
+        true => Ok(()),
+        false => Err(io::Error::other(
+            "it exists and is not a drawing, so it is never overwritten; choose another name",
+        )),
+    }
 }
