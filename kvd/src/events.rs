@@ -96,6 +96,22 @@ pub fn record_of(event: &CoreEvent, term: u64, name: impl Fn(&NodeId) -> String)
     })
 }
 
+/// Whether a record is synced at once. These are rare, and tell how a reign or a process ended: if a power cut
+/// took them, it would look like the cause.
+pub fn is_synced(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::MajorityUnheard { .. }
+            | Event::MajorityHeard
+            | Event::Started { .. }
+            | Event::Stopping
+            | Event::Role {
+                from: Role::Leader,
+                ..
+            }
+    )
+}
+
 fn of_role(role: CoreRole) -> Role {
     match role {
         CoreRole::Follower => Role::Follower,

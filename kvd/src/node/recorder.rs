@@ -15,6 +15,7 @@ use kvd_client::events::{DIR, EventsPage, file_name, files, read};
 use kvd_timeline::{Event, Record};
 
 use super::recent::Recent;
+use crate::events::is_synced;
 
 /// The event files are this many, so that removing the oldest loses little.
 const FILES: u64 = 8;
@@ -35,10 +36,17 @@ struct Appended {
     term: u64,
 }
 
+/// Records on their way to the file.
+struct Lines {
+    bytes: Vec<u8>,
+    /// One of them must survive a power cut.
+    is_synced: bool,
+}
+
 /// Where the records of a node go.
 pub(super) struct Recorder {
     /// `None` if recording is turned off.
-    lines: Option<SyncSender<Vec<u8>>>,
+    lines: Option<SyncSender<Lines>>,
     /// The latest records, for the live page.
     recent: Arc<Recent>,
     node: String,
@@ -153,10 +161,11 @@ impl Recorder {
         };
         self.next += 1;
         self.recent.note(&record);
-        if let Ok(mut line) = serde_json::to_vec(&record) {
-            line.push(b'\n');
+        if let Ok(mut bytes) = serde_json::to_vec(&record) {
+            bytes.push(b'\n');
+            let is_synced = is_synced(&record.event);
             // A record that finds no room is lost, and its number is missing.
-            let _ = lines.try_send(line);
+            let _ = lines.try_send(Lines { bytes, is_synced });
         }
     }
 }
@@ -193,12 +202,13 @@ struct Writer {
 }
 
 impl Writer {
-    fn run(mut self, waiting: &Receiver<Vec<u8>>) {
+    fn run(mut self, waiting: &Receiver<Lines>) {
         let mut is_failing = false;
         while let Ok(mut lines) = waiting.recv() {
             // One call for everything that waits.
             while let Ok(more) = waiting.try_recv() {
-                lines.extend(more);
+                lines.bytes.extend(more.bytes);
+                lines.is_synced |= more.is_synced;
             }
             let written = self.write(&lines);
             if let Err(error) = &written
@@ -213,17 +223,20 @@ impl Writer {
         }
     }
 
-    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
+    fn write(&mut self, lines: &Lines) -> io::Result<()> {
         if self
             .file
             .as_ref()
             .is_none_or(|(_, bytes)| *bytes >= self.file_bytes)
         {
-            self.begin_file(lines)?;
+            self.begin_file(&lines.bytes)?;
         }
         if let Some((file, bytes)) = &mut self.file {
-            file.write_all(lines)?;
-            *bytes += lines.len() as u64;
+            file.write_all(&lines.bytes)?;
+            *bytes += lines.bytes.len() as u64;
+            if lines.is_synced {
+                file.sync_data()?;
+            }
         }
         Ok(())
     }

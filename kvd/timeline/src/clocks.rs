@@ -21,6 +21,8 @@ enum Moment<'a> {
     Commit(u64),
     /// The term and the candidate.
     Vote(u64, &'a str),
+    /// The start of the link that two nodes have at the end, by their names in order.
+    Link(&'a str, &'a str),
 }
 
 /// The time of a record by the clock of its node.
@@ -45,7 +47,7 @@ pub(crate) fn clock_offsets(nodes: &[NodeRecords]) -> Vec<i64> {
 }
 
 fn moments(node: &NodeRecords) -> HashMap<Moment<'_>, i64> {
-    let mut moments = HashMap::new();
+    let mut moments = standing_links(node);
     let mut caught_up_at = i64::MIN;
     for record in &node.records {
         let (event, at) = (&record.event, time(record));
@@ -66,6 +68,24 @@ fn moments(node: &NodeRecords) -> HashMap<Moment<'_>, i64> {
         moments.entry(moment).or_insert(at);
     }
     moments
+}
+
+fn standing_links(node: &NodeRecords) -> HashMap<Moment<'_>, i64> {
+    let mut links = HashMap::new();
+    for record in &node.records {
+        if let Event::LinkUp { peer } = &record.event {
+            links.insert(&peer[..], time(record));
+        } else if let Event::LinkDown { peer } = &record.event {
+            links.remove(&peer[..]);
+        } else if let Event::Started { .. } = record.event {
+            links.clear();
+        }
+    }
+    let own = &node.node[..];
+    let links = links.into_iter();
+    links
+        .map(|(peer, at)| (Moment::Link(own.min(peer), own.max(peer)), at))
+        .collect()
 }
 
 /// Whether a node may have missed commits before this event.

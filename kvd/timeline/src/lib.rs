@@ -33,6 +33,7 @@ mod why;
 mod window;
 mod words;
 
+pub use course::outage::Accuracy;
 pub use course::{Course, Mark, Outage, Reign, Trouble};
 pub use formats::{draw_html, draw_mermaid, draw_svg};
 pub use order::{Entry, Lane, Story};

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap, HashSet};
 use std::mem::discriminant;
 
-use crate::clocks::{clock_offsets, time};
+use crate::clocks::{CLOCK_TOLERANCE_US, clock_offsets, time};
 use crate::parse::NodeRecords;
 use crate::record::{Event, Record, Role};
 
@@ -168,21 +168,28 @@ type Place = (usize, usize);
 /// Sorts by cause first and time second.
 fn sort(nodes: &[NodeRecords], offsets: &[i64]) -> Vec<Entry> {
     let causes = Causes::of(nodes, offsets);
+    let clock = |(lane, at): Place| time(&nodes[lane].records[at]) + offsets[lane];
     let mut effects: HashMap<Place, Vec<Place>> = HashMap::new();
     let mut waits: HashMap<Place, usize> = HashMap::new();
     for (lane, node) in nodes.iter().enumerate() {
         for (at, record) in node.records.iter().enumerate() {
             let own = at.checked_sub(1).map(|before| (lane, before));
-            let other = causes
-                .of_record(&node.node, record)
-                .filter(|it| it.0 != lane);
+            // Pre-votes are asked for again and again in one term, and the request that this
+            // answer belongs to may be missing. A much later one is not its cause.
+            let is_repeated = matches!(
+                record.event,
+                Event::PreVoteGranted { .. } | Event::VoteRefused { .. }
+            );
+            let is_much_later =
+                |cause: Place| clock(cause) > clock((lane, at)) + CLOCK_TOLERANCE_US;
+            let other = causes.of_record(&node.node, record);
+            let other = other.filter(|it| it.0 != lane && !(is_repeated && is_much_later(*it)));
             for cause in own.into_iter().chain(other) {
                 effects.entry(cause).or_default().push((lane, at));
                 *waits.entry((lane, at)).or_default() += 1;
             }
         }
     }
-    let clock = |(lane, at): Place| time(&nodes[lane].records[at]) + offsets[lane];
     let mut ready = BinaryHeap::new();
     let mut not_before: HashMap<Place, i64> = HashMap::new();
     for (lane, node) in nodes.iter().enumerate() {
@@ -273,7 +280,7 @@ impl<'a> Causes<'a> {
         } else if let Event::VoteGranted { term, to } = event {
             found(&self.votes_asked, to, *term)
         } else if let Event::VoteRefused { term, to, .. } = event {
-            found(&self.votes_asked, to, *term).or_else(|| found(&self.pre_votes_asked, to, *term))
+            found(&self.pre_votes_asked, to, *term).or_else(|| found(&self.votes_asked, to, *term))
         } else if let Event::Role {
             to: Role::Leader,
             term,

@@ -7,7 +7,7 @@ mod silence;
 mod slow;
 
 pub use self::cause::Cause;
-use crate::course::outage::{Bound, Gap};
+use crate::course::outage::{Accuracy, Gap};
 use crate::course::{Facts, Outage, Trouble};
 use crate::order::Story;
 use crate::words::{clause, length, moment};
@@ -34,9 +34,8 @@ pub struct Change {
     pub causes: Vec<Cause>,
     /// The time without a leader; `None` if the records do not tell it.
     pub outage: Option<Outage>,
-    /// Whether the start of the outage was measured. Otherwise the text says "at least" or "at
-    /// most".
-    pub is_measured: bool,
+    /// How well the start of the outage is known.
+    pub accuracy: Accuracy,
     /// The same in words.
     pub explanation: Explanation,
 }
@@ -102,7 +101,7 @@ impl Facts<'_> {
             new: gap.new.map(|it| (it.name.to_owned(), it.term)),
             causes: finding.causes,
             outage: gap.outage,
-            is_measured: gap.outage.is_some() && gap.bound == Bound::About,
+            accuracy: gap.accuracy,
             explanation: self.explanation(text, evidence),
         }
     }
@@ -134,10 +133,10 @@ impl Facts<'_> {
 /// The length of an outage, with what is certain about it.
 fn outage_in_words(gap: &Gap<'_>) -> Option<String> {
     let outage = gap.outage?;
-    let bound = match gap.bound {
-        Bound::About => "",
-        Bound::AtLeast => "at least ",
-        Bound::AtMost => "at most ",
+    let bound = match gap.accuracy {
+        Accuracy::About => "",
+        Accuracy::AtLeast => "at least ",
+        Accuracy::AtMost => "at most ",
     };
     Some(format!("{bound}{}", length(outage.to_us - outage.from_us)))
 }

@@ -23,6 +23,7 @@ mod coordinated;
 mod coordination;
 mod fault;
 mod identity;
+pub mod judge;
 mod leased;
 mod ledger;
 mod network;

@@ -65,3 +65,4 @@ mod version;
 mod wal_dump;
 mod watch_clients;
 mod watchers;
+mod why;

@@ -17,6 +17,8 @@ pub(crate) struct Index<'a> {
     /// The records of each lane.
     own: Vec<Vec<usize>>,
     terms: HashMap<u64, Vec<usize>>,
+    /// The records of each lane that name a term, with it. The terms of a node only grow.
+    own_terms: Vec<Vec<(u64, usize)>>,
     /// What others recorded of their contact with a node.
     about: HashMap<&'a str, Vec<usize>>,
 }
@@ -31,6 +33,7 @@ impl<'a> Index<'a> {
             end_us: to_us,
             own: vec![Vec::new(); story.lanes.len()],
             terms: HashMap::new(),
+            own_terms: vec![Vec::new(); story.lanes.len()],
             about: HashMap::new(),
         };
         for (place, entry) in story.entries.iter().enumerate() {
@@ -42,6 +45,7 @@ impl<'a> Index<'a> {
             index.own[entry.lane].push(place);
             if let Some(term) = term_of(event) {
                 index.terms.entry(term).or_default().push(place);
+                index.own_terms[entry.lane].push((term, place));
             }
             for peer in peers_of(event) {
                 index.about.entry(peer).or_default().push(place);
@@ -109,6 +113,13 @@ impl<'a> Index<'a> {
     /// Elections, votes and changes of the leader in a term.
     pub(crate) fn of_term(&self, term: u64) -> impl DoubleEndedIterator<Item = usize> {
         self.terms.get(&term).into_iter().flatten().copied()
+    }
+
+    /// The last record of a node that belongs to an earlier term.
+    pub(crate) fn last_before_term(&self, lane: usize, term: u64) -> Option<usize> {
+        let own = &self.own_terms[lane];
+        let earlier = &own[..own.partition_point(|(it, _)| *it < term)];
+        earlier.last().map(|(_, place)| *place)
     }
 
     /// What others recorded of their contact with a node.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::absence::Absence;
 use super::tenure::{End, Tenure};
-use super::{Facts, Outage, Trouble};
+use super::{Facts, Outage};
 use crate::clocks::CLOCK_TOLERANCE_US;
 use crate::record::{Event, Reason, Role};
 use crate::window::Presence;
@@ -24,14 +24,18 @@ pub(crate) struct Gap<'a> {
     pub(crate) losses: Vec<usize>,
     /// `None` if the records do not tell.
     pub(crate) outage: Option<Outage>,
-    pub(crate) bound: Bound,
+    pub(crate) accuracy: Accuracy,
 }
 
 /// How the true length of an outage relates to the stated one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Bound {
+#[non_exhaustive]
+pub enum Accuracy {
+    /// The nodes measured it, to a heartbeat and the difference of their clocks.
     About,
+    /// It is counted from the moment at which a node noticed it.
     AtLeast,
+    /// It is counted from the last sign of life of the leader.
     AtMost,
 }
 
@@ -54,16 +58,16 @@ impl Facts<'_> {
             new,
             losses: old.map_or_else(Vec::new, |old| self.losses(old)),
             outage: None,
-            bound: Bound::About,
+            accuracy: Accuracy::About,
         };
         let to_us = new.map_or(self.index.end_us, |new| new.from_us);
         let start = match old {
             Some(old) => self.start_of_outage(old, &gap, to_us),
             None => self.start_without_leader(to_us, new.is_some()),
         };
-        if let Some((from_us, bound)) = start.filter(|_| new.is_none_or(|new| new.is_dated)) {
+        if let Some((from_us, accuracy)) = start.filter(|_| new.is_none_or(|new| new.is_dated)) {
             let earliest = old.map_or(i64::MIN, |old| old.from_us);
-            gap.bound = bound;
+            gap.accuracy = accuracy;
             gap.outage = Some(Outage {
                 from_us: from_us.max(earliest).min(to_us),
                 to_us,
@@ -161,32 +165,61 @@ impl Facts<'_> {
             }
             (None, End::Fall(fall, _)) => index.at(fall) <= woke_us + WAKING_US,
             (None, End::Restart(_) | End::Open | End::Lost) => {
-                (index.began(pause)..=woke_us).contains(&first_loss_us)
+                let is_during = (index.began(pause)..=woke_us).contains(&first_loss_us);
+                is_during && self.outlasts_patience(pause, losses)
             }
         };
         leads.then_some(pause)
     }
 
-    fn start_of_outage(&self, old: &Tenure<'_>, gap: &Gap<'_>, to_us: i64) -> Option<(i64, Bound)> {
+    /// Whether a pause alone was long enough for a follower to give up. Lengths are compared, which
+    /// does not depend on clocks.
+    pub(crate) fn outlasts_patience(&self, pause: usize, losses: &[usize]) -> bool {
+        let paused_us = self.index.lasted(pause);
+        let silences = losses.iter().map(|place| self.index.lasted(*place));
+        match silences.filter(|us| *us > 0).min() {
+            Some(waited_us) => waited_us <= paused_us + MOMENT_US,
+            // Older releases do not record for how long they waited.
+            None => paused_us >= WAKING_US,
+        }
+    }
+
+    fn start_of_outage(
+        &self,
+        old: &Tenure<'_>,
+        gap: &Gap<'_>,
+        to_us: i64,
+    ) -> Option<(i64, Accuracy)> {
         let index = &self.index;
-        let own = self.last_pause(old, &gap.losses).or(old.isolation(index));
-        let heard_us = own.map(|place| index.began(place));
-        let heard_us = heard_us.or_else(|| self.last_heard(old, gap, to_us));
+        let pause = self.last_pause(old, &gap.losses);
+        let own = pause.into_iter().chain(old.isolation(index));
+        let own_us = own.map(|place| index.began(place)).min();
+        let ended_us = self.ended_us(old);
+        let timeouts = gap.losses.iter().map(|place| index.at(*place));
+        let noticed_us = timeouts.filter(|at_us| *at_us <= to_us).max();
+        let is_planned = self.takeover(old).is_some()
+            || matches!(old.end, End::Fall(_, why) if !matches!(why, Reason::QuorumLost | Reason::HigherTerm));
+        let heard_us = match is_planned {
+            true => own_us.or(ended_us),
+            false => own_us.or_else(|| self.last_heard(old, gap, to_us)),
+        };
+        match heard_us {
+            Some(us) => Some((
+                ended_us.map_or(us, |ended_us| ended_us.min(us)),
+                Accuracy::About,
+            )),
+            None => self.start_by_last_sign(old, noticed_us, ended_us),
+        }
+    }
+
+    /// When the leader stepped down or another node stood for the next term, whichever came first.
+    fn ended_us(&self, old: &Tenure<'_>) -> Option<i64> {
         let fall = match old.end {
             End::Fall(place, _) => Some(place),
             End::Restart(_) | End::Open | End::Lost => None,
         };
         let ends = fall.into_iter().chain(self.next_candidacy(old));
-        let ended_us = ends.map(|place| index.at(place)).min();
-        let timeouts = gap.losses.iter().map(|place| index.at(*place));
-        let noticed_us = timeouts.filter(|at_us| *at_us <= to_us).max();
-        let is_planned = self.takeover(old).is_some()
-            || matches!(old.end, End::Fall(_, why) if !matches!(why, Reason::QuorumLost | Reason::HigherTerm));
-        match (heard_us, ended_us) {
-            (_, Some(ended_us)) if is_planned => Some((ended_us, Bound::About)),
-            (Some(heard_us), _) => Some((heard_us.min(ended_us.unwrap_or(heard_us)), Bound::About)),
-            (None, _) => self.start_by_last_sign(old, noticed_us, ended_us),
-        }
+        ends.map(|place| self.index.at(place)).min()
     }
 
     /// The start of an outage whose nodes did not record when they last heard each other.
@@ -195,22 +228,22 @@ impl Facts<'_> {
         old: &Tenure<'_>,
         noticed_us: Option<i64>,
         ended_us: Option<i64>,
-    ) -> Option<(i64, Bound)> {
+    ) -> Option<(i64, Accuracy)> {
         let at_least = [noticed_us, ended_us].into_iter().flatten().min();
-        let at_least = at_least.map(|at_us| (at_us, Bound::AtLeast));
+        let at_least = at_least.map(|at_us| (at_us, Accuracy::AtLeast));
         let Some(died) = self.death(old) else {
             return at_least;
         };
-        let has_stopped = died.trouble == Trouble::Stop;
+        let lived_us = old.last.map_or(old.from_us, |place| self.index.at(place));
         let has_followers = |at_us: i64| {
             let others = self.index.lanes().filter(|lane| Some(*lane) != old.lane);
             let mut others = others.filter(|lane| !self.index.own(*lane).is_empty());
             others.any(|lane| self.absences.during(lane, died.from_us, at_us).is_none())
         };
         match at_least {
-            _ if has_stopped => Some((died.from_us, Bound::About)),
+            _ if self.has_stopped(old) => Some((died.from_us, Accuracy::About)),
             Some((at_us, _)) if has_followers(at_us) => at_least,
-            Some(_) | None => Some((died.from_us, Bound::AtMost)),
+            Some(_) | None => Some((lived_us, Accuracy::AtMost)),
         }
     }
 
@@ -273,7 +306,7 @@ impl Facts<'_> {
     }
 
     /// Since when there was no leader, if the records show none before.
-    fn start_without_leader(&self, to_us: i64, is_over: bool) -> Option<(i64, Bound)> {
+    fn start_without_leader(&self, to_us: i64, is_over: bool) -> Option<(i64, Accuracy)> {
         let index = &self.index;
         if is_over && self.is_new_cluster() {
             return None;
@@ -283,7 +316,10 @@ impl Facts<'_> {
             matches!(event, Event::Alive { .. } | Event::PreVotesAsked { .. })
         });
         let from_us = places.map(|place| index.began(place)).min();
-        Some((from_us.filter(|from_us| *from_us <= to_us)?, Bound::AtLeast))
+        Some((
+            from_us.filter(|from_us| *from_us <= to_us)?,
+            Accuracy::AtLeast,
+        ))
     }
 
     /// Whether the records begin with the first election of the cluster.

@@ -98,12 +98,7 @@ impl<'a> Tenure<'a> {
         let Some(lane) = self.lane else {
             return;
         };
-        let first = self.shown_by.unwrap_or(usize::MAX);
-        let mut earlier = index.own(lane).iter().take_while(|place| **place < first);
-        let began_before = !self.is_elected
-            && !earlier
-                .any(|it| matches!(index.event(*it), Event::Role { .. } | Event::Started { .. }));
-        for &place in index.own_from(lane, if began_before { 0 } else { first }) {
+        for &place in index.own_from(lane, self.first_place(index, lane)) {
             if let Some(end) = self.end_at(index, place) {
                 self.end = end;
                 return;
@@ -114,6 +109,51 @@ impl<'a> Tenure<'a> {
                 self.deeds.push(place);
             } else if matches!(event, Event::Alive { .. }) && !self.is_dated {
                 (self.from_us, self.is_dated) = (index.began(place), true);
+            }
+        }
+    }
+
+    /// Where the tenure begins in the records of its leader. Its election may be missing there, so
+    /// terms decide, which unlike clocks are the same on all nodes.
+    fn first_place(&self, index: &Index<'_>, lane: usize) -> usize {
+        let own = index
+            .of_term(self.term)
+            .filter(|it| index.lane(*it) == lane);
+        let mut roles = own.filter(|place| {
+            matches!(
+                index.event(*place),
+                Event::Role {
+                    to: Role::Candidate | Role::Leader,
+                    ..
+                }
+            )
+        });
+        let earlier = || {
+            index
+                .last_before_term(lane, self.term)
+                .map(|place| place + 1)
+        };
+        match roles.next_back() {
+            Some(role)
+                if matches!(
+                    index.event(role),
+                    Event::Role {
+                        to: Role::Leader,
+                        ..
+                    }
+                ) =>
+            {
+                role
+            }
+            Some(candidacy) => candidacy + 1,
+            None if !self.is_elected => earlier().unwrap_or(0),
+            // A power cut took its candidacy, and so everything up to its next start.
+            None => {
+                let mut later = index.own_from(lane, earlier().unwrap_or(0)).iter().copied();
+                let next = later.find(|it| {
+                    matches!(index.event(*it), Event::Started { .. } | Event::Role { .. })
+                });
+                next.unwrap_or(usize::MAX)
             }
         }
     }
@@ -134,8 +174,7 @@ impl<'a> Tenure<'a> {
                 _ => Some(End::Lost),
             }
         } else if let Event::Started { .. } = event {
-            // Without a record of this tenure, a stop may be missing too.
-            Some(self.last.map_or(End::Lost, |_| End::Restart(place)))
+            Some(End::Restart(place))
         } else {
             None
         }
@@ -155,7 +194,9 @@ pub(crate) fn tenures<'a>(index: &Index<'a>) -> Vec<Tenure<'a>> {
         if let Some((term, place)) = first_fall(index, lane)
             && !first.range(..=(term, name)).any(|(led, _)| led.1 == name)
         {
-            first.insert((term, name), Some(place));
+            // It was elected before all records, so before any other leader that they name.
+            let lowest = first.keys().next().map(|(it, _)| it.saturating_sub(1));
+            first.insert((lowest.map_or(term, |it| it.min(term)), name), Some(place));
         }
         if let Presence::Leads(term) = index.story.presence(lane) {
             first.entry((term, name)).or_insert(None);

@@ -107,14 +107,14 @@ impl Facts<'_> {
             let is_soon = (-MOMENT_US..=FAREWELL_US).contains(&after_us);
             is_soon && matches!(index.event(*place), Event::PeerStopped { .. })
         });
-        match farewell {
-            Some(_) => Finding::new(&[Cause::Stop], format!("{name} handed over and stopped")),
-            None => Finding::new(
-                &[],
-                format!("{name} handed over; only its own records say why, and they are missing"),
-            ),
-        }
-        .shown_by(farewell)
+        // The stop is no certain cause: it may have followed a drain or a transfer.
+        let text = match farewell {
+            Some(_) => format!("{name} handed over and stopped"),
+            None => {
+                format!("{name} handed over; only its own records say why, and they are missing")
+            }
+        };
+        Finding::new(&[], text).shown_by(farewell)
     }
 
     /// Where the successor learned of members without the old leader.

@@ -1,7 +1,7 @@
 //! The state at the end of a story, and the story in one sentence.
 
 use super::{Cause, Change, Explanation};
-use crate::course::outage::{Bound, Gap};
+use crate::course::outage::{Accuracy, Gap};
 use crate::course::tenure::Tenure;
 use crate::course::{Facts, Mark, Trouble};
 use crate::order::Story;
@@ -62,10 +62,10 @@ impl Facts<'_> {
     pub(super) fn without_leader(&self, gap: &Gap<'_>, cause: &str) -> String {
         let since = gap.outage.map(|outage| {
             let time = moment(outage.from_us, self.index.end_us);
-            match gap.bound {
-                Bound::About => format!(" since {time}"),
-                Bound::AtLeast => format!(" since {time} or earlier"),
-                Bound::AtMost => format!(" since {time} or later"),
+            match gap.accuracy {
+                Accuracy::About => format!(" since {time}"),
+                Accuracy::AtLeast => format!(" since {time} or earlier"),
+                Accuracy::AtMost => format!(" since {time} or later"),
             }
         });
         let since = since.unwrap_or_default();

@@ -9,6 +9,9 @@ use crate::course::{Facts, Trouble};
 use crate::record::{Event, Reason};
 use crate::words::{clause, length, list};
 
+/// Why a leader that lives on may not hear its majority.
+const LOST_CONTACT: [Cause; 3] = [Cause::Pause, Cause::Cut, Cause::MajorityDown];
+
 /// What a follower did while its leader did not hear it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Doing {
@@ -40,20 +43,43 @@ impl Facts<'_> {
         finding.shown_by(first_loss).shown_by(fall)
     }
 
+    /// A pause is the certain cause if the followers gave up during it, and went on without the
+    /// leader.
     fn pause(&self, old: &Tenure<'_>, gap: &Gap<'_>, pause: usize) -> Finding {
-        let (name, paused_us) = (old.name, self.index.lasted(pause));
-        let silences = gap.losses.iter().map(|place| self.index.lasted(*place));
-        // Older releases do not record for how long they waited.
-        let waited_us = silences.filter(|us| *us > 0).min();
-        let paused = length(paused_us);
-        match waited_us.map_or(paused_us >= CLOCK_TOLERANCE_US, |us| us <= paused_us + MOMENT_US) {
-            true => Finding::new(&[Cause::Pause], format!("{name} was paused or got no processor time for {paused}")),
-            false => Finding::new(
-                &[Cause::Pause, Cause::Cut],
-                format!("{name} was not heard: it did not run for {paused}, and may have been cut off too"),
+        let (index, name) = (&self.index, old.name);
+        let paused = length(index.lasted(pause));
+        let began_first = gap
+            .losses
+            .iter()
+            .all(|it| index.began(pause) <= index.at(*it));
+        let candidacy = self.next_candidacy(old).map(|place| index.at(place));
+        let is_replaced = matches!(old.end, End::Fall(_, Reason::HigherTerm))
+            || candidacy.is_some_and(|at_us| at_us <= index.at(pause) + MOMENT_US);
+        let has_resumed = index.of_term(old.term).any(|place| {
+            let follows = matches!(
+                index.event(place),
+                Event::Leader {
+                    leader: Some(_),
+                    ..
+                }
+            );
+            follows && index.at(place) > index.began(pause) + MOMENT_US
+        });
+        let is_long = self.outlasts_patience(pause, &gap.losses);
+        let is_certain = began_first && is_long && is_replaced && !has_resumed;
+        let (causes, text): (&[Cause], _) = match is_certain {
+            true => (
+                &[Cause::Pause],
+                format!("{name} was paused or got no processor time for {paused}"),
             ),
-        }
-        .shown_by([pause])
+            false => (
+                &LOST_CONTACT,
+                format!(
+                    "{name} did not run for {paused}, and may also have been cut off or lost its followers"
+                ),
+            ),
+        };
+        Finding::new(causes, text).shown_by([pause])
     }
 
     fn absent_leader(&self, old: &Tenure<'_>, death: &Absence) -> Finding {
@@ -106,7 +132,7 @@ impl Facts<'_> {
             .copied()
             .find(|it| index.lane(*it) == lane);
         if let Some(absence) = self.absences.during(lane, from_us, to_us) {
-            return Doing::Away(absence.trouble);
+            return self.away_as(absence, gap.old);
         }
         // Its clock may differ, and a node that has just started may not have its links yet.
         let near = self.absences.during(
@@ -125,14 +151,25 @@ impl Facts<'_> {
         }
     }
 
+    /// How a follower was away. If the leader crashed with it, a power cut may have taken the
+    /// follower's last records, so that its crash seems earlier than it was.
+    fn away_as(&self, absence: &Absence, leader: Option<&Tenure<'_>>) -> Doing {
+        let lane = leader.and_then(|leader| leader.lane);
+        let own = lane.and_then(|it| self.absences.during(it, absence.from_us, absence.to_us));
+        let troubles = (absence.trouble, own.map(|own| own.trouble));
+        match troubles == (Trouble::Crash, Some(Trouble::Crash)) {
+            true => Doing::Unknown,
+            false => Doing::Away(absence.trouble),
+        }
+    }
+
     /// What can be said if the leader recorded no reason, as older releases do not.
     fn unexplained(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
         let name = old.name;
         match old.end {
             End::Fall(fall, Reason::QuorumLost) => self.quorum_lost(old, fall),
             End::Fall(..) | End::Open if old.last.is_some() && !gap.losses.is_empty() => {
-                let text = format!("{name} was not heard: it was paused or cut off");
-                Finding::new(&[Cause::Pause, Cause::Cut], text)
+                unheard(name)
             }
             End::Fall(..) => Finding::new(
                 &[],
@@ -151,18 +188,20 @@ impl Facts<'_> {
         let others = index.lanes().filter(|lane| Some(*lane) != old.lane);
         let away = others.filter_map(|lane| {
             let absence = self.absences.during(lane, at_us - MOMENT_US, at_us)?;
-            Some((index.name(lane), Doing::Away(absence.trouble)))
+            Some((index.name(lane), self.away_as(absence, Some(old))))
         });
         let away: Vec<(&str, Doing)> = away.collect();
         if 2 * away.len() >= index.lanes().len() {
             return lost_majority(old.name, &away);
         }
-        let text = format!(
-            "{} lost contact with the majority: nodes were cut off, paused or down",
-            old.name
-        );
-        Finding::new(&[Cause::Pause, Cause::Cut, Cause::MajorityDown], text)
+        unheard(old.name)
     }
+}
+
+fn unheard(name: &str) -> Finding {
+    let text =
+        format!("{name} lost contact with the majority (nodes were paused, cut off or down)");
+    Finding::new(&LOST_CONTACT, text)
 }
 
 fn fell_silent(name: &str) -> Finding {

@@ -170,8 +170,13 @@ fn pause_and_cut_are_told_apart_unless_the_nodes_are_old() {
     let cut = n1(&[(9_610, ISOLATED), (12_000, &deposed)]);
     let text = "n1 was cut off from n2; no leader for 540 ms";
     check(cut, measured_timeout(), &[Cut], text);
-    let text = "n1 was not heard: it was paused or cut off; no leader for at least 20 ms";
-    check(n1(&[(12_000, &deposed)]), timeout(), &[Pause, Cut], text);
+    let text = "n1 lost contact with the majority (nodes were paused, cut off or down); no leader for at least 20 ms";
+    check(
+        n1(&[(12_000, &deposed)]),
+        timeout(),
+        &[Pause, Cut, Cause::MajorityDown],
+        text,
+    );
 }
 
 #[test]

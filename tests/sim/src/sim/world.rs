@@ -11,6 +11,7 @@ mod lineage;
 mod links;
 mod operator;
 mod probe;
+mod recorders;
 mod rot;
 mod service;
 mod state;
@@ -39,6 +40,7 @@ use self::limit::Ballots;
 pub(super) use self::limit::WITHIN_LIMIT;
 use self::links::Links;
 use self::probe::Probes;
+use self::recorders::Recorder;
 use self::service::Records;
 pub use self::transfers::SnapshotTransfer;
 use self::transfers::Transfers;
@@ -170,6 +172,8 @@ pub struct World {
     watchers: Watchers<ReplayedStore>,
     leaders: BTreeMap<raft_core::Term, NodeId>,
     timeline: Timeline,
+    /// The event files of the machines; empty unless they are wanted.
+    recorders: Vec<Recorder>,
     counts: Counts,
     /// Copies of disks that operators keep.
     copies: Copies,
@@ -220,6 +224,7 @@ impl World {
             watchers: Watchers::new(ReplayedStore(Store::new(StoreLimits::default()))),
             leaders: BTreeMap::new(),
             timeline,
+            recorders: Vec::new(),
             counts: Counts::default(),
             may_differ: false,
             is_replicated: false,
@@ -376,13 +381,13 @@ impl World {
 
     /// Hands an event to a running node and executes its effects; a paused node gets it later.
     fn handle(&mut self, place: Place, event: Event) -> Result<(), Violation> {
-        let node = &mut self.nodes[place];
-        if self.now < node.paused_until {
-            let until = node.paused_until;
+        let until = self.nodes[place].paused_until;
+        if self.now < until {
             self.tell_at(until, place, event);
             return Ok(());
         }
-        if let Some(process) = &mut node.process {
+        self.record_input(place, &event);
+        if let Some(process) = &mut self.nodes[place].process {
             process.driver.handle(event);
             self.turn(place)?;
         }
@@ -468,6 +473,7 @@ impl World {
         }
         let id = node::id(place);
         self.ballots.retain(|(_, candidate), _| *candidate != id);
+        self.record_start(place);
         self.report_start(place)?;
         let process = self.nodes[place].process_number;
         self.plan_in(

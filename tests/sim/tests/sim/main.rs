@@ -6,3 +6,4 @@ mod campaigns;
 mod cases;
 mod check;
 mod seeds;
+mod why;

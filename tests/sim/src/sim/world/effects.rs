@@ -94,6 +94,7 @@ impl World {
             }
             Effect::Observe(event) => {
                 self.count(&event);
+                self.record_core(place, &event);
                 let process = self.nodes[place].process.as_ref();
                 let term = process.map_or(0, |process| process.driver.node().term().0);
                 self.timeline.event(self.now, place, term, &event);

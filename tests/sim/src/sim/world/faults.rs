@@ -164,6 +164,7 @@ impl World {
         }
         process.peers.close(&mut self.nodes[place].directory);
         self.timeline.note(self.now, place, "stops");
+        self.record_farewell(place);
         self.counts.stops += 1;
         self.die(place, down_us);
         self.check_links()
@@ -207,6 +208,7 @@ impl World {
             node.disk.power_cut(&mut self.rng);
         }
         self.timeline.note(self.now, place, "power cut");
+        self.lose_unsynced_records(place);
         self.counts.power_cuts += 1;
         self.end_life(place, down_us, false);
     }

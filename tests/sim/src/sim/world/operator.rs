@@ -7,6 +7,7 @@ use kvd::kv::command::{Command, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::kv::history::HistoryChange;
 use kvd::wire::client::{MemberAddress, MemberRequest, Request};
+use kvd_api::control::NodeOrder;
 
 use super::{Due, World};
 use crate::sim::fault::places;
@@ -39,6 +40,20 @@ impl World {
     pub(super) fn transfer(&mut self, to: Place) -> Result<(), Violation> {
         let to = Some(node::name(to));
         self.order_leader(Request::TransferLeader { to })
+    }
+
+    /// Drains a node, or ends that.
+    pub(in crate::sim) fn drain(
+        &mut self,
+        place: Place,
+        is_drained: bool,
+    ) -> Result<(), Violation> {
+        let order = if is_drained {
+            NodeOrder::Drain
+        } else {
+            NodeOrder::Undrain
+        };
+        self.order(place, Request::Control(order))
     }
 
     pub(super) fn add(&mut self, place: Place) -> Result<(), Violation> {
