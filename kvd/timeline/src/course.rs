@@ -8,8 +8,10 @@ pub(crate) mod tenure;
 
 use self::absence::Absences;
 use self::index::Index;
+use self::outage::Accuracy;
 use self::tenure::Tenure;
 use crate::order::Story;
+use crate::words::length;
 
 /// What a picture of a story shows. Times are those of [`Entry::at_us`](crate::Entry::at_us), and
 /// everything is cut to the window.
@@ -52,6 +54,7 @@ pub struct Outage {
     pub to_us: i64,
     /// Whether a leader was elected at `to_us`.
     pub is_over: bool,
+    pub(crate) accuracy: Accuracy,
 }
 
 /// A time in which a node was in trouble.
@@ -92,6 +95,18 @@ pub(crate) struct Facts<'a> {
     pub(crate) absences: Absences,
     /// The leaders, by term.
     pub(crate) tenures: Vec<Tenure<'a>>,
+}
+
+impl Outage {
+    /// The length, with what is certain about it.
+    pub(crate) fn length_in_words(&self) -> String {
+        let bound = match self.accuracy {
+            Accuracy::About => "",
+            Accuracy::AtLeast => "at least ",
+            Accuracy::AtMost => "at most ",
+        };
+        format!("{bound}{}", length(self.to_us - self.from_us))
+    }
 }
 
 impl<'a> Facts<'a> {

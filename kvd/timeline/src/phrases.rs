@@ -68,7 +68,7 @@ fn date(at_us: i64) -> String {
 
 /// `no leader for 540 ms`
 pub(crate) fn outage_words(outage: &Outage) -> String {
-    let length = length(outage.to_us - outage.from_us);
+    let length = outage.length_in_words();
     match outage.is_over {
         true => format!("no leader for {length}"),
         false => format!("no leader for {length} so far"),

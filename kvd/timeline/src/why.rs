@@ -10,7 +10,7 @@ pub use self::cause::Cause;
 use crate::course::outage::{Accuracy, Gap};
 use crate::course::{Facts, Outage, Trouble};
 use crate::order::Story;
-use crate::words::{clause, length, moment};
+use crate::words::{clause, moment};
 
 /// An answer, and the entries of the story that show it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,15 +130,8 @@ impl Facts<'_> {
     }
 }
 
-/// The length of an outage, with what is certain about it.
 fn outage_in_words(gap: &Gap<'_>) -> Option<String> {
-    let outage = gap.outage?;
-    let bound = match gap.accuracy {
-        Accuracy::About => "",
-        Accuracy::AtLeast => "at least ",
-        Accuracy::AtMost => "at most ",
-    };
-    Some(format!("{bound}{}", length(outage.to_us - outage.from_us)))
+    gap.outage.as_ref().map(Outage::length_in_words)
 }
 
 #[cfg(test)]

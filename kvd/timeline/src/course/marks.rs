@@ -21,6 +21,9 @@ impl Facts<'_> {
             marks.extend(absences.map(|it| mark(lane, it.trouble, it.from_us, it.to_us)));
             marks.extend(joined(self.slow_syncs(lane), SLOW_SYNCS_APART_US));
             let mut cuts = self.cuts(lane);
+            for cut in &mut cuts {
+                cut.from_us = common_start(cut, &cut_leaders);
+            }
             cuts.extend(cut_leaders.iter().filter(|it| it.lane == lane));
             marks.extend(joined(cuts, 0));
         }
@@ -138,6 +141,18 @@ fn mark(lane: usize, trouble: Trouble, from_us: i64, to_us: i64) -> Mark {
         from_us,
         to_us,
     }
+}
+
+/// Lost links date a cut only to about their timeout. If a leader was cut off within that time, it
+/// was the same cut, and the leader has measured it.
+fn common_start(cut: &Mark, cut_leaders: &[Mark]) -> i64 {
+    let is_same = |leader: &&Mark| {
+        (leader.from_us - cut.from_us).abs() <= LINK_TIMEOUT_US
+            && leader.from_us < cut.to_us
+            && cut.from_us < leader.to_us
+    };
+    let same = cut_leaders.iter().find(is_same);
+    same.map_or(cut.from_us, |leader| leader.from_us)
 }
 
 /// Joins marks that overlap or are at most `apart_us` apart.

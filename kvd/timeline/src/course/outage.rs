@@ -72,6 +72,7 @@ impl Facts<'_> {
                 from_us: from_us.max(earliest).min(to_us),
                 to_us,
                 is_over: new.is_some(),
+                accuracy,
             });
         }
         gap

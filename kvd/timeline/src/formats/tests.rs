@@ -147,6 +147,15 @@ time           n1  n2  n3
     assert!(drawn.is_ascii() && !draw_text(&story, false).is_ascii());
 }
 
+/// Older releases do not record for how long they have not heard the leader.
+#[test]
+fn outage_that_was_not_measured_is_not_drawn_as_exact() {
+    let story = crash(&["n1", "n2", "n3"]);
+    let story = story.filtered(|it| !matches!(it.record.event, Event::LeaderUnheard { .. }));
+    let picture = draw_svg(&story);
+    assert!(picture.contains(">no leader for at "), "{picture}");
+}
+
 #[test]
 fn text_fits_eighty_columns() {
     let long = ["a", "b", "c"].map(|letter| letter.repeat(50));

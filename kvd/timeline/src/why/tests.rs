@@ -180,6 +180,32 @@ fn pause_and_cut_are_told_apart_unless_the_nodes_are_old() {
 }
 
 #[test]
+fn follower_that_is_cut_off_with_the_leader_is_marked_from_the_same_time() {
+    let link = |way: &str, peer: &str| format!(r#""link_{way}","peer":"{peer}""#);
+    let (down, up) = (
+        ["n1", "n2"].map(|it| link("down", it)),
+        ["n1", "n2"].map(|it| link("up", it)),
+    );
+    let links = events(&[
+        (11_200, &down[0]),
+        (11_200, &down[1]),
+        (14_000, &up[0]),
+        (14_000, &up[1]),
+    ]);
+    let nodes = vec![
+        n1(&[(9_610, ISOLATED)]),
+        n2(measured_timeout()),
+        records("n3", &[follows(), links]),
+    ];
+    let marks = story(nodes, &[]).course().marks;
+    let cuts: Vec<_> = marks
+        .iter()
+        .map(|it| (it.lane, it.trouble, it.from_us))
+        .collect();
+    assert_eq!(cuts, [0, 2].map(|lane| (lane, Trouble::Cut, 9_460_000)));
+}
+
+#[test]
 fn missing_records_give_alternatives_or_no_cause() {
     let missing = || NodeRecords::missing("n1", "no answer");
     let text = "n1 fell silent (it crashed, hangs or is cut off); no leader for 540 ms";
