@@ -159,6 +159,8 @@ pub(super) struct Shell {
     pub(super) tally: Tally,
     /// Microseconds since the loop began, at the begin of this turn.
     clock_us: u64,
+    /// The second of that clock in which the writes were last recorded.
+    writes_second: u64,
     data: PathBuf,
     certificates: Certificates,
     on_socket: mpsc::Receiver<SocketClient>,
@@ -314,6 +316,7 @@ impl Shell {
             metrics,
             tally: Tally::default(),
             clock_us: 0,
+            writes_second: 0,
             data: config.node.data.clone(),
             certificates,
             on_socket,
@@ -462,8 +465,12 @@ impl Shell {
             self.driver.note_certificates(self.certificates.warnings());
             self.note_held();
             self.ask_freshness();
-            self.record_writes();
             self.note_counts();
+        }
+        // By the clock, because a busy machine skips ticks and would show false peaks of writes.
+        let second = self.clock_us / 1_000_000;
+        if std::mem::replace(&mut self.writes_second, second) != second {
+            self.record_writes();
         }
         self.admission.tick();
         self.follow_questions();

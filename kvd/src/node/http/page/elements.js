@@ -49,6 +49,9 @@ const count = (number) => Math.round(number).toLocaleString("en");
 const counted = (number, one, many) => `${count(number)} ${number === 1 ? one : many}`;
 const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
+// Keeps each number on the line of its unit.
+const unbroken = (text) => text.replace(/(\d) (ms|s|min|h)\b/g, "$1\u00a0$2");
+
 function shorten(text, length) {
   const letters = [...text.slice(0, 2 * length + 2)];
   return letters.length > length ? `${letters.slice(0, length - 1).join("")}…` : text;

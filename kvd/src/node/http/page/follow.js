@@ -29,7 +29,7 @@ function toneOfEvent({ event, to, why, leader }) {
 }
 
 function showWords(view) {
-  const answer = (topic, text) => html("li", "", html("span", "topic", topic), html("span", "", text));
+  const answer = (topic, text) => html("li", "", html("span", "topic", topic), html("span", "", unbroken(text)));
   const note = (text) => html("li", "faint", text);
   const event = (event) => html("li", "",
     timeOf(event.at_us, view.now_us),
@@ -37,8 +37,7 @@ function showWords(view) {
     html("span", "",
       html("span", toneOfEvent(event), event.text),
       html("span", "faint", event.since_us ? `, repeatedly since ${clock(event.since_us)}` : "")));
-  // A number stays on the line of its unit.
-  say($("headline"), view.headline.replace(/(\d) (ms|s|min|h)\b/g, "$1\u00a0$2"));
+  say($("headline"), unbroken(view.headline));
   fill($("answers"), [
     answer("now", view.present),
     ...(view.why.slow ? [answer("writes", view.why.slow)] : []),

@@ -9,10 +9,10 @@ const GAP_US = 1.6 * SECOND_US;
 // The sum of the last second may still be on its way.
 const DELAY_US = 2.5 * SECOND_US;
 
-// The next of 1, 2, 5, 10, 20 and so on.
+// The next of 1, 2, 3, 5, 10, 20 and so on.
 function roundUp(value) {
   const power = 10 ** Math.floor(Math.log10(value));
-  return power * [1, 2, 5, 10].find((factor) => factor * power >= value);
+  return power * [1, 2, 3, 5, 10].find((factor) => factor * power >= value);
 }
 
 // Splits the sums into runs of one leader without a gap.
@@ -61,6 +61,7 @@ function drawGraph(view, axis, top, graph) {
     ...level(top, graph.unit(most)),
     ...level(bottom, "0"),
     ...graph.curves.flatMap(drawCurve),
+    label("faint middle", (axis.left + axis.right) / 2, top + GRAPH_HEIGHT / 2, writes.length ? "" : "no writes"),
     label("faint end", axis.right, top - 12, graph.reading),
   ];
 }
@@ -82,7 +83,7 @@ function graphsOf(view, pointerUs) {
     curves: [{ field: "count", hasLine: true }],
   }, {
     title: "Latency",
-    reading: sum ? `mean ${latency(sum.mean_us)}, slowest ${latency(sum.slowest_us)}` : "no writes",
+    reading: sum ? `mean ${latency(sum.mean_us)}, slowest ${latency(sum.slowest_us)}` : "",
     least: 1000,
     unit: latency,
     curves: [{ field: "slowest_us" }, { field: "mean_us", hasLine: true }],

@@ -87,9 +87,15 @@ function drawBand(view, axis, y) {
   ];
 }
 
+// One slow sync does not make a slow disk.
+function troubleOf(mark) {
+  const isHiccup = mark.trouble === "slow_disk" && mark.to_us - mark.from_us < SECOND_US;
+  return isHiccup ? { tone: "faint", word: "slow sync" } : TROUBLES[mark.trouble];
+}
+
 // The word of a trouble stands in its bar, or beside a bar that is too short.
 function markCaption(axis, mark) {
-  const { tone, word } = TROUBLES[mark.trouble];
+  const { tone, word } = troubleOf(mark);
   const { x, width } = extent(axis, mark);
   const long = mark.to_us < axis.toUs ? `${word}, ${lengthOf(mark)}` : `${word} since ${clock(mark.from_us)}`;
   const inside = [axis.isDated(mark) ? long : word, word].find((text) => textWidth(text) + 10 <= width);
@@ -104,7 +110,7 @@ function drawLane(view, axis, name, y) {
   const [tone, middle] = [toneOf(view, name), y + LANE_HEIGHT / 2];
   const marks = view.marks.filter(own);
   const drawMark = (mark) => {
-    const { tone, word } = TROUBLES[mark.trouble];
+    const { tone, word } = troubleOf(mark);
     return bar(`mark ${tone}`, axis, mark, y, LANE_HEIGHT, `${name} ${word}`);
   };
   const drawLead = (reign) =>
