@@ -143,7 +143,8 @@ fn refusals_have_a_line_of_text() {
         ("GET", "/set/k", 405),
         ("PUT", "/get/k", 405),
         ("GET", "/no/such/path", 404),
-        ("GET", "/get/%FF", 400),
+        ("GET", "/get/%FF", 404),
+        ("POST", "/set/%FF", 400),
         ("GET", "/get/http-absent", 404),
     ] {
         let refused = ask(&cluster, 0, method, path, &[], b"");
