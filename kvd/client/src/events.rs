@@ -1,9 +1,10 @@
 //! The event files of a node: what it did, as JSON lines of `kvd-timeline`.
 //!
-//! They are in the folder [`DIR`] of the data directory. Each is named after the number of its first
-//! record, and the oldest are removed when all together reach their limit. Only starts, stops and
-//! the end of a reign are synced, so a power cut can take the last seconds. The death of the process
-//! can take the appended and committed entries of the last tenth of a second, which share a record.
+//! They are in the folder [`DIR`] of the data directory. Each is named after the number of its
+//! first record, and the oldest are removed when all together reach their limit. Only starts, stops
+//! and the end of a reign are synced, so a power cut can take the last seconds. The death of the
+//! process can take the appended and committed entries of the last tenth of a second, which share a
+//! record.
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader, ErrorKind};

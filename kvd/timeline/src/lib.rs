@@ -3,8 +3,9 @@
 //! Each node records its protocol events as JSON lines, see [`Record`]. [`Story::merge`] puts the
 //! records of several nodes into one order, by cause first and by clock second, also when the
 //! clocks differ. The diagrams draw such a story with one lane for each node and time downwards.
-//! [`Story::within`] tells a story its window and which nodes did not answer. [`Story::course`] says
-//! who led when, and [`Story::present`], [`Story::why_leader`] and [`Story::why_slow`] explain it.
+//! [`Story::within`] tells a story its window and which nodes did not answer. [`Story::course`]
+//! says who led when, and [`Story::present`], [`Story::why_leader`] and [`Story::why_slow`] explain
+//! it.
 //!
 //! ```
 //! use kvd_timeline::{NodeRecords, Story, draw_text};

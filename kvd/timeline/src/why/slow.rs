@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Cause, Explanation, outage_in_words};
-use crate::course::outage::Gap;
+use crate::course::outage::{Accuracy, Gap};
 use crate::course::{Facts, Trouble};
 use crate::order::{Entry, Story};
 use crate::record::{Event, Stages};
@@ -62,6 +62,15 @@ impl Second {
         self.slowest_us >= SLOW_US
     }
 
+    /// Whether an outage explains its slowest write.
+    fn has_waited_in(&self, gap: &Gap<'_>) -> bool {
+        gap.outage.is_some_and(|it| {
+            let is_long =
+                gap.accuracy == Accuracy::AtLeast || 2 * (it.to_us - it.from_us) >= self.slowest_us;
+            is_long && it.from_us <= self.at_us && self.began_us() <= it.to_us
+        })
+    }
+
     /// The earliest time at which its slowest write may have arrived.
     fn began_us(&self) -> i64 {
         self.at_us - SECOND_US - self.slowest_us
@@ -92,13 +101,7 @@ impl Story {
 impl Facts<'_> {
     fn why_slow(&self) -> Option<Explanation> {
         let (seconds, gaps) = (self.index.story.seconds(), self.gaps_in_window());
-        let is_in_outage = |second: &Second| {
-            let mut outages = gaps.iter().filter_map(|gap| gap.outage);
-            outages.any(|it| {
-                let is_long = 2 * (it.to_us - it.from_us) >= second.slowest_us;
-                is_long && it.from_us <= second.at_us && second.began_us() <= it.to_us
-            })
-        };
+        let is_in_outage = |second: &Second| gaps.iter().any(|gap| second.has_waited_in(gap));
         let slow = seconds
             .iter()
             .filter(|it| it.is_slow() && !is_in_outage(it));
@@ -147,6 +150,10 @@ impl Facts<'_> {
         let time = moment(outage.from_us, self.index.to_us);
         let (cause, lasted) = (finding.text, outage_in_words(gap)?);
         let mut us = outage.to_us - outage.from_us;
+        if gap.accuracy == Accuracy::AtLeast {
+            // An election timeout passed before anybody noticed.
+            us = us.max(SLOW_US);
+        }
         let text = if finding.causes == [Cause::SlowDisk] {
             let hung = finding
                 .evidence

@@ -345,3 +345,12 @@ fn writes_that_waited_for_a_leader_are_no_load() {
     let text = "no leader for 540 ms at 00:00:09: n1 crashed; see why leader";
     assert_eq!(story.why_slow().unwrap().text, text);
 }
+
+/// Older releases do not record when they last heard the leader, so most of the outage is unseen.
+#[test]
+fn failover_of_older_nodes_is_no_load_either() {
+    let waited = [timeout(), events(&[(10_500, &writes(480, 1, 1))])].concat();
+    let story = story(vec![n1(&[(20_000, STARTED)]), n2(waited)], &[]);
+    let text = "no leader for at least 20 ms at 00:00:09: n1 crashed; see why leader";
+    assert_eq!(story.why_slow().unwrap().text, text);
+}
