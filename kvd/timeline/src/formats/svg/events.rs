@@ -11,6 +11,9 @@ use crate::order::Entry;
 use crate::phrases::precise_clock;
 use crate::record::{Event, Role};
 
+/// The classes of an arrow that appears only with the zoom.
+const DETAIL: &str = "message detail";
+
 /// Where the words of an event may begin, seen from its dot: below, above, and a line further.
 const CAPTION_DOWNS: [f64; 4] = [3.0, -LINE - 3.0, LINE + 4.0, -2.0 * LINE - 4.0];
 
@@ -33,7 +36,8 @@ impl Picture<'_> {
             let to = self.x(receiver);
             let rise = arc_rise(from, to);
             let class = self.arrow_class(entry);
-            if class == "vote" {
+            // Messages of the simulator are too many to keep labels away from them.
+            if class != DETAIL && !matches!(entry.record.event, Event::Sent { .. }) {
                 labels.reserve(Area {
                     left: from.min(to),
                     top: y - rise,
@@ -59,7 +63,7 @@ impl Picture<'_> {
         if matches!(event, Event::VoteGranted { .. }) {
             "vote"
         } else if is_idle_refusal || matches!(event, Event::PreVoteGranted { .. }) {
-            "message detail"
+            DETAIL
         } else {
             "message"
         }
@@ -95,6 +99,7 @@ impl Picture<'_> {
     fn captions(&self, labels: &mut Labels) {
         let mut told = HashSet::new();
         let mut messages_last: Vec<&Entry> = self.unfolded().collect();
+        messages_last.retain(|entry| self.arrow_class(entry) != DETAIL);
         messages_last.sort_by_key(|it| matches!(it.record.event, Event::Sent { .. }));
         for entry in messages_last {
             let event = &entry.record.event;
@@ -104,7 +109,10 @@ impl Picture<'_> {
             let stretch = self.scale.index_at(entry.at_us);
             let lane = self.story.receiver(entry).unwrap_or(entry.lane);
             let key = (lane, stretch, discriminant(event));
-            let repeats = matches!(event, Event::SlowSync { .. } | Event::VoteGranted { .. });
+            let repeats = matches!(
+                event,
+                Event::SlowSync { .. } | Event::VoteGranted { .. } | Event::VoteRefused { .. }
+            );
             if !(repeats && told.contains(&key)) && self.place_caption(entry, &words, labels) {
                 told.insert(key);
             }
@@ -145,6 +153,8 @@ fn caption(event: &Event) -> Option<String> {
     );
     let short = if matches!(event, Event::VoteGranted { .. }) {
         "vote"
+    } else if matches!(event, Event::VoteRefused { .. }) {
+        "refuses"
     } else if matches!(event, Event::Started { .. }) {
         "starts"
     } else if matches!(event, Event::TransferStarted { .. }) {
