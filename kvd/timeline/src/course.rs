@@ -98,8 +98,9 @@ pub(crate) struct Facts<'a> {
 }
 
 impl Outage {
-    /// The length, with what is certain about it.
-    pub(crate) fn length_in_words(&self) -> String {
+    /// The length, with what is certain about it: `540 ms`, `at least 3.2 s`.
+    #[must_use]
+    pub fn length_in_words(&self) -> String {
         let bound = match self.accuracy {
             Accuracy::About => "",
             Accuracy::AtLeast => "at least ",

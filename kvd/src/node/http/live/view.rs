@@ -120,10 +120,15 @@ fn reigns(story: &Story, course: &Course) -> Vec<Value> {
 }
 
 fn outages(course: &Course) -> Vec<Value> {
-    let outages = course.outages.iter();
-    outages
-        .map(|it| json!({ "from_us": it.from_us, "to_us": it.to_us, "is_over": it.is_over }))
-        .collect()
+    let outages = course.outages.iter().map(|it| {
+        json!({
+            "from_us": it.from_us,
+            "to_us": it.to_us,
+            "is_over": it.is_over,
+            "length": it.length_in_words(),
+        })
+    });
+    outages.collect()
 }
 
 fn marks(story: &Story, course: &Course) -> Vec<Value> {

@@ -22,7 +22,8 @@ function extent(axis, { from_us, to_us }) {
   return { x: Math.min(axis.x(from_us), axis.right - width), width };
 }
 
-const lengthOf = (stretch) => duration(stretch.to_us - stretch.from_us);
+// The node words the length of an outage, which it may know only as "at least" or "at most".
+const lengthOf = (stretch) => stretch.length ?? duration(stretch.to_us - stretch.from_us);
 
 function bar(classes, axis, stretch, y, height, what) {
   const title = `${what}: ${clock(stretch.from_us)} to ${clock(stretch.to_us)}, ${lengthOf(stretch)}`;
