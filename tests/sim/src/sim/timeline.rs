@@ -119,6 +119,8 @@ impl Timeline {
             PeerMessage::ReportAsk => "asks for a report".to_owned(),
             PeerMessage::Report(_) | PeerMessage::Vitals(_) => "report".to_owned(),
             PeerMessage::UseReserve => "use the reserve".to_owned(),
+            PeerMessage::RecordsAsk(_) => "asks for records".to_owned(),
+            PeerMessage::Records(_) => "records".to_owned(),
             other => format!("{other:?}"),
         };
         let text = match arrives {

@@ -146,7 +146,7 @@ fn trouble_name(trouble: Trouble) -> &'static str {
         Trouble::Pause => "pause",
         Trouble::Cut => "cut",
         Trouble::SlowDisk => "slow_disk",
-        _ => "silent",
+        Trouble::Silent | _ => "silent",
     }
 }
 
