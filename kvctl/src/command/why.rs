@@ -9,6 +9,7 @@ use super::Answer;
 use super::records::{Window, collect, entry_json, entry_line};
 use crate::cli::WhyVerb;
 use crate::connect::Session;
+use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Printer, View};
 
@@ -30,7 +31,7 @@ pub(super) async fn run(
         WhyVerb::Slow { since, .. } => {
             let told = story.why_slow();
             if told.is_none() {
-                let since = humantime::format_duration(since);
+                let since = format_duration(since);
                 printer.note(format_args!(
                     "nothing to explain: no node recorded a write in the last {since}"
                 ));
@@ -55,7 +56,7 @@ impl Leadership {
         let mut elections = story.changes();
         let open = elections.pop_if(|change| change.new.is_none());
         elections.reverse();
-        let (all, since) = (elections.len(), humantime::format_duration(since));
+        let (all, since) = (elections.len(), format_duration(since));
         if all == 0 && open.is_none() {
             printer.note(format_args!(
                 "no change of the leader is recorded in the last {since}"

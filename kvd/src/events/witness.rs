@@ -169,8 +169,10 @@ impl Witness {
         }
         let voters: BTreeSet<NodeId> = members.all_voters().collect();
         let silent = voters.into_iter().filter(|id| self.silence(own, *id) >= us);
+        let mut peers: Vec<String> = silent.map(|id| driver.name_of(id)).collect();
+        peers.sort();
         Some(Event::MajorityUnheard {
-            peers: silent.map(|id| driver.name_of(id)).collect(),
+            peers,
             ms: us / 1_000,
         })
     }

@@ -59,7 +59,7 @@ impl Shell {
             self.metrics.note_leader(term.0);
         }
         for mut event in self.witness.observe(event, &self.driver) {
-            if let Event::Note { text } = &mut event {
+            if let Event::Note { text } | Event::VoteRefused { why: text, .. } = &mut event {
                 // The core knows the ids of members only.
                 *text = String::from_utf8_lossy(&name_ids(text.as_bytes())).into_owned();
             }

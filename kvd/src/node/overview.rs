@@ -68,7 +68,7 @@ impl Overview {
             // Its release makes no reports, or only its link to this node is down.
             return Contact::Linked;
         } else {
-            "no connection; journalctl -u kvd on that machine says why"
+            "no connection: it is down or cut off"
         };
         Contact::Silent(why.to_owned())
     }

@@ -1,5 +1,6 @@
 //! Explanations in words: who leads, why the leader changed, and why writes were slow.
 
+mod blame;
 mod cause;
 mod hand_over;
 mod present;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use super::blame::Signs;
 use super::{Cause, Explanation, outage_in_words};
 use crate::course::outage::{Accuracy, Gap};
 use crate::course::{Facts, Trouble};
 use crate::order::{Entry, Story};
 use crate::record::{Event, Stages};
-use crate::words::{count, length, list, moment};
+use crate::words::{count, length, moment};
 
 /// A write that takes longer is called slow, in microseconds.
 const SLOW_US: i64 = 100_000;
@@ -106,7 +107,7 @@ impl Facts<'_> {
             .iter()
             .filter(|it| it.is_slow() && !is_in_outage(it));
         let (paused, slow): (Vec<&Second>, Vec<&Second>) =
-            slow.partition(|it| self.pause_in(it).is_some());
+            slow.partition(|it| self.pause_in(it.lane, it).is_some());
         let delays = [
             self.failovers(&gaps),
             self.paused_leader(&paused),
@@ -127,14 +128,17 @@ impl Facts<'_> {
         Some(self.explanation(texts.join(". Also, "), evidence.collect()))
     }
 
-    /// The worst change of the leader, and how many made writes wait.
+    /// The worst change of the leader, and how many others were long enough to matter.
     fn failovers(&self, gaps: &[Gap<'_>]) -> Option<Delay> {
         let delays = gaps.iter().filter_map(|gap| self.failover(gap));
         let delays: Vec<Delay> = delays.filter(|delay| delay.us >= SLOW_US).collect();
         let others = delays.len().saturating_sub(1) as u64;
         let mut worst = delays.into_iter().max_by_key(|delay| delay.us)?;
         if others > 0 {
-            worst.text += &format!("; {} delayed writes too", count(others, "other change"));
+            worst.text += &format!(
+                "; {} left the cluster without a leader too",
+                count(others, "other change")
+            );
         }
         worst.text += "; see why leader";
         Some(worst)
@@ -167,11 +171,11 @@ impl Facts<'_> {
         Some(Delay { us, text, evidence })
     }
 
-    /// The record of the leader's pause that explains the slowest write of a second.
-    fn pause_in(&self, second: &Second) -> Option<usize> {
+    /// The record of a node's pause that explains the slowest write of a second.
+    fn pause_in(&self, lane: usize, second: &Second) -> Option<usize> {
         let absence = self
             .absences
-            .during(second.lane, second.began_us(), second.at_us)?;
+            .during(lane, second.began_us(), second.at_us)?;
         let is_long = 2 * (absence.to_us - absence.from_us) >= second.slowest_us;
         absence
             .shown_by
@@ -180,7 +184,7 @@ impl Facts<'_> {
 
     fn paused_leader(&self, paused: &[&Second]) -> Option<Delay> {
         let worst = paused.iter().max_by_key(|second| second.slowest_us)?;
-        let pause = self.pause_in(worst)?;
+        let pause = self.pause_in(worst.lane, worst)?;
         let (name, lasted) = (
             self.index.name(worst.lane),
             length(self.index.lasted(pause)),
@@ -197,11 +201,19 @@ impl Facts<'_> {
         let worst = slow.iter().max_by_key(|second| second.slowest_us)?;
         let stages = mean(slow);
         let syncs = self.slow_syncs_near(slow);
+        let pauses = self.paused_followers(worst);
+        let signs = Signs {
+            stages,
+            writes_per_second: slow.iter().map(|second| second.count).max()?,
+            leader: self.index.name(worst.lane),
+            slow_disks: self.authors(&syncs),
+            paused_followers: self.authors(&pauses),
+        };
         let ms = |us: u64| us.div_ceil(1_000);
         let text = format!(
             "{}. In {} with slow writes, a write took {} ms on average: {} ms waiting to be proposed, \
              {} ms in the leader's log, {} ms for a majority, {} ms to be applied. The slowest took {}",
-            self.blame(stages, worst.lane, &syncs),
+            signs.blame(),
             count(slow.len() as u64, "second"),
             ms(stages.total()),
             ms(stages.queue),
@@ -214,6 +226,7 @@ impl Facts<'_> {
             .into_iter()
             .rev()
             .take(EVIDENCE_MAX)
+            .chain(pauses)
             .chain([worst.place]);
         Some(Delay {
             us: worst.slowest_us,
@@ -222,37 +235,18 @@ impl Facts<'_> {
         })
     }
 
-    /// Names the cause of the largest part of slow writes.
-    fn blame(&self, stages: Stages, leader: usize, syncs: &[usize]) -> String {
-        let name = self.index.name(leader);
-        let disks: BTreeSet<usize> = syncs.iter().map(|place| self.index.lane(*place)).collect();
-        let followers = disks.iter().filter(|lane| **lane != leader);
-        let followers: Vec<&str> = followers.map(|lane| self.index.name(*lane)).collect();
-        let Stages {
-            queue,
-            log,
-            quorum,
-            apply,
-        } = stages;
-        let largest = queue.max(log).max(quorum).max(apply);
-        if largest == log && disks.contains(&leader) {
-            format!("the disk of {name} is slow")
-        } else if largest == queue {
-            format!("there are too many requests: new writes wait on {name} for earlier ones")
-        } else if largest == log {
-            "there are more writes than the cluster can take".to_owned()
-        } else if largest != quorum {
-            "the leader has much to apply: its processor is busy".to_owned()
-        } else {
-            match followers[..] {
-                [] => "the followers answer late: the network between the nodes is slow".to_owned(),
-                [one] => format!("the disk of {one} is slow, and a majority needs it"),
-                _ => format!(
-                    "the disks of {} are slow, and a majority needs one of them",
-                    list(&followers, "and")
-                ),
-            }
-        }
+    /// The records of followers' pauses that explain the slowest write of a second.
+    fn paused_followers(&self, second: &Second) -> Vec<usize> {
+        let followers = self.index.lanes().filter(|lane| *lane != second.lane);
+        followers
+            .filter_map(|lane| self.pause_in(lane, second))
+            .collect()
+    }
+
+    /// The names of the nodes that made these records, each once.
+    fn authors(&self, places: &[usize]) -> Vec<&str> {
+        let lanes: BTreeSet<usize> = places.iter().map(|it| self.index.lane(*it)).collect();
+        lanes.into_iter().map(|it| self.index.name(it)).collect()
     }
 
     /// Slow writes to logs within two seconds of slow writes of clients.

@@ -296,9 +296,16 @@ fn late_commit_of_a_node_that_returns_is_no_wrong_clock() {
 }
 
 fn writes(queue: u64, log: u64, quorum: u64) -> String {
-    let [queue, log, quorum] = [queue, log, quorum].map(|ms| ms * 1_000);
-    let stages = format!(r#"{{"queue":{queue},"log":{log},"quorum":{quorum},"apply":1}}"#);
-    format!(r#""writes","count":1,"slowest":{stages},"sum":{stages}"#)
+    equal_writes(1, [queue, log, quorum])
+}
+
+/// The record of `count` writes, each with these milliseconds in its first three stages.
+fn equal_writes(count: u64, stages_ms: [u64; 3]) -> String {
+    let [slowest, sum] = [1, count].map(|times| {
+        let [queue, log, quorum] = stages_ms.map(|ms| times * ms * 1_000);
+        format!(r#"{{"queue":{queue},"log":{log},"quorum":{quorum},"apply":1}}"#)
+    });
+    format!(r#""writes","count":{count},"slowest":{slowest},"sum":{sum}"#)
 }
 
 #[test]
@@ -310,12 +317,22 @@ fn causes_of_slow_writes() {
             "the disk of n1 is slow. In 1 second with",
         ),
         (
-            writes(1, 300, 2),
+            equal_writes(5_000, [1, 300, 2]),
             "",
             "there are more writes than the cluster can take",
         ),
         (
-            writes(300, 1, 1),
+            equal_writes(12, [1, 300, 2]),
+            "",
+            "the log of n1 took long, although writes were few",
+        ),
+        (
+            equal_writes(12, [300, 1, 1]),
+            "",
+            "writes waited on n1, although they were few",
+        ),
+        (
+            equal_writes(5_000, [300, 1, 1]),
             "n2",
             "there are too many requests: new writes wait on n1",
         ),
@@ -336,6 +353,16 @@ fn causes_of_slow_writes() {
         assert_eq!(story.condensed().why_slow().unwrap().text, told);
     }
     assert_eq!(Story::merge(vec![node("n1", &[])]).why_slow(), None);
+}
+
+#[test]
+fn paused_follower_is_no_slow_network() {
+    let leader = records("n1", &[events(&[(2_000, &writes(1, 1, 300))])]);
+    let follower = records("n2", &[events(&[(1_900, r#""paused","ms":310"#)])]);
+    let told = Story::merge(vec![leader, follower]).why_slow().unwrap();
+    let cause = "n2 was paused or got no processor time, and a majority had to wait";
+    assert!(told.text.starts_with(cause), "{}", told.text);
+    assert_eq!(told.evidence, [0, 1]);
 }
 
 #[test]
