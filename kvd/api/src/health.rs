@@ -14,6 +14,7 @@ use std::fmt;
 use serde::Serialize;
 
 pub use self::survey::{Contact, Survey, Vitals, grouped};
+use crate::wording::counted;
 
 /// The state of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -133,10 +134,11 @@ impl Voters {
 
     /// `1 voter is well, 2 are needed`
     fn need(&self) -> String {
-        let well = counted(self.well, "voter is", "voters are");
+        let (well, quorum) = (counted(self.well, "voter"), self.quorum());
         format!(
-            "{well} well, {} needed",
-            counted(self.quorum(), "is", "are")
+            "{well} {} well, {quorum} {} needed",
+            is(self.well),
+            is(quorum)
         )
     }
 }
@@ -220,7 +222,7 @@ fn summary(health: &Health, survey: &Survey) -> String {
         None => "no leader".to_owned(),
     };
     let Voters { count, well, .. } = health.voters;
-    let count = counted(count, "voter", "voters");
+    let count = counted(count, "voter");
     let mut parts = vec![format!("{well} of {count}, {leader}, term {term}")];
     if health.state == State::Degraded {
         parts.extend(degradation(health, survey));
@@ -235,15 +237,19 @@ fn degradation(health: &Health, survey: &Survey) -> Vec<String> {
     let learners = learners.filter(|name| health.problems.contains_key(*name));
     match learners.count() {
         0 => {}
-        count => parts.push(counted(count, "learner is", "learners are") + " not well"),
+        count => parts.push(format!(
+            "{} {} not well",
+            counted(count, "learner"),
+            is(count)
+        )),
     }
     if !health.slow.is_empty() {
-        parts.push(counted(health.slow.len(), "slow disk", "slow disks"));
+        parts.push(counted(health.slow.len(), "slow disk"));
     }
     parts.push(match health.survives {
         0 => "the next failure stops the cluster".to_owned(),
         count => {
-            let failures = counted(count, "more failure", "more failures");
+            let failures = counted(count, "more failure");
             format!("the cluster survives {failures}")
         }
     });
@@ -254,6 +260,7 @@ fn line((name, why): (&String, &String)) -> String {
     format!("{name}: {why}")
 }
 
-fn counted(count: usize, one: &str, many: &str) -> String {
-    format!("{count} {}", if count == 1 { one } else { many })
+/// The form of "to be" for a subject of this number.
+fn is(count: usize) -> &'static str {
+    if count == 1 { "is" } else { "are" }
 }

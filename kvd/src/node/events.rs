@@ -133,12 +133,17 @@ impl Shell {
         }
     }
 
-    /// Records that a write to the log took long.
+    /// Takes the time of a write to the log.
     pub(super) fn record_sync(&mut self, sync_us: Option<u32>) {
         if let Some(us) = sync_us {
             self.metrics.note_sync(us);
+            self.record_slow_sync(us);
         }
-        if let Some(us) = sync_us.filter(|us| *us >= SLOW_SYNC_US) {
+    }
+
+    /// Records a sync if it took long.
+    pub(super) fn record_slow_sync(&mut self, us: u32) {
+        if us >= SLOW_SYNC_US {
             let ms = u64::from(us / 1_000);
             self.recorder.record(Event::SlowSync { ms });
         }

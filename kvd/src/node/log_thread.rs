@@ -42,6 +42,8 @@ pub(super) enum FromLog {
     /// The identity file durably holds what it was given under this number.
     IdentityStored(u64),
     Report(LogReport),
+    /// The sync of an idle log took this many microseconds. Writes that came meanwhile have waited.
+    IdleSync(u32),
     Failed(Failure),
 }
 
@@ -191,10 +193,12 @@ impl<F: Fs> Loop<F> {
             let next = match inbox.recv_timeout(patience) {
                 Ok(first) => self.take(first, inbox, &mut writes),
                 Err(RecvTimeoutError::Timeout) if std::mem::take(&mut dirty) => {
+                    let begun = Instant::now();
                     if !self.delay.wait() {
                         return Ok(End::Abandon);
                     }
                     self.worker.idle()?;
+                    let _ = self.reports.send(FromLog::IdleSync(micros_since(begun)));
                     continue;
                 }
                 Err(RecvTimeoutError::Timeout) if full => Next::Work,
@@ -241,7 +245,7 @@ impl<F: Fs> Loop<F> {
             true => self.worker.work_in_reserve()?,
             false => self.worker.work()?,
         };
-        report.sync_us = Some(u32::try_from(begun.elapsed().as_micros()).unwrap_or(u32::MAX));
+        report.sync_us = Some(micros_since(begun));
         report.full |= self.lacks_free_space()?;
         let full = report.full;
         self.spares.top_up(report.prepared_bytes);
@@ -303,6 +307,10 @@ fn start_preparer<F: Fs>(
     })
 }
 
+fn micros_since(begun: Instant) -> u32 {
+    u32::try_from(begun.elapsed().as_micros()).unwrap_or(u32::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -355,7 +363,9 @@ mod tests {
     fn failure(mut reports: UnboundedReceiver<FromLog>) -> Failure {
         wait_for("failure", || match reports.try_recv() {
             Ok(FromLog::Failed(failure)) => Some(failure),
-            Ok(FromLog::Report(_) | FromLog::IdentityStored(_)) | Err(_) => None,
+            Ok(FromLog::Report(_) | FromLog::IdleSync(_) | FromLog::IdentityStored(_)) | Err(_) => {
+                None
+            }
         })
     }
 
@@ -434,7 +444,9 @@ mod tests {
     fn wait_persisted(reports: &mut UnboundedReceiver<FromLog>, id: u64) {
         wait_for("report", || match reports.try_recv() {
             Ok(FromLog::Report(report)) if report.persisted == Some(PersistId(id)) => Some(()),
-            Ok(FromLog::Report(_) | FromLog::IdentityStored(_)) | Err(_) => None,
+            Ok(FromLog::Report(_) | FromLog::IdleSync(_) | FromLog::IdentityStored(_)) | Err(_) => {
+                None
+            }
             Ok(FromLog::Failed(failure)) => panic!("{failure}"),
         });
     }
@@ -460,11 +472,27 @@ mod tests {
         }
         thread.abandon().unwrap();
         while let Ok(report) = reports.try_recv() {
-            let FromLog::Report(report) = report else {
-                panic!("{report:?}")
-            };
-            assert_eq!(report.persisted, None, "written on a disk that hangs");
+            match report {
+                FromLog::Report(report) => {
+                    assert_eq!(report.persisted, None, "written on a disk that hangs");
+                }
+                FromLog::IdleSync(_) => {}
+                FromLog::IdentityStored(_) | FromLog::Failed(_) => panic!("{report:?}"),
+            }
         }
+    }
+
+    #[test]
+    fn slow_sync_of_an_idle_log_is_reported() {
+        let worker = LogWorker::new(simulated(&SimFs::new(6)));
+        let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
+        let thread = LogThread::start(worker, sender).unwrap();
+        thread.slow_down(Duration::from_millis(20));
+        thread.push(part(1));
+        wait_for("slow sync", || {
+            matches!(reports.try_recv(), Ok(FromLog::IdleSync(20_000..))).then_some(())
+        });
+        thread.abandon().unwrap();
     }
 
     #[test]

@@ -541,6 +541,10 @@ impl Shell {
                 self.driver.handle(Event::Log(report));
                 Ok(())
             }
+            FromLog::IdleSync(us) => {
+                self.record_slow_sync(us);
+                Ok(())
+            }
             FromLog::IdentityStored(number) => {
                 self.admission.stored(number);
                 self.follow_admission()

@@ -29,7 +29,9 @@ pub(crate) fn length(us: i64) -> String {
     match seconds {
         0 => format!("{ms} ms"),
         1..60 => format!("{seconds}.{} s", ms % 1_000 / 100),
+        60..3_600 if seconds.is_multiple_of(60) => format!("{} min", seconds / 60),
         60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        _ if seconds % 3_600 < 60 => format!("{} h", seconds / 3_600),
         _ => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
     }
 }

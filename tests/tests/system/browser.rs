@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use kvd_tests::Cluster;
 use test_tier::{need_programs, skip};
 
-use crate::chromium::open_page;
+use crate::tab::Tab;
 
 #[test]
 fn page_of_another_origin_runs_no_value_and_learns_no_key() {
@@ -29,11 +29,8 @@ fn page_of_another_origin_runs_no_value_and_learns_no_key() {
         script("present"),
         script("absent")
     );
-    let found = open_page(&serve(page));
-    assert!(
-        found.contains("<title>keys: failed failed</title>"),
-        "{found}"
-    );
+    let mut tab = Tab::open(&serve(page), 800);
+    assert_eq!(tab.value("document.title"), "keys: failed failed");
 }
 
 /// Serves a page under an origin of its own.

@@ -5,7 +5,6 @@
 
 mod addresses;
 mod browser;
-mod chromium;
 mod container;
 mod event_source;
 mod examples;

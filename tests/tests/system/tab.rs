@@ -45,7 +45,7 @@ impl Tab {
         tab.call("Runtime.enable", json!({}));
         tab.call("Log.enable", json!({}));
         tab.call("Page.navigate", json!({ "url": address }));
-        tab.wait_until("location.protocol == 'http:' && document.readyState == 'complete'");
+        tab.wait_until("location.href != 'about:blank' && document.readyState == 'complete'");
         tab
     }
 

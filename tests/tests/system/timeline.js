@@ -1,5 +1,5 @@
 // Appended to the page of a timeline by `timeline.rs`. It uses the page as a reader does, and
-// replaces it with what Chromium has laid out, in pixels.
+// leaves what Chromium has laid out in `window.measured`, in pixels.
 {
   const boxes = (selector) => [...document.querySelectorAll(selector)].map((element) => {
     const { left, right, top, bottom } = element.getBoundingClientRect();
@@ -31,7 +31,7 @@
   const zoomed = measure();
   const listed = [...document.querySelectorAll("tbody tr:not([hidden])")];
   listed[0].click();
-  const found = {
+  window.measured = {
     plain,
     zoomed,
     listed: listed.map((row) => row.cells[2].textContent),
@@ -40,5 +40,4 @@
     chosen_votes: measure().votes,
     images: document.images.length,
   };
-  document.body.textContent = `MEASURED ${JSON.stringify(found)} END`;
 }

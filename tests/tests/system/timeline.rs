@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use test_tier::{need_programs, skip};
 
-use crate::chromium::open_page;
+use crate::tab::Tab;
 
 const MEASURING: &str = include_str!("timeline.js");
 /// The factor by which that script zooms.
@@ -147,12 +147,9 @@ fn measure(story: &Story) -> Found {
     let file = dir.path().join("timeline.html");
     let page = format!("{}<script>{MEASURING}</script>", draw_html(story));
     fs::write(&file, page).expect("our directory");
-    let page = open_page(&format!("file://{}#vote%20for", file.display()));
-    assert!(page.contains("<title>kvd timeline</title>"), "{page}");
-    let found = page.split_once("<body>MEASURED ");
-    let found = found.and_then(|(_, rest)| rest.split_once(" END"));
-    let (found, _) = found.unwrap_or_else(|| panic!("a script failed: {page}"));
-    serde_json::from_str(found).expect("the measurements")
+    let mut tab = Tab::open(&format!("file://{}#vote%20for", file.display()), 800);
+    assert_eq!(tab.value("document.title"), "kvd timeline");
+    serde_json::from_value(tab.value("window.measured")).expect("the measurements")
 }
 
 #[track_caller]

@@ -130,7 +130,7 @@ time           n1  n2  n3
 00:00:00.000   *   |   |   n1: leader, term 1: elected
 00:00:00.000   L   #   |   n2: follows n1, term 1
 00:00:00.000   L   |   #   n3: follows n1, term 1
-               L   |   |   ... 1 min 0 s ...
+               L   |   |   ... 1 min ...
 00:01:00.000 ! #   |   |   n1: commit 9
 00:01:00.000 ! :   #   |   n2: commit 9
 00:01:00.000 ! X   |   |   n1: CRASHED

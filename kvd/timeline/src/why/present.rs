@@ -104,7 +104,7 @@ impl Facts<'_> {
             (None, Some(start)) => start.explanation.text,
             (None, None) => {
                 let lasted = length(reign.to_us - reign.from_us);
-                format!("nothing happened: {name} led term {term} for all {lasted}")
+                format!("nothing happened: {name} led term {term} the whole time ({lasted})")
             }
         }
     }

@@ -260,7 +260,7 @@ fn quiet_hour_has_its_reign() {
     assert_eq!(story.present().text, "n1 leads term 5 since 00:11:40");
     assert_eq!(
         story.headline(),
-        "nothing happened: n1 led term 5 for all 1 h 0 min"
+        "nothing happened: n1 led term 5 the whole time (1 h)"
     );
     assert_eq!((story.shown().count(), story.changes().len()), (0, 0));
     let reign = story.course().reigns[0];
