@@ -40,6 +40,8 @@ pub(super) struct Snapshots {
     bytes_since: u64,
     writing: bool,
     wanted: bool,
+    /// An administrator wants a snapshot that covers this entry.
+    wanted_through: LogIndex,
     /// The log has become full: a snapshot may make room.
     wants_room: bool,
     /// A disk is full, and a snapshot is wanted in place of all older ones and of the log. A full
@@ -71,6 +73,7 @@ impl Snapshots {
             bytes_since: 0,
             writing: false,
             wanted: false,
+            wanted_through: LogIndex(0),
             wants_room: false,
             wants_only_one: false,
             writes_only_one: false,
@@ -134,7 +137,7 @@ impl Snapshots {
 
     /// An administrator wants the log discarded.
     pub(super) fn want_discard(&mut self, replica: &Replica) {
-        self.wanted = true;
+        self.wanted_through = LogIndex(replica.store.applied_index());
         self.wants_only_one |= replica.knows_of_a_full_disk();
     }
 
@@ -173,7 +176,9 @@ impl Snapshots {
             || replica.space.has_starved(replica.now)
             || replica.is_blocked();
         let starved = waits_for_room && replica.node.storage().first_index() <= applied;
-        let due = self.wanted || self.bytes_since >= replica.options.snapshot_every_bytes;
+        let due = self.wanted
+            || self.wanted_through > self.newest
+            || self.bytes_since >= replica.options.snapshot_every_bytes;
         let new = applied > self.newest;
         let first = replica.node.storage().first_index();
         self.instead_of.take_if(|index| *index < first); // Purged meanwhile.

@@ -128,6 +128,17 @@ fn snapshot_is_ordered_when_asked_for_and_not_twice_for_the_same_state() {
     assert_eq!(world.node(1).orders.len(), 1);
 }
 
+#[test]
+fn order_for_a_state_that_has_its_snapshot_does_not_wait_for_the_next_write() {
+    let mut world = World::led_by_n1(3);
+    write(&mut world, 1, "v");
+    world.ask_for_snapshot(1);
+    order(&mut world, 1);
+    write(&mut world, 1, "later");
+    world.run(3);
+    assert_eq!(world.node(1).orders.len(), 1);
+}
+
 /// n1 has purged what n3 has missed: it sends a snapshot, on a stream of its own.
 fn leader_with_a_follower_behind(count: u64) -> World {
     let mut world = World::led_by_n1(count);

@@ -109,12 +109,11 @@ fn a_node_that_was_away_gets_another_snapshot_when_the_first_has_rotted() {
     cluster.nodes[away].start();
     let target = cluster.view(leader).expect("it runs").commit_index;
     cluster.wait_applied(away, target);
-    cluster.nodes[leader].wait_logged("snapshot not delivered");
-    let log = cluster.nodes[leader].log();
-    let is_reported = log
-        .lines()
-        .any(|line| line.contains("snapshot not delivered") && line.contains(&rotten));
-    assert!(is_reported, "it was not sent first: {log}");
+    let is_report = |line: &str| line.contains("snapshot not delivered") && line.contains(&rotten);
+    wait_for("the report of the rotten snapshot", PATIENCE, || {
+        let log = cluster.nodes[leader].log();
+        log.lines().any(is_report).then_some(())
+    });
     cluster.wait_converged();
     assert!(cluster.local_export(away) == cluster.local_export(leader));
 }
