@@ -6,6 +6,7 @@ mod hand_over;
 mod present;
 mod silence;
 mod slow;
+mod stall;
 
 pub use self::cause::Cause;
 use crate::course::outage::{Accuracy, Gap};

@@ -77,7 +77,7 @@ impl Signs<'_> {
                 format!("{paused} or got no processor time, and a majority had to wait")
             }
             (None, []) => "the followers answer late: the network between the nodes is slow, \
-                           or their machines are busy"
+                           or their disks or processors are"
                 .to_owned(),
             (None, [one]) => format!("the disk of {one} is slow, and a majority needs it"),
             (None, _) => format!(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::blame::Signs;
+use super::stall::Stall;
 use super::{Cause, Explanation, outage_in_words};
 use crate::course::outage::{Accuracy, Gap};
 use crate::course::{Facts, Trouble};
@@ -65,11 +66,20 @@ impl Second {
 
     /// Whether an outage explains its slowest write.
     fn has_waited_in(&self, gap: &Gap<'_>) -> bool {
-        gap.outage.is_some_and(|it| {
-            let is_long =
-                gap.accuracy == Accuracy::AtLeast || 2 * (it.to_us - it.from_us) >= self.slowest_us;
-            is_long && it.from_us <= self.at_us && self.began_us() <= it.to_us
-        })
+        gap.outage
+            .is_some_and(|it| match gap.accuracy == Accuracy::AtLeast {
+                true => self.meets(it.from_us, it.to_us),
+                false => self.has_waited_from(it.from_us, it.to_us),
+            })
+    }
+
+    /// Whether a wait for this time explains most of its slowest write.
+    fn has_waited_from(&self, from_us: i64, to_us: i64) -> bool {
+        2 * (to_us - from_us) >= self.slowest_us && self.meets(from_us, to_us)
+    }
+
+    fn meets(&self, from_us: i64, to_us: i64) -> bool {
+        from_us <= self.at_us && self.began_us() <= to_us
     }
 
     /// The earliest time at which its slowest write may have arrived.
@@ -103,14 +113,19 @@ impl Facts<'_> {
     fn why_slow(&self) -> Option<Explanation> {
         let (seconds, gaps) = (self.index.story.seconds(), self.gaps_in_window());
         let is_in_outage = |second: &Second| gaps.iter().any(|gap| second.has_waited_in(gap));
-        let slow = seconds
+        let mut stalls = self.stalls(&gaps);
+        stalls.retain(|stall| stall.length_us() >= SLOW_US);
+        let is_in_stall = |second: &Second| {
+            let mut own = stalls.iter().filter(|stall| stall.lane == second.lane);
+            own.any(|stall| second.has_waited_from(stall.from_us, stall.to_us))
+        };
+        let slow: Vec<&Second> = seconds
             .iter()
-            .filter(|it| it.is_slow() && !is_in_outage(it));
-        let (paused, slow): (Vec<&Second>, Vec<&Second>) =
-            slow.partition(|it| self.pause_in(it.lane, it).is_some());
+            .filter(|it| it.is_slow() && !is_in_outage(it) && !is_in_stall(it))
+            .collect();
         let delays = [
             self.failovers(&gaps),
-            self.paused_leader(&paused),
+            Self::longest_stall(stalls),
             self.slow_stages(&slow),
         ];
         let mut delays: Vec<Delay> = delays.into_iter().flatten().collect();
@@ -135,10 +150,7 @@ impl Facts<'_> {
         let others = delays.len().saturating_sub(1) as u64;
         let mut worst = delays.into_iter().max_by_key(|delay| delay.us)?;
         if others > 0 {
-            worst.text += &format!(
-                "; {} left the cluster without a leader too",
-                count(others, "other change")
-            );
+            worst.text += &format!("; {}", count(others, "other outage"));
         }
         worst.text += "; see why leader";
         Some(worst)
@@ -171,29 +183,18 @@ impl Facts<'_> {
         Some(Delay { us, text, evidence })
     }
 
-    /// The record of a node's pause that explains the slowest write of a second.
-    fn pause_in(&self, lane: usize, second: &Second) -> Option<usize> {
-        let absence = self
-            .absences
-            .during(lane, second.began_us(), second.at_us)?;
-        let is_long = 2 * (absence.to_us - absence.from_us) >= second.slowest_us;
-        absence
-            .shown_by
-            .filter(|_| is_long && absence.trouble == Trouble::Pause)
-    }
-
-    fn paused_leader(&self, paused: &[&Second]) -> Option<Delay> {
-        let worst = paused.iter().max_by_key(|second| second.slowest_us)?;
-        let pause = self.pause_in(worst.lane, worst)?;
-        let (name, lasted) = (
-            self.index.name(worst.lane),
-            length(self.index.lasted(pause)),
-        );
-        Some(Delay {
-            us: worst.slowest_us,
-            text: format!("the leader {name} was paused or got no processor time for {lasted}"),
-            evidence: vec![pause, worst.place],
-        })
+    /// The longest of these stalls, and how many there were.
+    fn longest_stall(stalls: Vec<Stall>) -> Option<Delay> {
+        let others = stalls.len().saturating_sub(1) as u64;
+        let worst = stalls.into_iter().max_by_key(Stall::length_us)?;
+        let us = worst.length_us();
+        let Stall {
+            mut text, evidence, ..
+        } = worst;
+        if others > 0 {
+            text += &format!("; {}", count(others, "shorter stall"));
+        }
+        Some(Delay { us, text, evidence })
     }
 
     /// Where the writes of slow seconds spent their time.
@@ -239,7 +240,10 @@ impl Facts<'_> {
     fn paused_followers(&self, second: &Second) -> Vec<usize> {
         let followers = self.index.lanes().filter(|lane| *lane != second.lane);
         followers
-            .filter_map(|lane| self.pause_in(lane, second))
+            .filter_map(|lane| self.absences.during(lane, second.began_us(), second.at_us))
+            .filter(|it| it.trouble == Trouble::Pause)
+            .filter(|it| second.has_waited_from(it.from_us, it.to_us))
+            .filter_map(|pause| pause.shown_by)
             .collect()
     }
 

@@ -365,6 +365,28 @@ fn paused_follower_is_no_slow_network() {
     assert_eq!(told.evidence, [0, 1]);
 }
 
+/// Writes wait in the socket of a paused node, where their time is not measured.
+#[test]
+fn paused_leader_is_named_although_its_writes_seem_fast() {
+    let leader = n1(&[(7_000, r#""paused","ms":2000"#), (7_500, &writes(1, 1, 1))]);
+    let told = story(vec![leader], &[]).why_slow().unwrap().text;
+    let cause = "the leader n1 was paused or got no processor time for 2.0 s at 00:00:05";
+    assert_eq!(told, cause);
+}
+
+#[test]
+fn writes_that_waited_for_a_failed_hand_over_are_no_load() {
+    let leader = n1(&[
+        (5_000, TRANSFER),
+        (5_300, r#""transfer_aborted","to":"n2""#),
+        (5_500, &equal_writes(5_000, [280, 1, 1])),
+    ]);
+    let told = story(vec![leader], &[]).why_slow().unwrap().text;
+    let cause = "n1 took no writes for 300 ms at 00:00:05: it handed over to n2, \
+                 which did not take over";
+    assert_eq!(told, cause);
+}
+
 #[test]
 fn writes_that_waited_for_a_leader_are_no_load() {
     let waited = [measured_timeout(), events(&[(10_500, &writes(480, 1, 1))])].concat();
