@@ -106,7 +106,7 @@ fn outside_readers_get_each_change_once_through_restarts_lost_quorum_and_compact
     readers.wait("message", "without n3");
 
     (1..3).for_each(|node| cluster.nodes[node].kill());
-    readers.wait("end", "voters have a link");
+    readers.wait("end", "a link here, quorum is 2");
     (1..3).for_each(|node| cluster.nodes[node].start());
     change(&cluster, "after the outage");
     readers.wait("message", "after the outage");

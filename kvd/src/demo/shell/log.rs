@@ -5,6 +5,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op};
 use kvd_api::envelope::CommandEnvelope;
+use kvd_api::history::HistoryChange;
 use kvd_api::protocol::Request;
 use kvd_api::wording::counted;
 use raft_core::{Configuration, EntryKind};
@@ -26,9 +27,10 @@ impl Shell {
         let reader = found.reader();
         let (first, end) = (reader.first_index(), reader.last_index() + 1);
         say!(
-            "{name}: term {}, entries {first}..{}, committed up to {}",
+            "{name}: term {}, entries {first}..{}, committed at least up to {}",
             found.term,
             end - 1,
+            // The files learn of a commit some time after the node.
             found.commit
         );
         for line in self.log_lines(name, count)? {
@@ -114,6 +116,15 @@ fn command(payload: &[u8]) -> String {
             format!("a majority agrees on the state at {}", agreed.index)
         }
         Ok(Command::Custom(custom)) => format!("a command of {}", custom.machine),
+        Ok(Command::Transaction(transaction) | Command::StrictTransaction(transaction)) => {
+            format!(
+                "a transaction of {}",
+                counted(transaction.then.len(), "step")
+            )
+        }
+        Ok(Command::Lease(_)) => "a change of leases".into(),
+        Ok(Command::History(HistoryChange::Keep(_))) => "limits of the history".into(),
+        Ok(Command::History(_)) => "compact the history".into(),
         Ok(_) => "a command of a newer release".into(),
         Err(error) => error.to_string(),
     }

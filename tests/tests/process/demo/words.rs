@@ -25,6 +25,13 @@ fn leader_and_follower_stand_for_nodes() {
 }
 
 #[test]
+fn log_knows_every_entry_of_a_new_cluster() {
+    let text = demo(&home(), &[], "set a 1\nlog leader\n").ok();
+    assert!(text.contains("set a 1"), "{text}");
+    assert!(!text.contains("newer release"), "{text}");
+}
+
+#[test]
 fn a_role_that_no_node_has_is_refused() {
     let home = home();
     for (script, why) in [
