@@ -1,20 +1,24 @@
 //! The course of a story: who led when, when nobody did, and which node was in trouble.
 
 pub(crate) mod absence;
+pub(crate) mod extent;
 pub(crate) mod index;
 mod marks;
+mod membership;
 pub(crate) mod outage;
 pub(crate) mod tenure;
 
 use self::absence::Absences;
+use self::extent::Extent;
 use self::index::Index;
+use self::membership::Membership;
 use self::outage::Accuracy;
-use self::tenure::Tenure;
+use self::tenure::{End, Tenure};
 use crate::order::Story;
-use crate::words::length;
+use crate::window::Presence;
 
 /// What a picture of a story shows. Times are those of [`Entry::at_us`](crate::Entry::at_us), and
-/// everything is cut to the window.
+/// everything is cut to the window. Lengths in words are not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Course {
@@ -42,6 +46,7 @@ pub struct Reign {
     pub from_us: i64,
     /// When it stepped down or fell silent.
     pub to_us: i64,
+    pub(crate) whole: Extent,
 }
 
 /// A time without a leader that a majority follows.
@@ -55,6 +60,8 @@ pub struct Outage {
     /// Whether a leader was elected at `to_us`.
     pub is_over: bool,
     pub(crate) accuracy: Accuracy,
+    /// The whole outage, once it is cut to the window.
+    pub(crate) uncut: Option<Extent>,
 }
 
 /// A time in which a node was in trouble.
@@ -65,10 +72,11 @@ pub struct Mark {
     pub lane: usize,
     /// What was wrong.
     pub trouble: Trouble,
-    /// When it began.
+    /// When it began, or a bound for that: see [`Mark::is_dated`].
     pub from_us: i64,
     /// When it ended, or the end of the story.
     pub to_us: i64,
+    pub(crate) whole: Extent,
 }
 
 /// What was wrong with a node.
@@ -87,12 +95,15 @@ pub enum Trouble {
     SlowDisk,
     /// It was not heard, and the records do not say why.
     Silent,
+    /// It was removed from the cluster.
+    Removed,
 }
 
 /// What the records say, before it is put into marks and sentences.
 pub(crate) struct Facts<'a> {
     pub(crate) index: Index<'a>,
     pub(crate) absences: Absences,
+    pub(crate) membership: Membership,
     /// The leaders, by term.
     pub(crate) tenures: Vec<Tenure<'a>>,
 }
@@ -101,12 +112,36 @@ impl Outage {
     /// The length, with what is certain about it: `540 ms`, `at least 3.2 s`.
     #[must_use]
     pub fn length_in_words(&self) -> String {
-        let bound = match self.accuracy {
-            Accuracy::About => "",
-            Accuracy::AtLeast => "at least ",
-            Accuracy::AtMost => "at most ",
-        };
-        format!("{bound}{}", length(self.to_us - self.from_us))
+        self.whole().length()
+    }
+
+    /// Whether it began at `from_us`. Otherwise that is a bound, or the start of the window.
+    #[must_use]
+    pub fn is_dated(&self) -> bool {
+        self.whole().begins_at(self.from_us)
+    }
+
+    pub(crate) fn whole(&self) -> Extent {
+        self.uncut.unwrap_or(Extent {
+            from_us: self.from_us,
+            to_us: self.to_us,
+            is_over: self.is_over,
+            accuracy: Some(self.accuracy),
+        })
+    }
+}
+
+impl Mark {
+    /// The length, with what is certain about it: `at most 3.2 s`, `an unknown time`.
+    #[must_use]
+    pub fn length_in_words(&self) -> String {
+        self.whole.length()
+    }
+
+    /// Whether it began at `from_us`. Otherwise that is a bound, or the start of the window.
+    #[must_use]
+    pub fn is_dated(&self) -> bool {
+        self.whole.begins_at(self.from_us)
     }
 }
 
@@ -115,6 +150,7 @@ impl<'a> Facts<'a> {
         let index = Index::of(story);
         Facts {
             absences: Absences::of(&index),
+            membership: Membership::of(&index),
             tenures: tenure::tenures(&index),
             index,
         }
@@ -132,6 +168,7 @@ impl<'a> Facts<'a> {
         let gaps = self.gaps().into_iter();
         let mut outages: Vec<Outage> = gaps.filter_map(|gap| gap.outage).collect();
         outages.retain_mut(|it| {
+            it.uncut = Some(it.whole());
             it.is_over &= it.to_us <= to_us;
             cut(&mut it.from_us, &mut it.to_us)
         });
@@ -149,14 +186,45 @@ impl<'a> Facts<'a> {
     fn reigns(&self) -> Vec<Reign> {
         let reign = |(number, tenure): (usize, &Tenure<'_>)| {
             let to_us = self.end_of_reign(tenure, self.tenures.get(number + 1));
+            let to_us = to_us.min(self.known_until(tenure).unwrap_or(to_us));
+            let (from_us, to_us) = (tenure.from_us, to_us.max(tenure.from_us));
+            let accuracy = match tenure.is_dated {
+                true => Accuracy::About,
+                false => Accuracy::AtLeast,
+            };
             Some(Reign {
                 lane: tenure.lane?,
                 term: tenure.term,
-                from_us: tenure.from_us,
-                to_us: to_us.max(tenure.from_us),
+                from_us,
+                to_us,
+                whole: self.extent(from_us, to_us, Some(accuracy)),
             })
         };
         self.tenures.iter().enumerate().filter_map(reign).collect()
+    }
+
+    /// The time after which a leader is not known to have run: the end of its process, or the end
+    /// of all records if it was not asked.
+    fn known_until(&self, tenure: &Tenure<'_>) -> Option<i64> {
+        let index = &self.index;
+        if let Some(death) = self.death(tenure) {
+            let has_ended = matches!(death.trouble, Trouble::Crash | Trouble::Stop);
+            return (has_ended && death.accuracy.is_some()).then_some(death.from_us);
+        }
+        let is_unasked = |lane: usize| index.story.presence(lane) == Presence::NotAsked;
+        let last = index.lanes().filter_map(|lane| index.own(lane).last());
+        let last_us = last.map(|place| index.at(*place)).max();
+        last_us.filter(|_| tenure.end == End::Open && index.lanes().all(is_unasked))
+    }
+
+    /// A time that is over unless it lasts to the end of the story.
+    fn extent(&self, from_us: i64, to_us: i64, accuracy: Option<Accuracy>) -> Extent {
+        Extent {
+            from_us,
+            to_us,
+            is_over: to_us < self.index.end_us,
+            accuracy,
+        }
     }
 }
 
@@ -167,3 +235,6 @@ impl Story {
         Facts::of(self).course()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::clocks::TIME_MAX_US;
 use crate::course::{Course, Mark, Outage, Trouble};
 use crate::order::{Entry, Story};
-use crate::words::{clock, length};
+use crate::words::clock;
 
 const DAY_US: i64 = 86_400_000_000;
 
@@ -69,7 +69,7 @@ fn date(at_us: i64) -> String {
 /// `no leader for 540 ms`
 pub(crate) fn outage_words(outage: &Outage) -> String {
     let length = outage.length_in_words();
-    match outage.is_over {
+    match outage.whole().is_over {
         true => format!("no leader for {length}"),
         false => format!("no leader for {length} so far"),
     }
@@ -84,12 +84,22 @@ pub(crate) fn trouble_words(trouble: Trouble) -> &'static str {
         Trouble::Cut => "cut off",
         Trouble::SlowDisk => "slow disk",
         Trouble::Silent => "silent",
+        Trouble::Removed => "removed",
     }
 }
 
-/// How long a trouble lasted, if it ended within the story: `for 2.1 s`.
-pub(crate) fn mark_length(mark: &Mark, course: &Course) -> Option<String> {
-    (mark.to_us < course.to_us).then(|| format!("for {}", length(mark.to_us - mark.from_us)))
+/// How long a trouble lasted, if it is over: `for 2.1 s`.
+pub(crate) fn mark_length(mark: &Mark) -> Option<String> {
+    let length = mark.whole.is_over.then(|| mark.length_in_words());
+    length.map(|length| format!("for {length}"))
+}
+
+/// What the row of a trouble says of its time. It names the start unless the row is there.
+pub(crate) fn mark_time(mark: &Mark, course: &Course) -> String {
+    match mark.is_dated() {
+        true => mark_length(mark).unwrap_or_default(),
+        false => mark.whole.in_words(course.to_us),
+    }
 }
 
 impl Story {

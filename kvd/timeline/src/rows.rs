@@ -16,6 +16,18 @@ pub(crate) enum Row<'a> {
     Lull(i64),
 }
 
+impl Row<'_> {
+    /// Whether its time is that of something that happened, and not a bound or the window's edge.
+    pub(crate) fn is_dated(&self) -> bool {
+        match self {
+            Row::Event(_) => true,
+            Row::Trouble(mark) => mark.is_dated(),
+            Row::Outage(outage) => outage.is_dated(),
+            Row::Lull(_) => false,
+        }
+    }
+}
+
 /// The rows with their times. Entries keep their order. A trouble or an outage follows the entries
 /// of its instant: it begins with the last sign of life.
 pub(crate) fn rows<'a>(story: &'a Story, course: &'a Course) -> Vec<(i64, Row<'a>)> {

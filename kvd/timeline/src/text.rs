@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use crate::course::{Course, Trouble};
+use crate::course::{Course, Mark, Trouble};
 use crate::order::{Entry, Story};
 use crate::phrases::{
-    mark_length, outage_words, period, precise_clock, printable, trouble_words, wrap,
+    mark_time, outage_words, period, precise_clock, printable, trouble_words, wrap,
 };
 use crate::record::{Event, Role};
 use crate::rows::{Row, rows};
@@ -95,6 +95,10 @@ pub fn draw_text(story: &Story, ascii: bool) -> String {
     diagram.text
 }
 
+fn is_election(event: &Event) -> bool {
+    matches!(event, Event::Role { to, .. } if *to == Role::Leader)
+}
+
 impl Diagram<'_> {
     fn line(&mut self, line: &str) {
         let _ = writeln!(self.text, "{}", line.trim_end());
@@ -126,21 +130,40 @@ impl Diagram<'_> {
     fn legend(&mut self) {
         let (signs, course) = (self.signs, self.course);
         let lacks_records = (0..self.story.lanes.len()).any(|it| self.story.lacks_records(it));
+        let marks = || course.marks.iter();
+        let is_unsure = marks().any(|it| it.whole.is_unsure());
+        let is_away = |it: &Mark| it.trouble != Trouble::SlowDisk && !it.whole.is_unsure();
+        let away = match marks().any(|it| it.trouble == Trouble::Removed) {
+            true => "down, paused, cut off or removed",
+            false => "down, paused or cut off",
+        };
+        let events = || self.story.shown().map(|(_, it)| &it.record.event);
         let all = [
+            (events().next().is_some(), signs.event, "event"),
+            (events().any(is_election), signs.elected, "elected"),
             (!course.reigns.is_empty(), signs.leads, "leads"),
             (!course.outages.is_empty(), signs.outage, "no leader"),
-            (!course.marks.is_empty(), signs.trouble, "trouble begins"),
-            (!course.marks.is_empty(), signs.away, "down or cut off"),
-            (lacks_records, signs.unknown, "no records"),
+            (marks().any(Mark::is_dated), signs.trouble, "trouble begins"),
+            (marks().any(is_away), signs.away, away),
+            (lacks_records || is_unsure, signs.unknown, "no records"),
         ];
-        let present = all.iter().filter(|(is_present, ..)| *is_present);
-        let explained = present.map(|(_, sign, words)| format!("{sign} {words}   "));
-        self.line(&format!("\n{}", explained.collect::<String>()));
+        let mut line = String::new();
+        self.line("");
+        for (_, sign, words) in all.iter().filter(|(is_present, ..)| *is_present) {
+            if line.chars().count() + 2 + words.len() > WIDTH {
+                self.line(&std::mem::take(&mut line));
+            }
+            let _ = write!(line, "{sign} {words}   ");
+        }
+        self.line(&line);
     }
 
     fn row(&mut self, at_us: i64, row: Row<'_>) {
         let mut lanes = self.lanes(at_us);
-        let mut time = precise_clock(at_us);
+        let mut time = match row.is_dated() {
+            true => precise_clock(at_us),
+            false => String::new(),
+        };
         let name = |lane: usize| &self.story.lanes[lane].node;
         let words = match row {
             Row::Event(entry) => {
@@ -148,16 +171,15 @@ impl Diagram<'_> {
                 format!("{}: {}", name(entry.lane), entry.record.event)
             }
             Row::Trouble(mark) => {
-                lanes[mark.lane * LANE_WIDTH] = self.signs.trouble;
+                if mark.is_dated() {
+                    lanes[mark.lane * LANE_WIDTH] = self.signs.trouble;
+                }
                 let trouble = trouble_words(mark.trouble).to_uppercase();
-                let length = mark_length(mark, self.course).unwrap_or_default();
+                let length = mark_time(mark, self.course);
                 format!("{}: {trouble} {length}", name(mark.lane))
             }
             Row::Outage(outage) => outage_words(outage).replace("no leader", "NO LEADER"),
-            Row::Lull(us) => {
-                time.clear();
-                format!("... {} ...", length(us))
-            }
+            Row::Lull(us) => format!("... {} ...", length(us)),
         };
         let room = WIDTH.saturating_sub(TIME_WIDTH + lanes.len());
         let room = room.max(WORDS_WIDTH_MIN);
@@ -195,12 +217,15 @@ impl Diagram<'_> {
     fn state(&self, lane: usize, at_us: i64) -> char {
         let mut reigns = self.course.reigns.iter().filter(|it| it.lane == lane);
         let marks = self.course.marks.iter();
-        let mut absences = marks.filter(|it| it.lane == lane && it.trouble != Trouble::SlowDisk);
-        if reigns.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
+        let absences = marks.filter(|it| it.lane == lane && it.trouble != Trouble::SlowDisk);
+        let absences = absences.filter(|it| self.covers(it.from_us, it.to_us, at_us));
+        let absence = absences.max_by_key(|it| it.trouble == Trouble::Pause);
+        let is_paused = absence.is_some_and(|it| it.trouble == Trouble::Pause);
+        if !is_paused && reigns.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
             self.signs.leads
-        } else if absences.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
+        } else if absence.is_some_and(|it| !it.whole.is_unsure()) {
             self.signs.away
-        } else if self.story.lacks_records(lane) {
+        } else if absence.is_some() || self.story.lacks_records(lane) {
             self.signs.unknown
         } else {
             self.signs.alive
@@ -210,8 +235,7 @@ impl Diagram<'_> {
     /// Marks the lane of an event, and draws an arrow to its receiver.
     fn put_event(&self, lanes: &mut [char], entry: &Entry) {
         let own = entry.lane * LANE_WIDTH;
-        let event = &entry.record.event;
-        lanes[own] = match matches!(event, Event::Role { to, .. } if *to == Role::Leader) {
+        lanes[own] = match is_election(&entry.record.event) {
             true => self.signs.elected,
             false => self.signs.event,
         };

@@ -7,6 +7,7 @@ mod present;
 mod silence;
 mod slow;
 mod stall;
+mod title;
 
 pub use self::cause::Cause;
 use crate::course::outage::{Accuracy, Gap};

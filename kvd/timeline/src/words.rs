@@ -31,6 +31,7 @@ pub(crate) fn length(us: i64) -> String {
         1..60 => format!("{seconds}.{} s", ms % 1_000 / 100),
         60..3_600 if seconds.is_multiple_of(60) => format!("{} min", seconds / 60),
         60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        172_800.. => format!("{} days", seconds / 86_400),
         _ if seconds % 3_600 < 60 => format!("{} h", seconds / 3_600),
         _ => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
     }
@@ -67,6 +68,7 @@ mod tests {
         let at_us = 1_797_000_000_900_000;
         assert_eq!(moment(at_us, at_us), "14:40:00");
         assert_eq!(moment(at_us, i64::MAX), "2026-12-11T14:40:00Z");
+        assert_eq!(length(3 * 86_400_000_000), "3 days");
         let lengths = [1, 540_000, 2_460_000, 185_000_000, 7_260_000_000].map(length);
         assert_eq!(
             lengths,

@@ -2,6 +2,7 @@
 
 use super::Trouble;
 use super::index::Index;
+use super::outage::{Accuracy, MOMENT_US};
 use crate::record::Event;
 use crate::window::Presence;
 
@@ -14,6 +15,8 @@ pub(crate) struct Absence {
     pub(crate) trouble: Trouble,
     pub(crate) from_us: i64,
     pub(crate) to_us: i64,
+    /// How well `from_us` is known; `None` if it is not even a bound.
+    pub(crate) accuracy: Option<Accuracy>,
     /// The record that shows it best.
     pub(crate) shown_by: Option<usize>,
 }
@@ -41,6 +44,9 @@ impl Absences {
 
 fn of_lane(index: &Index<'_>, lane: usize) -> Vec<Absence> {
     let mut found = Vec::new();
+    if index.own(lane).is_empty() {
+        found = reported_stops(index, lane);
+    }
     let (mut last, mut stop) = (None, None);
     for &place in index.own(lane) {
         let event = index.event(place);
@@ -50,6 +56,7 @@ fn of_lane(index: &Index<'_>, lane: usize) -> Vec<Absence> {
                 trouble: Trouble::Pause,
                 from_us,
                 to_us,
+                accuracy: Some(Accuracy::About),
                 shown_by: Some(place),
             });
         } else if let Event::Stopping = event {
@@ -65,6 +72,27 @@ fn of_lane(index: &Index<'_>, lane: usize) -> Vec<Absence> {
     found
 }
 
+/// The stops of a node without records that ended with a new link to it.
+fn reported_stops(index: &Index<'_>, lane: usize) -> Vec<Absence> {
+    let reports = index.about(index.name(lane));
+    let parts = reports.split_inclusive(|place| is_link_up(index, *place));
+    let stops = parts.filter_map(|part| {
+        let linked = *part.last().filter(|place| is_link_up(index, **place))?;
+        let stop = farewell(index, part)?;
+        Some(Absence {
+            trouble: Trouble::Stop,
+            from_us: index.at(stop),
+            to_us: index.at(linked),
+            accuracy: Some(Accuracy::About),
+            shown_by: Some(stop),
+        })
+    });
+    stops.collect()
+}
+
+/// When an absence began, and how well that is known.
+type Start = (i64, Option<Accuracy>);
+
 /// The end of the records of a process.
 struct Ending {
     lane: usize,
@@ -78,8 +106,9 @@ impl Ending {
     fn until_start(&self, index: &Index<'_>, start: usize) -> Option<Absence> {
         let to_us = index.at(start);
         let reports = self.reports(index, to_us + LINK_TIMEOUT_US);
-        let from_us = self.last_sign(index, reports, to_us)?;
-        let stop = self.stop.or_else(|| farewell(index, reports));
+        let reports = without_next_process(index, reports, to_us);
+        let (from_us, accuracy) = self.last_sign(index, &reports, to_us)?;
+        let stop = self.stop.or_else(|| farewell(index, &reports));
         let trouble = match (stop, self.last) {
             (Some(_), _) => Trouble::Stop,
             (None, Some(_)) => Trouble::Crash,
@@ -89,6 +118,7 @@ impl Ending {
             trouble,
             from_us,
             to_us,
+            accuracy,
             shown_by: stop.or(Some(start)),
         })
     }
@@ -101,8 +131,7 @@ impl Ending {
         }
         let reports = self.reports(index, i64::MAX);
         // Links that came up again were lost in an earlier absence.
-        let is_up = |place: &usize| matches!(index.event(*place), Event::LinkUp { .. });
-        let linked = reports.iter().rposition(is_up);
+        let linked = reports.iter().rposition(|it| is_link_up(index, *it));
         let linked_us = linked.map(|at| index.at(reports[at]));
         let reports = &reports[linked.map_or(0, |at| at + 1)..];
         let stop = self.stop.or_else(|| farewell(index, reports));
@@ -114,15 +143,17 @@ impl Ending {
                 Trouble::Silent
             }
         };
-        let from_us = match (reports, linked_us) {
+        let start = match (reports, linked_us) {
             // The others have not missed it yet.
-            ([], Some(_)) => Some(index.end_us),
-            _ => self.last_sign(index, reports, index.end_us).max(linked_us),
+            ([], Some(_)) => Some((index.end_us, None)),
+            _ => self.last_sign(index, reports, index.end_us),
         };
+        let (from_us, accuracy) = start.unwrap_or((linked_us.unwrap_or(index.from_us), None));
         Some(Absence {
             trouble,
-            from_us: from_us.unwrap_or(index.from_us),
+            from_us: from_us.max(linked_us.unwrap_or(from_us)),
             to_us: index.end_us,
+            accuracy,
             shown_by: stop.or(reports.first().copied()),
         })
     }
@@ -136,7 +167,7 @@ impl Ending {
 
     /// When the process was last known to run. An idle node records little, so the others often
     /// know better.
-    fn last_sign(&self, index: &Index<'_>, reports: &[usize], before_us: i64) -> Option<i64> {
+    fn last_sign(&self, index: &Index<'_>, reports: &[usize], before_us: i64) -> Option<Start> {
         let latest = |time: &dyn Fn(usize) -> Option<i64>| {
             let times = reports.iter().filter_map(|place| time(*place));
             times.filter(|at_us| *at_us <= before_us).max()
@@ -148,17 +179,77 @@ impl Ending {
         let stopped = farewell(index, reports).map(|place| index.at(place).min(before_us));
         let lost = reports.iter().find_map(|place| {
             let is_lost = matches!(index.event(*place), Event::LinkDown { .. });
-            is_lost.then(|| index.at(*place) - LINK_TIMEOUT_US)
+            is_lost.then(|| link_failure(index, *place, before_us))
         });
         let unheard = latest(&|place| {
             let is_silence = matches!(index.event(place), Event::MajorityUnheard { .. });
             is_silence.then(|| index.began(place))
         });
         // A leader misses its majority when the last node of it has gone, and not the first.
-        let missed = [lost, unheard].into_iter().flatten().min();
-        let own = self.last.map(|place| index.at(place));
-        stopped.or(heard).or(missed).max(own)
+        let unheard = unheard.map(|at_us| (at_us, Some(Accuracy::AtLeast)));
+        let missed = match (lost, unheard) {
+            (Some((lost_us, Some(Accuracy::About))), Some((unheard_us, _))) => {
+                Some((lost_us.min(unheard_us), Some(Accuracy::About)))
+            }
+            _ => lost.into_iter().chain(unheard).min_by_key(|start| start.0),
+        };
+        let measured = stopped.or(heard).map(|us| (us, Some(Accuracy::About)));
+        self.not_before_last_record(index, measured.or(missed))
     }
+
+    /// The process ran at its last record. If the others lost it earlier, or not at all, nobody saw
+    /// for how long it ran on.
+    fn not_before_last_record(&self, index: &Index<'_>, reported: Option<Start>) -> Option<Start> {
+        let Some(own_us) = self.last.map(|place| index.at(place)) else {
+            return reported;
+        };
+        Some(match reported {
+            _ if self.stop.is_some() => {
+                let at_us = reported.map_or(own_us, |start| start.0.max(own_us));
+                (at_us, Some(Accuracy::About))
+            }
+            Some((at_us, accuracy)) if own_us <= at_us + MOMENT_US => (at_us.max(own_us), accuracy),
+            Some(_) | None => (own_us, Some(Accuracy::AtMost)),
+        })
+    }
+}
+
+/// Leaves out what others recorded of their links to the process that started at this time.
+fn without_next_process(index: &Index<'_>, reports: &[usize], start_us: i64) -> Vec<usize> {
+    let is_new = |it: &usize| is_link_up(index, *it) && index.at(*it) + MOMENT_US >= start_us;
+    let (old, new) = reports.split_at(reports.iter().position(is_new).unwrap_or(reports.len()));
+    let silences = new.iter().filter(|place| {
+        matches!(
+            index.event(**place),
+            Event::LeaderUnheard { .. } | Event::MajorityUnheard { .. }
+        )
+    });
+    old.iter().chain(silences).copied().collect()
+}
+
+/// When a peer fell silent, by the record of the lost link. The peer was back at `back_us`.
+fn link_failure(index: &Index<'_>, lost: usize, back_us: i64) -> Start {
+    let (observer, from_us) = (index.lane(lost), index.at(lost) - LINK_TIMEOUT_US);
+    let own = index.own(observer);
+    let earlier = own[..own.partition_point(|it| *it < lost)].iter().rev();
+    let mut recent = earlier.take_while(|place| index.at(**place) >= from_us);
+    let is_long_pause = |place: &usize| {
+        matches!(index.event(*place), Event::Paused { .. }) && index.began(*place) < from_us
+    };
+    let accuracy = if recent.any(is_long_pause) {
+        // A node that wakes up drops its links, whatever became of its peers.
+        None
+    } else if index.at(lost) + MOMENT_US >= back_us && back_us < index.end_us {
+        // The next process replaced the link before it timed out.
+        Some(Accuracy::AtMost)
+    } else {
+        Some(Accuracy::About)
+    };
+    (from_us, accuracy)
+}
+
+fn is_link_up(index: &Index<'_>, place: usize) -> bool {
+    matches!(index.event(place), Event::LinkUp { .. })
 }
 
 /// Where another node recorded that this one stopped.

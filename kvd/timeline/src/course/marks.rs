@@ -1,37 +1,102 @@
-//! The marks of a course: absences, cuts and slow disks.
+//! The marks of a course: absences, cuts, slow disks and removals.
 
 use std::collections::BTreeMap;
 
 use super::absence::LINK_TIMEOUT_US;
-use super::outage::{Gap, MOMENT_US};
+use super::outage::{Accuracy, Gap, MOMENT_US};
 use super::{Facts, Mark, Trouble};
+use crate::clocks::CLOCK_TOLERANCE_US;
 use crate::record::{Event, Role};
 use crate::why::Cause;
 
 /// Slow syncs with less time between them share a mark.
 const SLOW_SYNCS_APART_US: i64 = 1_000_000;
 
+/// A trouble of a node before it becomes a mark.
+#[derive(Clone, Copy)]
+struct Span {
+    lane: usize,
+    trouble: Trouble,
+    from_us: i64,
+    to_us: i64,
+    accuracy: Option<Accuracy>,
+}
+
 impl Facts<'_> {
     pub(super) fn marks(&self) -> Vec<Mark> {
         let gaps = self.gaps();
-        let cut_leaders: Vec<Mark> = gaps.iter().filter_map(|gap| self.cut_leader(gap)).collect();
-        let mut marks = Vec::new();
+        let cut_leaders: Vec<Span> = gaps.iter().filter_map(|gap| self.cut_leader(gap)).collect();
+        let mut spans = Vec::new();
         for lane in self.index.lanes() {
-            let absences = self.absences.of_lane(lane).iter();
-            marks.extend(absences.map(|it| mark(lane, it.trouble, it.from_us, it.to_us)));
-            marks.extend(joined(self.slow_syncs(lane), SLOW_SYNCS_APART_US));
-            let mut cuts = self.cuts(lane);
-            for cut in &mut cuts {
-                cut.from_us = common_start(cut, &cut_leaders);
-            }
-            cuts.extend(cut_leaders.iter().filter(|it| it.lane == lane));
-            marks.extend(joined(cuts, 0));
+            let troubles = self.troubles(lane, &cut_leaders).into_iter();
+            spans.extend(troubles.filter_map(|it| self.while_member(it)));
+            spans.extend(self.removals(lane));
         }
-        marks.sort_by_key(|it| (it.from_us, it.lane));
-        marks
+        spans.sort_by_key(|it| (it.from_us, it.lane));
+        let marks = spans.into_iter().map(|it| Mark {
+            lane: it.lane,
+            trouble: it.trouble,
+            from_us: it.from_us,
+            to_us: it.to_us,
+            whole: self.extent(it.from_us, it.to_us, it.accuracy),
+        });
+        marks.collect()
     }
 
-    fn slow_syncs(&self, lane: usize) -> Vec<Mark> {
+    fn troubles(&self, lane: usize, cut_leaders: &[Span]) -> Vec<Span> {
+        let absences = self.absences.of_lane(lane).iter().map(|it| Span {
+            accuracy: it.accuracy,
+            ..span(lane, it.trouble, it.from_us, it.to_us)
+        });
+        let mut cuts = self.cuts(lane);
+        for cut in &mut cuts {
+            cut.from_us = self.leader_lost_us(cut).unwrap_or(cut.from_us);
+            cut.from_us = common_start(cut, cut_leaders);
+        }
+        cuts.extend(cut_leaders.iter().filter(|it| it.lane == lane));
+        let slow = joined(self.slow_syncs(lane), SLOW_SYNCS_APART_US);
+        absences.chain(slow).chain(joined(cuts, 0)).collect()
+    }
+
+    /// The part of a trouble in which its node was a member.
+    fn while_member(&self, mut span: Span) -> Option<Span> {
+        for outside in self.membership.outside(span.lane) {
+            if (outside.from_us..outside.to_us).contains(&span.from_us) {
+                // In older records, a node that seems to be added may have been a learner before.
+                let is_added = outside.from_us > i64::MIN || self.is_new_cluster();
+                span.from_us = outside.to_us;
+                span.accuracy = Some(match is_added {
+                    true => Accuracy::About,
+                    false => Accuracy::AtLeast,
+                });
+            } else if span.from_us < outside.from_us {
+                span.to_us = span.to_us.min(outside.from_us);
+            }
+        }
+        (span.from_us <= span.to_us).then_some(span)
+    }
+
+    fn removals(&self, lane: usize) -> impl Iterator<Item = Span> {
+        let outside = self.membership.outside(lane).iter();
+        let removed = outside.filter(|it| it.from_us > i64::MIN);
+        let end_us = self.index.end_us;
+        removed.map(move |it| span(lane, Trouble::Removed, it.from_us, it.to_us.min(end_us)))
+    }
+
+    /// When a follower last heard its leader, if that was at the start of a cut. This is measured,
+    /// and lost links date the cut only to about their timeout.
+    fn leader_lost_us(&self, cut: &Span) -> Option<i64> {
+        let index = &self.index;
+        let own = index.own(cut.lane);
+        let earliest_us = cut.from_us - LINK_TIMEOUT_US;
+        let later = own[own.partition_point(|it| index.at(*it) < earliest_us)..].iter();
+        let during = later.copied().take_while(|it| index.at(*it) <= cut.to_us);
+        let losses = during.filter(|it| matches!(index.event(*it), Event::LeaderUnheard { .. }));
+        let mut starts = losses.map(|place| index.began(place));
+        starts.find(|at_us| (earliest_us..=cut.from_us).contains(at_us))
+    }
+
+    fn slow_syncs(&self, lane: usize) -> Vec<Span> {
         let index = &self.index;
         let slow = index.own(lane).iter().copied().filter(|place| {
             matches!(
@@ -39,12 +104,12 @@ impl Facts<'_> {
                 Event::SlowSync { .. } | Event::SlowDisk { .. }
             )
         });
-        let slow = slow.map(|it| mark(lane, Trouble::SlowDisk, index.began(it), index.at(it)));
+        let slow = slow.map(|it| span(lane, Trouble::SlowDisk, index.began(it), index.at(it)));
         slow.collect()
     }
 
     /// From the moment at which a leader was cut off until it has a leader again.
-    fn cut_leader(&self, gap: &Gap<'_>) -> Option<Mark> {
+    fn cut_leader(&self, gap: &Gap<'_>) -> Option<Span> {
         let index = &self.index;
         let (old, outage) = (gap.old?, gap.outage?);
         let (lane, last) = (old.lane?, old.last?);
@@ -68,35 +133,31 @@ impl Facts<'_> {
         let absence = self.absences.during(lane, index.at(last), to_us);
         let ended = absence.filter(|it| it.trouble != Trouble::Pause);
         let to_us = ended.map_or(to_us, |it| it.from_us).max(outage.from_us);
-        Some(mark(lane, Trouble::Cut, outage.from_us, to_us))
+        Some(span(lane, Trouble::Cut, outage.from_us, to_us))
     }
 
     /// The times in which a node lacked links to more than half of the others, which ran.
-    fn cuts(&self, lane: usize) -> Vec<Mark> {
+    fn cuts(&self, lane: usize) -> Vec<Span> {
         let mut steps: Vec<(i64, bool)> = Vec::new();
         for (from_us, to_us) in self.broken_links(lane) {
             steps.extend([(from_us, true), (to_us, false)]);
         }
         steps.sort_unstable();
-        let needed = self.index.lanes().len().saturating_sub(1) / 2 + 1;
-        let (mut broken, mut since_us, mut cuts) = (0, 0, Vec::new());
+        let (mut broken, mut since_us, mut cuts) = (0, None, Vec::new());
         for (at_us, breaks) in steps {
-            if breaks {
-                broken += 1;
-                if broken == needed {
-                    since_us = at_us;
-                }
-            } else {
-                if broken == needed {
-                    cuts.push(mark(lane, Trouble::Cut, since_us, at_us));
-                }
-                broken -= 1;
+            broken = if breaks { broken + 1 } else { broken - 1 };
+            let lanes = self.index.lanes();
+            let members = lanes.filter(|it| self.membership.is_member(*it, at_us));
+            if broken > members.count().saturating_sub(1) / 2 {
+                since_us.get_or_insert(at_us);
+            } else if let Some(from_us) = since_us.take() {
+                cuts.push(span(lane, Trouble::Cut, from_us, at_us));
             }
         }
         cuts
     }
 
-    /// From when to when each link of a node was down while both of its ends ran.
+    /// From when to when each link of a node was down while both of its ends ran and were members.
     fn broken_links(&self, lane: usize) -> Vec<(i64, i64)> {
         let index = &self.index;
         let mut down: BTreeMap<&str, i64> = BTreeMap::new();
@@ -125,7 +186,12 @@ impl Facts<'_> {
         spans.extend(down.into_iter().map(|link| (link, end_us)));
         let broken = spans.into_iter().filter_map(|((peer, lost_us), to_us)| {
             let from_us = lost_us - LINK_TIMEOUT_US;
-            let ran = |lane: usize| self.absences.during(lane, from_us, lost_us).is_none();
+            let ran = |lane: usize| {
+                self.absences.during(lane, from_us, lost_us).is_none()
+                    && self
+                        .membership
+                        .is_member(lane, lost_us + CLOCK_TOLERANCE_US)
+            };
             // A link that a newer one replaces is down for no time.
             let is_broken = to_us - lost_us > MOMENT_US;
             (is_broken && ran(lane) && ran(index.lane_of(peer)?)).then_some((from_us, to_us))
@@ -134,19 +200,20 @@ impl Facts<'_> {
     }
 }
 
-fn mark(lane: usize, trouble: Trouble, from_us: i64, to_us: i64) -> Mark {
-    Mark {
+fn span(lane: usize, trouble: Trouble, from_us: i64, to_us: i64) -> Span {
+    Span {
         lane,
         trouble,
         from_us,
         to_us,
+        accuracy: Some(Accuracy::About),
     }
 }
 
 /// Lost links date a cut only to about their timeout. If a leader was cut off within that time, it
 /// was the same cut, and the leader has measured it.
-fn common_start(cut: &Mark, cut_leaders: &[Mark]) -> i64 {
-    let is_same = |leader: &&Mark| {
+fn common_start(cut: &Span, cut_leaders: &[Span]) -> i64 {
+    let is_same = |leader: &&Span| {
         (leader.from_us - cut.from_us).abs() <= LINK_TIMEOUT_US
             && leader.from_us < cut.to_us
             && cut.from_us < leader.to_us
@@ -155,15 +222,15 @@ fn common_start(cut: &Mark, cut_leaders: &[Mark]) -> i64 {
     same.map_or(cut.from_us, |leader| leader.from_us)
 }
 
-/// Joins marks that overlap or are at most `apart_us` apart.
-fn joined(mut marks: Vec<Mark>, apart_us: i64) -> Vec<Mark> {
-    marks.sort_by_key(|mark| mark.from_us);
-    marks.dedup_by(|next, kept| {
+/// Joins spans that overlap or are at most `apart_us` apart.
+fn joined(mut spans: Vec<Span>, apart_us: i64) -> Vec<Span> {
+    spans.sort_by_key(|span| span.from_us);
+    spans.dedup_by(|next, kept| {
         let is_near = next.from_us <= kept.to_us + apart_us;
         if is_near {
             kept.to_us = kept.to_us.max(next.to_us);
         }
         is_near
     });
-    marks
+    spans
 }

@@ -73,6 +73,7 @@ impl Facts<'_> {
                 to_us,
                 is_over: new.is_some(),
                 accuracy,
+                uncut: None,
             });
         }
         gap

@@ -26,11 +26,13 @@ const CONTROLS: &str = r#"<header>
 pub fn draw_html(story: &Story) -> String {
     let course = story.course();
     let picture = Picture::new(story, &course);
+    let incident = story.incident_us().map(|at_us| picture.y(at_us));
+    let incident = incident.map_or_else(String::new, |y| format!(" data-incident=\"{y}\""));
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n\
          <title>kvd timeline</title>\n<style>\n{STYLE}</style>\n{CONTROLS}\
-         <main>\n<figure>\n{}</figure>\n<section id=\"events\">\n<table>\n\
+         <main>\n<figure{incident}>\n{}</figure>\n<section id=\"events\">\n<table>\n\
          <thead><tr><th>time</th><th>node</th><th>event</th></tr></thead>\n<tbody>\n",
         picture.draw()
     );

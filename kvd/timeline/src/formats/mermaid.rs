@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crate::course::Course;
 use crate::order::Story;
-use crate::phrases::{mark_length, outage_words, precise_clock, printable, trouble_words};
+use crate::phrases::{mark_time, outage_words, precise_clock, printable, trouble_words};
 use crate::rows::{Row, rows};
 use crate::words::length;
 
@@ -63,7 +63,10 @@ fn head(story: &Story) -> String {
 }
 
 fn statement(story: &Story, course: &Course, at_us: i64, row: Row<'_>) -> String {
-    let time = precise_clock(at_us);
+    let time = match row.is_dated() {
+        true => precise_clock(at_us) + " ",
+        false => String::new(),
+    };
     match row {
         Row::Event(entry) => {
             let (own, words) = (entry.lane, plain(&entry.record.event.to_string()));
@@ -73,8 +76,8 @@ fn statement(story: &Story, course: &Course, at_us: i64, row: Row<'_>) -> String
             }
         }
         Row::Trouble(mark) => {
-            let length = mark_length(mark, course).unwrap_or_default();
-            let words = format!("{time} {} {length}", trouble_words(mark.trouble));
+            let length = mark_time(mark, course);
+            let words = format!("{time}{} {length}", trouble_words(mark.trouble));
             in_red(&format!(
                 "    Note over L{}: {}\n",
                 mark.lane,
@@ -82,7 +85,7 @@ fn statement(story: &Story, course: &Course, at_us: i64, row: Row<'_>) -> String
             ))
         }
         Row::Outage(outage) => {
-            let words = format!("{time} {}", outage_words(outage));
+            let words = format!("{time}{}", outage_words(outage));
             in_red(&note_over_all(story, &words))
         }
         Row::Lull(us) => note_over_all(story, &format!("... {} ...", length(us))),

@@ -178,6 +178,14 @@ function addRuler() {
   });
 }
 
+// The page opens at the incident of the title, if that would be out of sight.
+function showIncident() {
+  const y = Number(document.querySelector("figure").dataset.incident ?? 0);
+  if (onScreen(y) < innerHeight - 100) return;
+  scrollBy(0, onScreen(y) - innerHeight / 3);
+  byId("events").scrollTop = events.find((event) => event.y >= y && !event.row.hidden)?.row.offsetTop ?? 0;
+}
+
 byId("smaller").addEventListener("click", () => setZoom(Math.ceil(zoom / 2)));
 byId("larger").addEventListener("click", () => setZoom(zoom * 2));
 byId("filter").addEventListener("input", filter);
@@ -194,3 +202,4 @@ byId("filter").value = new URLSearchParams(`words=${location.hash.slice(1)}`).ge
 filter();
 addRuler();
 showZoom();
+showIncident();

@@ -105,7 +105,11 @@ impl<'a> Picture<'a> {
 
     /// The place of an entry: the middle of its lane, and its time.
     pub(super) fn place_of(&self, entry: &Entry) -> (f64, f64) {
-        (self.x(entry.lane), round(self.scale.y(entry.at_us)))
+        (self.x(entry.lane), self.y(entry.at_us))
+    }
+
+    pub(super) fn y(&self, at_us: i64) -> f64 {
+        round(self.scale.y(at_us))
     }
 
     fn x(&self, lane: usize) -> f64 {

@@ -1,24 +1,18 @@
-//! The state at the end of a story, and the story in one sentence.
+//! The state at the end of a story.
 
-use super::{Cause, Change, Explanation};
+use super::Explanation;
+use crate::course::Facts;
 use crate::course::outage::{Accuracy, Gap};
 use crate::course::tenure::Tenure;
-use crate::course::{Facts, Mark, Trouble};
 use crate::order::Story;
 use crate::window::Presence;
-use crate::words::{clause, length, moment};
+use crate::words::{clause, moment};
 
 impl Story {
     /// The state at the end: who leads and since when, or since when nobody does and why.
     #[must_use]
     pub fn present(&self) -> Explanation {
         Facts::of(self).present()
-    }
-
-    /// The title of a picture: the sentence for the main incident, or that nothing happened.
-    #[must_use]
-    pub fn headline(&self) -> String {
-        Facts::of(self).headline()
     }
 }
 
@@ -76,53 +70,14 @@ impl Facts<'_> {
         }
     }
 
-    /// The nodes that do not answer.
+    /// The members that do not answer.
     fn away(&self) -> Option<String> {
-        let lanes = self.index.lanes().filter(|lane| self.index.is_away(*lane));
-        let names: Vec<&str> = lanes.map(|lane| self.index.name(lane)).collect();
+        let index = &self.index;
+        let is_member = |lane: &usize| self.membership.is_member(*lane, index.end_us);
+        let lanes = index
+            .lanes()
+            .filter(|it| index.is_away(*it) && is_member(it));
+        let names: Vec<&str> = lanes.map(|lane| index.name(lane)).collect();
         clause(&names, "does not answer", "do not answer")
-    }
-
-    fn headline(&self) -> String {
-        let weight = |change: &Change| {
-            let lasted = change.outage.map(|it| it.to_us - it.from_us);
-            (change.new.is_none(), lasted)
-        };
-        let (starts, incidents): (Vec<Change>, Vec<Change>) = (self.changes().into_iter())
-            .partition(|change| change.new.is_some() && change.causes == [Cause::NewCluster]);
-        if let Some(main) = incidents.into_iter().max_by_key(weight) {
-            return main.explanation.text;
-        }
-        let course = self.course();
-        let Some(reign) = course.reigns.last() else {
-            return self.present().text;
-        };
-        let (name, term) = (self.index.name(reign.lane), reign.term);
-        let longest = course.marks.iter().max_by_key(|it| it.to_us - it.from_us);
-        match (longest, starts.into_iter().next()) {
-            (Some(mark), _) => format!("{}; {name} kept leading term {term}", self.trouble(mark)),
-            (None, Some(start)) => start.explanation.text,
-            (None, None) => {
-                let lasted = length(reign.to_us - reign.from_us);
-                format!("nothing happened: {name} led term {term} the whole time ({lasted})")
-            }
-        }
-    }
-
-    fn trouble(&self, mark: &Mark) -> String {
-        let name = self.index.name(mark.lane);
-        let what = match mark.trouble {
-            Trouble::Crash => format!("{name} crashed and was down"),
-            Trouble::Stop => format!("{name} was stopped"),
-            Trouble::Pause => format!("{name} did not run"),
-            Trouble::Cut => format!("{name} was cut off"),
-            Trouble::SlowDisk => format!("the disk of {name} was slow"),
-            Trouble::Silent => format!("{name} was silent"),
-        };
-        let from = moment(mark.from_us, self.index.to_us);
-        format!(
-            "{what} for {} from {from}",
-            length(mark.to_us - mark.from_us)
-        )
     }
 }

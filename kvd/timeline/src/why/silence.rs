@@ -95,7 +95,9 @@ impl Facts<'_> {
                 format!("{name} fell silent and stopped; its own records are missing"),
             ),
             Trouble::Pause => (&[Cause::Pause], format!("{name} was paused")),
-            Trouble::Cut | Trouble::SlowDisk | Trouble::Silent => return fell_silent(name),
+            Trouble::Cut | Trouble::SlowDisk | Trouble::Silent | Trouble::Removed => {
+                return fell_silent(name);
+            }
         };
         Finding::new(causes, text).shown_by(death.shown_by)
     }

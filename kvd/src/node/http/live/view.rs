@@ -125,6 +125,7 @@ fn outages(course: &Course) -> Vec<Value> {
             "from_us": it.from_us,
             "to_us": it.to_us,
             "is_over": it.is_over,
+            "is_dated": it.is_dated(),
             "length": it.length_in_words(),
         })
     });
@@ -134,7 +135,14 @@ fn outages(course: &Course) -> Vec<Value> {
 fn marks(story: &Story, course: &Course) -> Vec<Value> {
     let marks = course.marks.iter().map(|it| {
         let (node, trouble) = (&story.lanes[it.lane].node, trouble_name(it.trouble));
-        json!({ "node": node, "trouble": trouble, "from_us": it.from_us, "to_us": it.to_us })
+        json!({
+            "node": node,
+            "trouble": trouble,
+            "from_us": it.from_us,
+            "to_us": it.to_us,
+            "is_dated": it.is_dated(),
+            "length": it.length_in_words(),
+        })
     });
     marks.collect()
 }
@@ -146,6 +154,7 @@ fn trouble_name(trouble: Trouble) -> &'static str {
         Trouble::Pause => "pause",
         Trouble::Cut => "cut",
         Trouble::SlowDisk => "slow_disk",
+        Trouble::Removed => "removed",
         Trouble::Silent | _ => "silent",
     }
 }

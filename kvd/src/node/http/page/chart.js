@@ -29,7 +29,7 @@ function axisOf(view, width) {
     x: (us) => left + share(us) * (right - left),
     timeAt: (x) => fromUs + ((x - left) / (right - left)) * (toUs - fromUs),
     // The node cuts what began before the time that it keeps.
-    isDated: (stretch) => stretch.from_us > view.from_us,
+    isDated: (stretch) => stretch.is_dated ?? stretch.from_us > view.from_us,
     shows: (stretch) => stretch.to_us > fromUs,
   };
 }

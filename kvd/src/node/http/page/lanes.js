@@ -12,6 +12,7 @@ const TROUBLES = {
   silent: { tone: "trouble", word: "no answer" },
   cut: { tone: "trouble", word: "cut off" },
   stop: { tone: "faint", word: "stopped" },
+  removed: { tone: "faint", word: "removed" },
   pause: { tone: "warning", word: "paused" },
   slow_disk: { tone: "warning", word: "slow disk" },
 };
@@ -22,11 +23,15 @@ function extent(axis, { from_us, to_us }) {
   return { x: Math.min(axis.x(from_us), axis.right - width), width };
 }
 
-// The node words the length of an outage, which it may know only as "at least" or "at most".
-const lengthOf = (stretch) => stretch.length ?? duration(stretch.to_us - stretch.from_us);
+// The node words the length of an outage or a trouble, of which it may know only a bound.
+function lengthOf(axis, stretch) {
+  const bound = axis.isDated(stretch) ? "" : "at least ";
+  return stretch.length ?? bound + duration(stretch.to_us - stretch.from_us);
+}
 
 function bar(classes, axis, stretch, y, height, what) {
-  const title = `${what}: ${clock(stretch.from_us)} to ${clock(stretch.to_us)}, ${lengthOf(stretch)}`;
+  const start = axis.isDated(stretch) ? `${clock(stretch.from_us)} to` : "until";
+  const title = `${what}: ${start} ${clock(stretch.to_us)}, ${lengthOf(axis, stretch)}`;
   return svg("rect", classes, { ...extent(axis, stretch), y, height, rx: 2 }, svg("title", "", {}, title));
 }
 
@@ -72,9 +77,9 @@ function drawBand(view, axis, y) {
   const outages = view.outages.filter(axis.shows);
   const reigns = withoutOverlap(view.reigns, view.outages).filter(axis.shows);
   const caption = (outage) => {
-    const when = clock(outage.from_us);
-    const dated = outage.is_over ? `${when} no leader for ${lengthOf(outage)}` : `no leader since ${when}`;
-    const text = axis.isDated(outage) ? dated : "no leader";
+    const [when, lasted] = [clock(outage.from_us), `no leader for ${lengthOf(axis, outage)}`];
+    const dated = outage.is_over ? `${when} ${lasted}` : `no leader since ${when}`;
+    const text = axis.isDated(outage) ? dated : lasted;
     const { x, width } = extent(axis, outage);
     return { classes: "trouble strong", x: x + (width - textWidth(text)) / 2, text };
   };
@@ -98,8 +103,9 @@ function troubleOf(mark) {
 function markCaption(axis, mark) {
   const { tone, word } = troubleOf(mark);
   const { x, width } = extent(axis, mark);
-  const long = mark.to_us < axis.toUs ? `${word}, ${lengthOf(mark)}` : `${word} since ${clock(mark.from_us)}`;
-  const inside = [axis.isDated(mark) ? long : word, word].find((text) => textWidth(text) + 10 <= width);
+  const isSince = mark.to_us >= axis.toUs && axis.isDated(mark);
+  const long = isSince ? `${word} since ${clock(mark.from_us)}` : `${word}, ${lengthOf(axis, mark)}`;
+  const inside = [long, word].find((text) => textWidth(text) + 10 <= width);
   if (inside) return { classes: `${tone} strong`, x: x + 4, text: inside };
   const hasRoomAfter = x + width + textWidth(word) + 4 <= axis.right;
   const beside = hasRoomAfter ? x + width + 4 : x - textWidth(word) - 4;

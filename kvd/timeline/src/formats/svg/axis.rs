@@ -45,13 +45,20 @@ impl Picture<'_> {
 
     fn clock_times(&self, labels: &mut Labels) {
         let course = self.course;
-        let outages = course.outages.iter().flat_map(|it| [it.from_us, it.to_us]);
-        let mut times: Vec<_> = outages.map(|at_us| (at_us, "time alarm")).collect();
-        let marks = course.marks.iter().flat_map(|it| [it.from_us, it.to_us]);
+        // A start that is only a bound gets no time.
+        let ends = |is_dated: bool, from_us, to_us| [is_dated.then_some(from_us), Some(to_us)];
+        let outages = course.outages.iter();
+        let outages = outages.flat_map(|it| ends(it.is_dated(), it.from_us, it.to_us));
+        let mut times: Vec<_> = outages.flatten().map(|us| (us, "time alarm")).collect();
+        let marks = course.marks.iter();
+        let marks = marks.flat_map(|it| ends(it.is_dated(), it.from_us, it.to_us));
         let reigns = course.reigns.iter().flat_map(|it| [it.from_us, it.to_us]);
         let entries = self.story.shown().map(|(_, entry)| entry);
         let changes = entries.filter(|it| is_change(&it.record.event));
-        let others = marks.chain(reigns).chain([course.from_us, course.to_us]);
+        let others = marks
+            .flatten()
+            .chain(reigns)
+            .chain([course.from_us, course.to_us]);
         let others = others.chain(changes.map(|it| it.at_us));
         times.extend(others.map(|at_us| (at_us, "time")));
         for (at_us, class) in times {

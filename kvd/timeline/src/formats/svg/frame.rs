@@ -92,10 +92,17 @@ impl Picture<'_> {
         let dot = "<circle class=\"dot\" cx=\"12\" cy=\"-4\" r=\"2\"/>".to_owned();
         let step = format!("{} a step", length(self.step_us()));
         let bar = "<path class=\"step\" d=\"M11 -11h3v7h-3z\"/><path class=\"axis\" d=\"M11 -4h3v7h-3z\"/>";
+        let is_unsure = course.marks.iter().any(|it| it.whole.is_unsure())
+            || course.outages.iter().any(|it| it.whole().is_unsure());
         let spans = [
             (!course.reigns.is_empty(), swatch("reign"), "leader"),
             (is_stale, swatch("stale"), "leader without a majority"),
             (!course.outages.is_empty(), swatch("outage"), "no leader"),
+            (
+                is_unsure,
+                swatch("mark stop unsure"),
+                "pale: start not known",
+            ),
         ];
         let points = [
             (arrows.contains("vote"), arrow("vote"), "vote"),

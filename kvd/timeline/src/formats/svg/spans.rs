@@ -2,9 +2,9 @@
 
 use super::labels::{Font, Label, Labels};
 use super::{LEFT, MARGIN, Picture, at, icon, span, text};
+use crate::course::extent::Extent;
 use crate::course::{Mark, Outage, Reign, Trouble};
-use crate::phrases::{mark_length, outage_words, precise_clock, trouble_words};
-use crate::words::length;
+use crate::phrases::{mark_length, outage_words, trouble_words};
 
 const BAND_WIDTH_MAX: f64 = 64.0;
 const PILL_HEIGHT: f64 = 17.0;
@@ -22,6 +22,7 @@ pub(super) fn style_of(trouble: Trouble) -> &'static str {
         Trouble::Cut => "cut",
         Trouble::SlowDisk => "slow",
         Trouble::Silent => "silent",
+        Trouble::Removed => "removed",
     }
 }
 
@@ -46,7 +47,8 @@ impl Picture<'_> {
             let name = &self.story.lanes[reign.lane].node;
             let what = format!("{name} leads term {}", reign.term);
             let range = self.scale.range(reign.from_us, reign.to_us);
-            let tip = tip(&what, reign.from_us, reign.to_us);
+            let start = reign.whole.start(self.course.to_us).unwrap_or_default();
+            let tip = format!("{what} from {start}");
             svg.push_str(&span("reign", x, width, range, &tip));
             let stale = self.stale_from(reign);
             if let Some(from_us) = stale {
@@ -125,8 +127,8 @@ impl Picture<'_> {
         let width = self.width - LEFT - MARGIN;
         for outage in &self.course.outages {
             let range = self.scale.range(outage.from_us, outage.to_us);
-            let tip = tip("no leader", outage.from_us, outage.to_us);
-            svg.push_str(&span("outage", LEFT + width / 2.0, width, range, &tip));
+            let (class, tip) = self.class_and_tip("outage", "no leader", &outage.whole());
+            svg.push_str(&span(&class, LEFT + width / 2.0, width, range, &tip));
         }
         let mut longest_first: Vec<&Outage> = self.course.outages.iter().collect();
         longest_first.sort_by_key(|it| it.from_us - it.to_us);
@@ -166,11 +168,18 @@ impl Picture<'_> {
             let what = format!("{name}: {}", trouble_words(mark.trouble));
             let class = format!("mark {}", style_of(mark.trouble));
             let range = self.scale.range(mark.from_us, mark.to_us);
-            let tip = tip(&what, mark.from_us, mark.to_us);
+            let (class, tip) = self.class_and_tip(&class, &what, &mark.whole);
             svg.push_str(&span(&class, self.x(mark.lane), width, range, &tip));
             self.label_mark(mark, labels);
         }
         svg
+    }
+
+    /// The class and the tip of a span. It is pale if it may have begun later.
+    fn class_and_tip(&self, class: &str, what: &str, whole: &Extent) -> (String, String) {
+        let unsure = if whole.is_unsure() { " unsure" } else { "" };
+        let when = whole.in_words(self.course.to_us);
+        (format!("{class}{unsure}"), format!("{what} {when}"))
     }
 
     /// Names the trouble at its beginning. In a crowd only its icon is left.
@@ -179,9 +188,15 @@ impl Picture<'_> {
         let (style, words) = (style_of(mark.trouble), trouble_words(mark.trouble));
         let named = format!("{} {words}", self.story.lanes[mark.lane].node);
         let words = fitting(Font::BOLD, self.lane_width - 24.0, &[&named, words]);
-        let length = mark_length(mark, self.course);
+        let since = || {
+            let whole = &mark.whole;
+            let is_earlier = whole.from_us < mark.from_us && !whole.is_unsure();
+            is_earlier.then(|| whole.in_words(self.course.to_us))
+        };
+        let length = mark_length(mark).or_else(since);
         let full = pill(style, y, (Some(style), words), length.as_deref());
-        for label in [full, pill(style, y, (Some(style), ""), None)] {
+        let [short, sign] = [words, ""].map(|it| pill(style, y, (Some(style), it), None));
+        for label in [full, short, sign] {
             let left = x - label.width / 2.0;
             let downs = [0.0, PILL_HEIGHT + 1.0, PILL_HEIGHT + LINE + 1.0];
             let places = downs.map(|down| [0.0, -4.0, 4.0].map(|aside| (left + aside, down)));
@@ -196,11 +211,6 @@ impl Picture<'_> {
 fn fitting<'a>(font: Font, room: f64, texts: &[&'a str]) -> &'a str {
     let found = texts.iter().find(|text| font.width(text) <= room);
     found.or(texts.last()).copied().unwrap_or_default()
-}
-
-fn tip(what: &str, from_us: i64, to_us: i64) -> String {
-    let (from, to) = (precise_clock(from_us), precise_clock(to_us));
-    format!("{what}, {from} to {to} ({})", length(to_us - from_us))
 }
 
 /// Bold words behind an icon, and a second line in small print, on a coloured ground.
