@@ -739,6 +739,8 @@ impl Driver {
             PeerMessage::ReportAsk
             | PeerMessage::Report(_)
             | PeerMessage::Vitals(_)
+            | PeerMessage::Probe { .. }
+            | PeerMessage::Echo { .. }
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_) => {}
         }

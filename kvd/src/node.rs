@@ -28,6 +28,7 @@ mod metrics;
 mod names;
 mod orders;
 mod overview;
+mod probes;
 mod process;
 mod questions;
 mod recent;

@@ -53,6 +53,8 @@ pub struct PeerStats {
     pub received_bytes: u64,
     /// Number of system calls for sending.
     pub send_calls: u64,
+    /// Number of packets that were sent.
+    pub sent_packets: u64,
     /// Number of packets that were declared lost.
     pub lost_packets: u64,
     /// Number of bytes that wait in both lanes.
@@ -107,6 +109,7 @@ impl Link {
             sent_bytes: stats.udp_tx.bytes,
             received_bytes: stats.udp_rx.bytes,
             send_calls: stats.udp_tx.ios,
+            sent_packets: stats.path.sent_packets,
             lost_packets: stats.path.lost_packets,
             queued_bytes: self.lanes.iter().map(LaneQueue::queued_bytes).sum(),
         }

@@ -37,7 +37,10 @@ async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Resu
     if let Some(change) = change {
         client.change_history(change).await?;
     }
-    said.text.push_str(" are dropped");
+    said.text.push_str(match said.facts["dropped"] == 1 {
+        true => " is dropped",
+        false => " are dropped",
+    });
     Ok(Answer::confirmed(said, &session.printer))
 }
 

@@ -129,13 +129,15 @@ fn outage(cause: &str, status: &Status) -> String {
             parts.push(format!("{name}: {why}"));
         }
     }
+    parts.extend(status.health.missing_links.iter().cloned());
     if status.may_have_lost_its_majority() {
         parts.push(MAJORITY_LOST.to_owned());
     }
     parts.join("; ")
 }
 
-/// Why the cluster does not meet `--require-all`. A slow disk is no reason.
+/// Why the cluster does not meet `--require-all`. A slow disk is no reason, and neither is a
+/// missing link between followers: they take writes.
 fn unmet(status: &Status) -> Option<String> {
     if !status.health.problems.is_empty() {
         return Some("not all members are well".to_owned());

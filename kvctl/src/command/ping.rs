@@ -1,8 +1,9 @@
 //! `kvctl ping`: measures the round trip to each node.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvd_client::client::{Client, ClientOptions, NodeReport};
+use kvd_client::client::{Client, ClientOptions, NodeReport, Reachability};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -40,16 +41,12 @@ pub(super) async fn measure(
     let status = client.cluster_status().await;
     client.close().await;
     check_answered(&status, session.options.timeout)?;
+    let mut sockets = sockets(session).await;
     let mut tasks = JoinSet::new();
     for (name, report) in chosen(&status, names)? {
-        let (name, report) = (name.to_owned(), report.clone());
-        let options = ClientOptions {
-            endpoints: vec![report.address.clone()],
-            pinned: true,
-            timeout: session.options.timeout.min(ANSWER_TIME_MAX),
-            ..session.options.clone()
-        };
-        let client = session.client_without_seeds(options);
+        let (name, mut report) = (name.to_owned(), report.clone());
+        report.address = sockets.remove(&name).unwrap_or(report.address);
+        let client = pinned(session, &report.address);
         tasks.spawn(async move {
             let found = ping(&report, client, count).await;
             Node {
@@ -62,6 +59,31 @@ pub(super) async fn measure(
     let mut nodes = tasks.join_all().await;
     nodes.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(nodes)
+}
+
+/// The admin sockets among the endpoints, by the names of their nodes. Their client may have no
+/// certificate for the network.
+async fn sockets(session: &Session) -> BTreeMap<String, String> {
+    let mut sockets = BTreeMap::new();
+    let endpoints = session.options.endpoints.iter();
+    for socket in endpoints.filter(|it| it.starts_with("unix:")) {
+        let client = pinned(session, socket);
+        // The node of a socket that does not answer is tried at its address.
+        if let Ok(greeting) = client.connect().await {
+            sockets.insert(greeting.node.clone(), socket.clone());
+        }
+        client.close().await;
+    }
+    sockets
+}
+
+fn pinned(session: &Session, address: &str) -> Client {
+    session.client_without_seeds(ClientOptions {
+        endpoints: vec![address.to_owned()],
+        pinned: true,
+        timeout: session.options.timeout.min(ANSWER_TIME_MAX),
+        ..session.options.clone()
+    })
 }
 
 async fn ping(report: &NodeReport, client: Client, count: u32) -> Result<Times, String> {
@@ -94,6 +116,14 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// Whether only certificates kept `kvctl` from asking the node.
+    pub(super) fn lacks_trust(&self) -> bool {
+        matches!(
+            self.report.status,
+            Err(Reachability::NotTrusted(_) | Reachability::CertificateRejected(_))
+        )
+    }
+
     /// Whether every request was answered.
     fn has_answered(&self) -> bool {
         self.found.as_ref().is_ok_and(|times| times.failed == 0)

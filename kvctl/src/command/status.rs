@@ -182,6 +182,7 @@ impl Status {
         let mut warnings = self.health.problem_lines();
         warnings.extend(grouped(&self.survey.notes));
         warnings.extend(self.health.slow_lines());
+        warnings.extend(self.health.missing_links.iter().cloned());
         // Halted nodes report the alarm about two lines themselves.
         if let Some(cause) = &self.health.cause
             && !warnings.iter().any(|warning| warning.contains(cause))

@@ -3,6 +3,7 @@
 //! An observer, which is `kvctl` or a node, collects what the members report in a [`Survey`].
 //! [`assess`] turns that into the [`Health`] of the cluster.
 
+mod links;
 mod member;
 mod survey;
 #[cfg(test)]
@@ -13,7 +14,8 @@ use std::fmt;
 
 use serde::Serialize;
 
-pub use self::survey::{Contact, Survey, Vitals, grouped};
+use self::links::MissingLinks;
+pub use self::survey::{Contact, Packets, Survey, Vitals, grouped};
 use crate::wording::counted;
 
 /// The state of a cluster.
@@ -22,7 +24,7 @@ use crate::wording::counted;
 pub enum State {
     /// The cluster serves, and all members are well.
     Healthy,
-    /// The cluster serves, but a member is not well or has a slow disk.
+    /// The cluster serves, but a member is not well or has a slow disk, or two voters have no link.
     Degraded,
     /// The cluster takes no writes, as far as the observer can tell.
     Unavailable,
@@ -73,6 +75,9 @@ pub struct Health {
     /// The members that take writes slowly, and why.
     #[serde(skip)]
     pub slow: BTreeMap<String, String>,
+    /// `n2 and n3 have no link`, for each such pair of voters that are well.
+    #[serde(skip)]
+    pub missing_links: Vec<String>,
 }
 
 impl Health {
@@ -109,17 +114,28 @@ pub struct Voters {
     pub well: usize,
     /// The voters that answer, well or not, or that could not be asked.
     pub not_lost: usize,
+    /// The number of voters that may fail; `None` if no voter is linked to a quorum.
+    spare: Option<usize>,
 }
 
 impl Voters {
-    fn of(names: &[String], survey: &Survey, problems: &BTreeMap<String, String>) -> Voters {
+    fn of(
+        names: &[String],
+        survey: &Survey,
+        problems: &BTreeMap<String, String>,
+        links: &MissingLinks<'_>,
+    ) -> Voters {
         let is_well = |name: &&String| !problems.contains_key(*name);
+        let well: Vec<&str> = names.iter().filter(is_well).map(String::as_str).collect();
         let may_run = |name: &&String| survey.members.get(*name).is_some_and(Contact::may_run);
-        Voters {
+        let mut voters = Voters {
             count: names.len(),
-            well: names.iter().filter(is_well).count(),
+            well: well.len(),
             not_lost: names.iter().filter(may_run).count(),
-        }
+            spare: None,
+        };
+        voters.spare = links.margin(&well, voters.quorum());
+        voters
     }
 
     /// The number of voters that must agree.
@@ -127,19 +143,22 @@ impl Voters {
         self.count / 2 + 1
     }
 
-    /// The number of voters that may fail; `None` without a quorum.
-    fn spare(&self) -> Option<usize> {
-        self.well.checked_sub(self.quorum())
+    /// Whether a voter that is well has links to enough others to be elected.
+    pub fn can_elect(&self) -> bool {
+        self.spare.is_some()
     }
 
     /// `1 voter is well, 2 are needed`
     fn need(&self) -> String {
         let (well, quorum) = (counted(self.well, "voter"), self.quorum());
-        format!(
-            "{well} {} well, {quorum} {} needed",
-            is(self.well),
-            is(quorum)
-        )
+        let lack = if self.well < quorum {
+            format!("{quorum} {} needed", is(quorum))
+        } else if self.spare.is_none() {
+            "but none has links to a majority".to_owned()
+        } else {
+            "but none is elected".to_owned()
+        };
+        format!("{well} {} well, {lack}", is(self.well))
     }
 }
 
@@ -148,11 +167,12 @@ pub fn assess(survey: &Survey) -> Health {
     let leader = survey.leader();
     let problems = member::problems(survey, leader);
     let members = survey.configured();
-    let voters = Voters::of(survey.voters(), survey, &problems);
+    let links = MissingLinks::find(survey, &problems);
+    let voters = Voters::of(survey.voters(), survey, &problems, &links);
     // During a change of members, a write needs a majority of the old voters as well.
     let outgoing = Some(survey.outgoing_voters()).filter(|names| !names.is_empty());
-    let outgoing = outgoing.map(|names| Voters::of(names, survey, &problems));
-    let spare = voters.spare().min(outgoing.unwrap_or(voters).spare());
+    let outgoing = outgoing.map(|names| Voters::of(names, survey, &problems, &links));
+    let spare = voters.spare.min(outgoing.unwrap_or(voters).spare);
     let cause = cause(survey, leader, voters, outgoing);
     let mut health = Health {
         state: State::Healthy,
@@ -163,6 +183,7 @@ pub fn assess(survey: &Survey) -> Health {
         term: survey.statuses().map(|status| status.term).max(),
         voters,
         cause,
+        missing_links: links.lines(),
         slow: member::slow_disks(survey, &problems),
         problems,
     };
@@ -189,7 +210,7 @@ fn cause(
     if voters.count == 0 {
         return Some("no leader: no member answers".to_owned());
     }
-    let outgoing = outgoing.filter(|old| old.spare().is_none() && voters.spare().is_some());
+    let outgoing = outgoing.filter(|old| old.spare.is_none() && voters.spare.is_some());
     let need = match outgoing {
         Some(old) => format!("before the change of members under way, {}", old.need()),
         None => voters.need(),
@@ -197,7 +218,7 @@ fn cause(
     let Some(leader) = leader else {
         return Some(format!("no leader: {need}"));
     };
-    if voters.spare().is_none() || outgoing.is_some() {
+    if voters.spare.is_none() || outgoing.is_some() {
         return Some(format!("no quorum: {need}"));
     }
     survey.vitals(leader)?.standstill.clone()
@@ -207,7 +228,8 @@ fn reasons(health: &Health, members: &BTreeSet<&str>) -> Vec<String> {
     let troubles = health.problems.iter().chain(&health.slow);
     let of_members = troubles.filter(|(name, _)| members.contains(name.as_str()));
     let cause = health.cause.iter().cloned();
-    cause.chain(of_members.map(line)).collect()
+    let links = health.missing_links.iter().cloned();
+    cause.chain(of_members.map(line)).chain(links).collect()
 }
 
 fn summary(health: &Health, survey: &Survey) -> String {
@@ -246,7 +268,12 @@ fn degradation(health: &Health, survey: &Survey) -> Vec<String> {
     if !health.slow.is_empty() {
         parts.push(counted(health.slow.len(), "slow disk"));
     }
+    let missing_links = health.missing_links.len();
+    if missing_links > 0 {
+        parts.push(counted(missing_links, "missing link"));
+    }
     parts.push(match health.survives {
+        0 if missing_links > 0 => "the next failure can stop the cluster".to_owned(),
         0 => "the next failure stops the cluster".to_owned(),
         count => {
             let failures = counted(count, "more failure");

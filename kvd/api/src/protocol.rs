@@ -830,7 +830,10 @@ pub enum Refusal {
         known: Option<u32>,
     },
     /// The revision was dropped from the history, or does not exist yet.
-    #[error("revision {asked} is not kept: the node has revisions {oldest} to {newest}")]
+    #[error(
+        "revision {asked} {}: the node has revisions {oldest} to {newest}",
+        if .asked > .newest { "does not exist yet" } else { "is not kept" }
+    )]
     NoSuchRevision {
         /// The requested revision.
         asked: u64,

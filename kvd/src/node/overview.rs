@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kvd_api::health::{Contact, Survey, Vitals};
 use kvd_api::protocol::{Concern, MEMBERS_CEILING, MemberAddress};
-use kvd_api::status::NodeStatus;
+use kvd_api::status::{NodeRole, NodeStatus};
 
 use crate::wire::report::MemberReport;
 
@@ -26,6 +26,8 @@ pub(crate) struct Overview {
     pub(super) overdue: BTreeSet<u64>,
     /// Linked members that the admission keeps from taking part.
     pub(super) shut_out: BTreeSet<u64>,
+    /// The alarm that this node has met another line.
+    pub(super) two_lines: Option<String>,
 }
 
 impl Overview {
@@ -46,6 +48,7 @@ impl Overview {
             }
             survey.notes.extend(report.notes.iter().cloned());
         }
+        survey.two_lines.clone_from(&self.two_lines);
         // A client decodes no more.
         survey.notes.truncate(MEMBERS_CEILING);
         survey
@@ -60,24 +63,31 @@ impl Overview {
         }
         let has_link = |vitals: &Vitals| vitals.round_trips_us.contains_key(&member.name);
         let is_reached = self.vitals.values().any(has_link) && !self.just_lost.contains(&member.id);
-        let why = if self.overdue.contains(&member.id) {
+        let why = if self.overdue.contains(&member.id) && !self.is_followed(member) {
             "connected, but sends no report: it hangs or is overloaded"
         } else if self.shut_out.contains(&member.id) {
             "connected, but not admitted to the cluster"
         } else if self.linked.contains(&member.id) || is_reached {
-            // Its release makes no reports, or only its link to this node is down.
+            // Its release makes no reports, it is a busy leader, or only its link to this node is
+            // down.
             return Contact::Linked;
         } else {
             "no connection: it is down or cut off"
         };
         Contact::Silent(why.to_owned())
     }
+
+    /// Whether a voter hears this member as its leader. A learner never forgets its leader, so its
+    /// word proves nothing.
+    fn is_followed(&self, member: &MemberAddress) -> bool {
+        let mut statuses = self.reports.values().map(|report| &report.status);
+        statuses.any(|it| it.role == NodeRole::Follower && it.leader.as_ref() == Some(&member.name))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use kvd_api::health::{State, assess};
-    use kvd_api::status::NodeRole;
 
     use super::*;
 
@@ -115,6 +125,19 @@ mod tests {
         assert_eq!(state(&overview), State::Degraded);
         overview.shut_out = [3].into();
         assert_eq!(state(&overview), State::Unavailable);
+    }
+
+    #[test]
+    fn leader_that_owes_a_report_leads_while_a_voter_follows_it() {
+        let leader_for = |role| {
+            let mut overview = alone();
+            (overview.linked, overview.overdue) = ([2, 3].into(), [2].into());
+            let own = &mut overview.reports.get_mut(&1).unwrap().status;
+            (own.role, own.leader) = (role, Some("n2".to_owned()));
+            assess(&overview.survey()).leader
+        };
+        assert_eq!(leader_for(NodeRole::Follower).as_deref(), Some("n2"));
+        assert_eq!(leader_for(NodeRole::Learner), None);
     }
 
     #[test]

@@ -43,6 +43,8 @@ pub(super) struct Questions {
     excluded_by: Option<(u64, u64)>,
     /// The last tick at which a halted node of another line was heard.
     other_line_at: Option<u64>,
+    /// The alarm about two lines, while this node has halted for another line or hears one.
+    pub(super) alarm: Option<String>,
 }
 
 impl Questions {
@@ -56,6 +58,7 @@ impl Questions {
             halted: None,
             excluded_by: None,
             other_line_at: None,
+            alarm: None,
         }
     }
 }
@@ -85,6 +88,9 @@ impl Shell {
         let is_over = |at: &mut u64| *at + SEEN_TICKS <= now;
         if self.questions.other_line_at.take_if(is_over).is_some() {
             self.driver.note_other_line(None);
+            if self.questions.halted.is_none() {
+                self.questions.alarm = None;
+            }
         }
         if now.is_multiple_of(ROUND_TICKS) {
             self.ask_around();
@@ -190,6 +196,7 @@ impl Shell {
                     tracing::error!("{}", alarm());
                 }
                 self.driver.note_other_line(Some(alarm()));
+                self.questions.alarm = Some(alarm());
             }
             Meeting::SameLine | Meeting::GoOn => {}
         }
@@ -211,6 +218,7 @@ impl Shell {
     fn halt(&mut self, alarm: &str) {
         if self.questions.halted.is_none() {
             self.questions.halted = Some(self.has_leader());
+            self.questions.alarm = Some(alarm.to_owned());
             self.driver.halt(format!("stopped serving: {alarm}"));
         }
     }

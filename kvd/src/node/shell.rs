@@ -31,6 +31,7 @@ use super::knocks::{Handshake, Knocks};
 use super::known_problems::{self, KnownProblems};
 use super::log_thread::{FromLog, LogThread};
 use super::metrics::Metrics;
+use super::probes::Probes;
 use super::questions::Questions;
 use super::recent::Recent;
 use super::recorder::Recorder;
@@ -142,6 +143,7 @@ pub(super) struct Shell {
     pub(super) questions: Questions,
     pub(super) addresses: Addresses,
     pub(super) survey: Survey,
+    pub(super) probes: Probes,
     /// Number of the newest lineage that was passed to the identity file.
     pub(super) storing: u64,
     /// Tick at which this node learned that it was removed.
@@ -304,6 +306,7 @@ impl Shell {
             questions: Questions::new(),
             addresses,
             survey: Survey::default(),
+            probes: Probes::new(),
             storing: 0,
             removed_at: None,
             asked_in: None,
@@ -493,6 +496,7 @@ impl Shell {
         self.record_tick();
         self.driver.handle(Event::Tick);
         self.follow_addresses();
+        self.follow_probes();
         self.follow_survey();
         self.follow_gathering();
     }
@@ -566,6 +570,10 @@ impl Shell {
                 }
                 Ok(PeerMessage::Report(report)) => self.take_report(from, *report),
                 Ok(PeerMessage::Vitals(vitals)) => self.take_vitals(from, *vitals),
+                Ok(PeerMessage::Probe { sent_us }) => {
+                    self.send(NodeId(from), &PeerMessage::Echo { sent_us });
+                }
+                Ok(PeerMessage::Echo { sent_us }) => self.probes.take_echo(from, sent_us),
                 Ok(PeerMessage::RecordsAsk(ask)) if self.admission.is_open(from) => {
                     self.send_records(from, ask);
                 }
@@ -592,6 +600,7 @@ impl Shell {
                 tracing::info!(peer = id, reason, "link down");
                 self.record_farewell(id, &reason);
                 self.record_link(id, false);
+                self.probes.forget(id);
                 self.admission.link_down(id);
                 self.lost_peer(id);
                 return self.follow_admission();

@@ -20,8 +20,11 @@ use crate::driver::{TICK_MS, refuse_rights};
 use crate::wire::peer::{PeerMessage, VITALS_VERSION};
 use crate::wire::report::MemberReport;
 
-/// Ticks for which a survey waits for members.
+/// Ticks for which a survey waits for members, in addition to the round trip to them.
 const PATIENCE_TICKS: u64 = 500 / TICK_MS;
+
+/// The longest round trip that a survey waits for.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
 /// When a node dies, all links to it are lost within this time.
 const LOSS_PATIENCE: Duration = Duration::from_secs(2);
@@ -71,13 +74,26 @@ impl Shell {
     }
 
     fn vitals(&self) -> Vitals {
-        let round_trips = self.driver.members().into_iter().filter_map(|member| {
-            let us = self.endpoint.peer_stats(member.id)?.rtt.as_micros();
-            Some((member.name, u64::try_from(us).unwrap_or(u64::MAX)))
-        });
         let mut vitals = self.driver.vitals();
-        vitals.round_trips_us = round_trips.collect();
+        for member in self.driver.members() {
+            let Some(stats) = self.endpoint.peer_stats(member.id) else {
+                continue;
+            };
+            let us = self.round_trip(member.id, &stats).as_micros();
+            let us = u64::try_from(us).unwrap_or(u64::MAX);
+            vitals.round_trips_us.insert(member.name.clone(), us);
+            let packets = vitals.packets.entry(member.name).or_default();
+            (packets.sent, packets.lost) = (stats.sent_packets, stats.lost_packets);
+        }
         vitals
+    }
+
+    /// Ticks that the reports of the awaited members may take.
+    fn patience_ticks(&self) -> u64 {
+        let round_trip = |id: &u64| Some(self.round_trip(*id, &self.endpoint.peer_stats(*id)?));
+        let longest = self.survey.awaited.iter().filter_map(round_trip).max();
+        let longest = longest.unwrap_or_default().min(ROUND_TRIP_MAX);
+        PATIENCE_TICKS + longest.as_millis() as u64 / TICK_MS
     }
 
     pub(super) fn begin_survey(&mut self, answer: oneshot::Sender<Overview>) {
@@ -88,7 +104,7 @@ impl Shell {
             self.survey.awaited = self.addresses.current_peers();
             let admission = &self.admission;
             self.survey.awaited.retain(|peer| admission.is_open(*peer));
-            self.survey.ends_at = self.driver.ticks() + PATIENCE_TICKS;
+            self.survey.ends_at = self.driver.ticks() + self.patience_ticks();
             for peer in &self.survey.awaited {
                 self.send(NodeId(*peer), &PeerMessage::ReportAsk);
             }
@@ -146,6 +162,7 @@ impl Shell {
             shut_out: linked.iter().filter(is_shut_out).copied().collect(),
             just_lost: self.addresses.lost_within(LOSS_PATIENCE),
             linked,
+            two_lines: self.questions.alarm.clone(),
         };
         for answer in asked_by {
             // The send fails if the client has disconnected.

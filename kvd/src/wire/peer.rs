@@ -60,6 +60,8 @@ const STRICT_PROTOCOL: u16 = 5;
 pub(crate) const RESERVE_VERSION: u8 = 5;
 /// Version that introduced [`PeerMessage::Vitals`].
 pub(crate) const VITALS_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Probe`] and [`PeerMessage::Echo`].
+pub(crate) const PROBE_VERSION: u8 = 5;
 /// Version that introduced [`LineageBody::StatementWithLog`] and calls.
 const CALL_VERSION: u8 = 5;
 
@@ -135,14 +137,24 @@ pub enum PeerMessage {
     RecordsAsk(RecordsAsk),
     /// Recent records of the sender, for the live page of the receiver. Version 5.
     Records(RecentRecords),
+    /// Asks for a [`PeerMessage::Echo`], to measure the round trip. Version 5.
+    Probe {
+        /// The clock of the sender, in microseconds.
+        sent_us: u64,
+    },
+    /// The answer to a [`PeerMessage::Probe`]. Version 5.
+    Echo {
+        /// The time in the probe.
+        sent_us: u64,
+    },
 }
 
 impl PeerMessage {
-    /// Whether the message must not wait behind data. This holds for elections, heartbeats and
-    /// reads.
+    /// Whether the message must not wait behind data. This holds for elections, heartbeats,
+    /// reads and probes.
     pub fn is_urgent(&self) -> bool {
         let PeerMessage::Raft(envelope) = self else {
-            return false;
+            return matches!(self, PeerMessage::Probe { .. } | PeerMessage::Echo { .. });
         };
         match envelope.message {
             Message::PreVote(_)
@@ -243,6 +255,12 @@ enum Head<'a> {
     Vitals(Box<Vitals>),
     RecordsAsk(RecordsAsk),
     Records(RecentRecords),
+    Probe {
+        sent_us: u64,
+    },
+    Echo {
+        sent_us: u64,
+    },
 }
 
 impl Head<'_> {
@@ -253,6 +271,7 @@ impl Head<'_> {
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
             Head::UseReserve => RESERVE_VERSION,
             Head::Vitals(_) => VITALS_VERSION,
+            Head::Probe { .. } | Head::Echo { .. } => PROBE_VERSION,
             Head::RecordsAsk(_) | Head::Records(_) => RECORDS_VERSION,
             Head::Lineage(message) => match message.body {
                 LineageBody::Statement(_)
@@ -339,6 +358,14 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::Records(records) => {
             let head = Head::Records(records.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Probe { sent_us } => {
+            let head = Head::Probe { sent_us: *sent_us };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Echo { sent_us } => {
+            let head = Head::Echo { sent_us: *sent_us };
             vec![codec::encode(head.version(), &head).into()]
         }
         PeerMessage::Report(report) => {
@@ -455,6 +482,14 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::RecordsAsk(ask) => {
             no_tail(tail)?;
             Ok(PeerMessage::RecordsAsk(ask))
+        }
+        Head::Probe { sent_us } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Probe { sent_us })
+        }
+        Head::Echo { sent_us } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Echo { sent_us })
         }
         Head::Records(records) => {
             no_tail(tail)?;

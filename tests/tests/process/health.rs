@@ -1,5 +1,7 @@
 //! The three states of a cluster in `status`, `health`, `top`, `GET /status` and the metrics.
 
+mod links;
+
 use std::process::Command;
 use std::time::Duration;
 
@@ -188,4 +190,17 @@ fn check_net_passes_for_links_that_are_fast() {
         let passes = |line: &&str| line.starts_with("PASS") && line.contains("<->");
         text.lines().filter(passes).count() == 3
     });
+}
+
+#[test]
+fn check_net_over_the_admin_socket_needs_no_context() {
+    let cluster = Cluster::start();
+    // A busy machine can fail a check.
+    let ran = wait_for("the check to pass", PATIENCE, || {
+        Some(on_server(&cluster, 0, &["check", "net"])).filter(|ran| ran.code == 0)
+    });
+    let text = ran.text();
+    let subjects = Vec::from_iter(text.lines().filter_map(|line| line.split('\t').nth(1)));
+    assert_eq!(subjects, ["n1", "n1<->n2", "n1<->n3", "n2<->n3"]);
+    assert!(ran.stderr.contains("to n2 is not checked"), "{ran:?}");
 }

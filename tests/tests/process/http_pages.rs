@@ -114,7 +114,9 @@ fn history_has_the_kept_changes_the_newest_first() {
     assert_eq!(values("/history/color?rev=3"), json!(["green", "red"]));
     assert_eq!(values("/history/absent"), json!([]));
 
-    cluster.kvctl(&["compact", "4"]).ok();
+    cluster.kvctl(&["compact", "3"]).ok();
+    let said = cluster.kvctl(&["compact", "4"]).ok();
+    assert_eq!(said.trim(), "1 revision before 4 is dropped");
     assert_eq!(values("/history/color"), json!(["blue", null]));
     let page = get(&cluster, 0, "/history/color").json();
     assert_eq!(page["oldest_revision"], 4, "{page}");
@@ -131,7 +133,7 @@ fn bad_requests_for_pages_say_what_is_wrong() {
         ("/get/a?prefix=b", "prefix takes no value"),
         ("/get/a?prefix&limit=0", "from 1 to 1024"),
         ("/get/a?prefix&limit=1025", "from 1 to 1024"),
-        ("/get/a?prefix&rev=99", "revision 99"),
+        ("/get/a?prefix&rev=99", "revision 99 does not exist yet"),
         ("/get/a?prefix&sort", "unknown parameter"),
         ("/history/", "lacks a key"),
         ("/history/a?rev=99", "does not exist yet"),

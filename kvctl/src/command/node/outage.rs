@@ -104,6 +104,8 @@ struct Outage {
     node: NodeReport,
     /// The quorum without this node.
     after: Quorum,
+    /// The other voters have the links to elect a leader.
+    can_elect: bool,
 }
 
 impl Outage {
@@ -124,17 +126,24 @@ impl Outage {
         let health = assess(&survey);
         let is_voter = status.voters().contains(&name);
         let after = quorum_without(&name, &status, &health);
+        survey.concerns.insert(name.clone(), "away".to_owned());
         let outage = Outage {
             client,
             name,
             node,
             after,
+            can_elect: assess(&survey).voters.can_elect(),
         };
         if is_voter && !outage.leaves_quorum() && !args.force {
-            let what = format!("the cluster would have no quorum without {}", outage.name);
+            let lack = match after.reachable < after.quorum {
+                true => "would have no quorum",
+                false => "could elect no leader",
+            };
+            let what = format!("the cluster {lack} without {}", outage.name);
             let fault = Fault::new(ExitCode::Refused, what).with_known(after);
             let troubles = health.problem_lines().into_iter();
             return Err(troubles
+                .chain(health.missing_links)
                 .fold(fault, Fault::with_known)
                 .with_known("nothing was changed")
                 .with_help("start or mend the other voters first, or use --force"));
@@ -143,7 +152,7 @@ impl Outage {
     }
 
     fn leaves_quorum(&self) -> bool {
-        self.after.reachable >= self.after.quorum
+        self.after.reachable >= self.after.quorum && self.can_elect
     }
 
     async fn order(&self, order: NodeOrder) -> Result<(), Fault> {

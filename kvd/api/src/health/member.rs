@@ -52,9 +52,12 @@ fn storage_problem(status: &NodeStatus) -> Option<String> {
 fn cut_off(name: &str, contact: &Contact, leader: &str, survey: &Survey) -> Option<String> {
     let vitals = survey.vitals(leader);
     let lacks_link = vitals.is_some_and(|it| !it.round_trips_us.contains_key(name));
+    // Such a member follows a deposed leader, or is one.
+    let is_in_the_past = |status: &NodeStatus| Some(status.term) < survey.term_of(leader);
     let is_cut_off = match contact.status() {
         _ if name == leader => false,
         Some(status) if status.role == NodeRole::Removed => false,
+        Some(status) if is_in_the_past(status) => true,
         // A learner never stands for election, so it never forgets its leader.
         Some(status) => status.leader.is_none() || status.role == NodeRole::Learner && lacks_link,
         None => lacks_link,

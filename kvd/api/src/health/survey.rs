@@ -23,6 +23,18 @@ pub struct Vitals {
     pub outgoing_voters: Vec<String>,
     /// The round-trip time to each member that the node has a link to, in microseconds.
     pub round_trips_us: BTreeMap<String, u64>,
+    /// The packets that the node has sent on each of these links.
+    pub packets: BTreeMap<String, Packets>,
+}
+
+/// The counts of packets that one end of a link has sent since the link was made.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Packets {
+    /// All packets.
+    pub sent: u64,
+    /// The packets that were lost.
+    pub lost: u64,
 }
 
 /// What the observer has heard from one member.
@@ -116,6 +128,12 @@ impl Survey {
     pub(super) fn configured(&self) -> BTreeSet<&str> {
         let all = [self.voters(), self.outgoing_voters(), self.learners()];
         all.into_iter().flatten().map(String::as_str).collect()
+    }
+
+    /// The newest term in which a member takes this one for the leader.
+    pub(super) fn term_of(&self, leader: &str) -> Option<u64> {
+        let follows = |status: &&NodeStatus| status.leader.as_deref() == Some(leader);
+        self.statuses().filter(follows).map(|it| it.term).max()
     }
 
     /// A member that says that it leads, or a linked member that another one follows. A leader that

@@ -12,6 +12,7 @@ fn cluster(count: usize) -> Survey {
         status: Box::new(NodeStatus {
             name: name.clone(),
             term: 3,
+            uptime_s: 60,
             leader: Some("n1".to_owned()),
             voters: names.clone(),
             ..NodeStatus::default()
@@ -39,6 +40,11 @@ fn node<'a>(survey: &'a mut Survey, name: &str) -> (&'a mut NodeStatus, &'a mut 
 fn kill(survey: &mut Survey, name: &str) {
     let silent = Contact::Silent("connection refused".to_owned());
     survey.members.insert(name.to_owned(), silent);
+}
+
+fn cut(survey: &mut Survey, one: &str, other: &str) {
+    node(survey, one).1.round_trips_us.remove(other);
+    node(survey, other).1.round_trips_us.remove(one);
 }
 
 #[test]
@@ -173,6 +179,77 @@ fn linked_members_count_unless_the_leader_misses_them() {
 }
 
 #[test]
+fn missing_link_between_followers_degrades_the_cluster() {
+    let mut survey = cluster(3);
+    cut(&mut survey, "n2", "n3");
+    let expected = json!({
+        "state": "degraded",
+        "summary": "3 of 3 voters, leader n1, term 3; 1 missing link; the next failure can stop \
+                    the cluster",
+        "reasons": ["n2 and n3 have no link"],
+        "survives": 0,
+    });
+    assert_eq!(json!(assess(&survey)), expected);
+    // n2 sees the same, although it cannot ask n3.
+    survey.members.insert("n3".into(), Contact::Linked);
+    assert_eq!(json!(assess(&survey)), expected);
+}
+
+#[test]
+fn link_is_not_missing_while_it_comes_up() {
+    let mut survey = cluster(3);
+    node(&mut survey, "n2").1.round_trips_us.remove("n3");
+    assert_eq!(assess(&survey).state, State::Healthy);
+    cut(&mut survey, "n2", "n3");
+    node(&mut survey, "n3").0.uptime_s = 1;
+    assert_eq!(assess(&survey).state, State::Healthy);
+}
+
+#[test]
+fn margin_counts_the_voters_that_could_be_elected() {
+    let mut survey = cluster(5);
+    for (one, other, survives) in [
+        ("n4", "n5", 2),
+        ("n3", "n5", 1),
+        ("n3", "n4", 1),
+        ("n2", "n5", 1),
+        ("n2", "n4", 0),
+    ] {
+        cut(&mut survey, one, other);
+        assert_eq!(assess(&survey).survives, survives, "{one} and {other}");
+    }
+}
+
+#[test]
+fn majority_without_a_leader_is_not_said_to_be_too_few() {
+    let mut survey = cluster(3);
+    kill(&mut survey, "n1");
+    let cause = "no leader: 2 voters are well, but none is elected";
+    assert_eq!(assess(&survey).reasons[0], cause);
+    cut(&mut survey, "n2", "n3");
+    let expected = [
+        "no leader: 2 voters are well, but none has links to a majority",
+        "n1: connection refused",
+        "n2 and n3 have no link",
+    ];
+    assert_eq!(assess(&survey).reasons, expected);
+}
+
+#[test]
+fn deposed_leader_and_its_follower_are_not_well() {
+    let mut survey = cluster(5);
+    for name in ["n3", "n4", "n5"] {
+        let status = node(&mut survey, name).0;
+        (status.term, status.leader) = (4, Some("n4".to_owned()));
+    }
+    node(&mut survey, "n4").0.role = NodeRole::Leader;
+    let health = assess(&survey);
+    assert_eq!((health.state, health.survives), (State::Degraded, 0));
+    let expected = ["n1", "n2"].map(|name| format!("{name}: it does not hear the leader n4"));
+    assert_eq!(health.reasons, expected);
+}
+
+#[test]
 fn address_that_belongs_to_no_member_does_not_degrade_the_cluster() {
     let mut survey = cluster(3);
     kill(&mut survey, "10.0.0.9:7400");
@@ -218,6 +295,7 @@ fn requests_and_responses_keep_their_bytes() {
         standstill: Some("stands".into()),
         outgoing_voters: vec!["n1".into()],
         round_trips_us: [("n2".into(), 9)].into(),
+        packets: [("n2".into(), Packets { sent: 7, lost: 1 })].into(),
     };
     let mut survey = cluster(1);
     kill(&mut survey, "n2");

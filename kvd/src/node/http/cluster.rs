@@ -37,16 +37,23 @@ pub(super) async fn cluster(endpoint: Endpoint) -> HttpResponse {
     Json(json).into_response()
 }
 
-/// Why the cluster is unavailable, and one line for each problem or note with all members that it
-/// concerns.
+/// Why the cluster is unavailable, one line for each problem or note with all members that it
+/// concerns, and the missing links.
 fn warnings(health: &Health, survey: &Survey) -> Vec<String> {
     let troubles = health.problems.iter().chain(&health.slow);
     let troubles = troubles.map(|(member, text)| Concern {
         member: member.clone(),
         text: text.clone(),
     });
-    let all: Vec<Concern> = troubles.chain(survey.notes.iter().cloned()).collect();
-    health.cause.iter().cloned().chain(grouped(&all)).collect()
+    let mut all: Vec<Concern> = troubles.chain(survey.notes.iter().cloned()).collect();
+    // The alarm about two lines is also a note.
+    all.retain(|it| health.cause.as_ref() != Some(&it.text));
+    let (cause, links) = (health.cause.iter(), health.missing_links.iter());
+    cause
+        .cloned()
+        .chain(grouped(&all))
+        .chain(links.cloned())
+        .collect()
 }
 
 pub(super) fn node_json(member: &MemberAddress, survey: &Survey) -> Value {
@@ -72,7 +79,7 @@ fn silent_json(member: &MemberAddress, contact: Option<&Contact>) -> Value {
     value["error"] = if let Some(Contact::Silent(why)) = contact {
         json!(why)
     } else {
-        json!("sends no report: it runs an older release, or has no link to this node")
+        json!("sends no report: it runs an older release, is busy, or has no link to this node")
     };
     value
 }

@@ -111,7 +111,9 @@ pub(super) async fn list(endpoint: Endpoint, target: Target) -> HttpResponse {
     };
     match page {
         Ok(page) => Json(listing.json(&page)).into_response(),
-        Err(Response::Refused(refusal @ Refusal::NoSuchRevision { .. })) => {
+        Err(Response::Refused(refusal @ Refusal::NoSuchRevision { asked, newest, .. }))
+            if asked <= newest =>
+        {
             let text = format!("{refusal}; list again from the first page, without rev\n");
             (status_code(&refusal), text).into_response()
         }

@@ -178,6 +178,8 @@ fn samples() -> Vec<PeerMessage> {
     samples.extend(call_samples());
     samples.push(PeerMessage::Vitals(Box::default()));
     samples.extend(records_samples());
+    samples.push(PeerMessage::Probe { sent_us: 300 });
+    samples.push(PeerMessage::Echo { sent_us: 300 });
     samples
 }
 
@@ -373,6 +375,8 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_)
             | PeerMessage::Vitals(_)
+            | PeerMessage::Probe { .. }
+            | PeerMessage::Echo { .. }
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_)
             | PeerMessage::UseReserve => 0,
@@ -421,6 +425,8 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Report(_) => 3,
             PeerMessage::UseReserve
             | PeerMessage::Vitals(_)
+            | PeerMessage::Probe { .. }
+            | PeerMessage::Echo { .. }
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_) => 5,
             PeerMessage::StateHash(_) | PeerMessage::StateAsk { .. } => 2,

@@ -122,6 +122,28 @@ fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() 
     assert!(plan.contains("no recovery: another line"), "{plan}");
 }
 
+/// Only n1 halts, because it has no proof yet that it serves.
+#[test]
+fn nodes_that_go_on_beside_a_halted_line_report_the_split() {
+    let mut cluster = Cluster::start();
+    set(&cluster, "before");
+    cluster.wait_converged();
+    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    apply(&cluster, N1);
+    cluster.nodes[N2].start();
+    cluster.nodes[N3].start();
+    set_at(&cluster, N2, "majority");
+    cluster.nodes[N1].start();
+    for node in &cluster.nodes {
+        eventually("the node to report the split", || {
+            let status = node.get("/status").map(|it| it.json()).unwrap_or_default();
+            let health = &status["health"];
+            let reason = health["reasons"][0].as_str().unwrap_or_default();
+            health["state"] == "unavailable" && reason.starts_with(ALARM)
+        });
+    }
+}
+
 /// The majority is down when the cut heals, so its nodes meet the recovered line without a leader.
 #[test]
 fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
