@@ -8,6 +8,7 @@ mod check;
 mod cluster;
 mod compact;
 mod context;
+mod data_dirs;
 mod debug;
 mod del;
 mod edit;

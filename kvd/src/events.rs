@@ -104,6 +104,7 @@ pub fn is_synced(event: &Event) -> bool {
         Event::MajorityUnheard { .. }
             | Event::MajorityHeard
             | Event::Started { .. }
+            | Event::Recovered
             | Event::Stopping
             | Event::Role {
                 from: Role::Leader,

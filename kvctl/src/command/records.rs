@@ -1,17 +1,16 @@
 //! Collects what the nodes recorded, from running nodes and from data directories.
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::status::NodeRole;
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
-use kvd_client::events;
 use kvd_timeline::{Entry, NodeRecords, Presence, Record, Story};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::data_dirs::{self, DataDir};
 use super::nodes::{check_answered, chosen};
 use crate::cli::SourceArgs;
 use crate::connect::Session;
@@ -74,6 +73,32 @@ struct Source {
     presence: Presence,
 }
 
+/// What the running nodes sent.
+#[derive(Default)]
+struct Answers {
+    /// Id and name of their cluster.
+    cluster: Option<(u32, String)>,
+    nodes: Vec<Source>,
+}
+
+impl Answers {
+    /// The same with the records of these directories, which replace the answers of their nodes.
+    fn joined_with(mut self, dirs: Vec<DataDir>) -> Result<Vec<Source>, Fault> {
+        for dir in dirs {
+            if let Some((id, name)) = &self.cluster {
+                dir.check_cluster(*id, name)?;
+            }
+            let (records, presence) = (dir.records, Presence::NotAsked);
+            let mut nodes = self.nodes.iter_mut();
+            match nodes.find(|it| it.records.node == records.node) {
+                Some(asked) => asked.records = records,
+                None => self.nodes.push(Source { records, presence }),
+            }
+        }
+        Ok(self.nodes)
+    }
+}
+
 fn micros(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
@@ -89,76 +114,40 @@ pub(super) async fn collect(
     source: &SourceArgs,
     window: Window,
 ) -> Result<Story, Fault> {
-    let mut found: Vec<Source> = Vec::new();
-    for dir in &source.dirs {
-        let (records, presence) = (read_dir(dir)?, Presence::NotAsked);
-        found.push(Source { records, presence });
-    }
-    match session {
-        Ok(session) => {
-            let asked = ask_all(&session, source, window).await;
-            let asked = match asked {
-                Err(fault) if !found.is_empty() => {
-                    printer.note(format_args!(
-                        "note: no running node was asked: {}",
-                        fault.what
-                    ));
-                    Vec::new()
-                }
-                asked => asked?,
-            };
-            for node in asked {
-                match found
-                    .iter_mut()
-                    .find(|it| it.records.node == node.records.node)
-                {
-                    Some(read) => read.presence = node.presence,
-                    None => found.push(node),
-                }
-            }
+    let dirs = data_dirs::read_all(&source.dirs, printer)?;
+    let answers = match session {
+        Ok(session) => ask_all(&session, source, window).await,
+        Err(fault) if dirs.is_empty() => return Err(fault),
+        Err(fault) => {
+            printer.trace(format_args!("no running node is asked: {}", fault.what));
+            Ok(Answers::default())
         }
-        Err(fault) if found.is_empty() => return Err(fault),
-        Err(fault) => printer.trace(format_args!("no running node is asked: {}", fault.what)),
-    }
+    };
+    let answers = match answers {
+        Err(fault) if !dirs.is_empty() => {
+            let why = fault.what;
+            printer.note(format_args!("note: no running node was asked: {why}"));
+            Answers::default()
+        }
+        answers => answers?,
+    };
+    let mut found = answers.joined_with(dirs)?;
     found.sort_by(|one, other| one.records.node.cmp(&other.records.node));
     let window = window.of_story(&found);
     let records = found.into_iter().map(|source| source.records);
     Ok(Story::merge(records.collect()).within(&window))
 }
 
-fn read_dir(dir: &Path) -> Result<NodeRecords, Fault> {
-    let folder: PathBuf = dir.join(events::DIR);
-    if !folder.is_dir() {
-        return Err(
-            Fault::usage(format!("{} does not exist", folder.display())).with_help(
-                "--data-dir takes the data directory of a node: node.data in its kvd.toml",
-            ),
-        );
-    }
-    let page = events::read(&folder, 0, 0, usize::MAX)
-        .map_err(|error| Fault::usage(format!("{} cannot be read: {error}", folder.display())))?;
-    let mut read = NodeRecords::parse(&dir.display().to_string(), &page.lines);
-    if let Some(record) = read.records.last() {
-        let name = record.node.clone();
-        for gap in &mut read.gaps {
-            *gap = gap.replacen(&read.node, &name, 1);
-        }
-        read.node = name;
-    }
-    Ok(read)
-}
-
-async fn ask_all(
-    session: &Session,
-    source: &SourceArgs,
-    window: Window,
-) -> Result<Vec<Source>, Fault> {
+async fn ask_all(session: &Session, source: &SourceArgs, window: Window) -> Result<Answers, Fault> {
     let client = session.client();
     let survey = client.cluster_status().await;
     let read = ask_members(&client, &survey, source, window).await;
     client.close().await;
     check_answered(&survey, session.options.timeout)?;
-    read
+    Ok(Answers {
+        cluster: survey.cluster,
+        nodes: read?,
+    })
 }
 
 async fn ask_members(

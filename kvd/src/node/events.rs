@@ -98,11 +98,14 @@ impl Shell {
         });
     }
 
-    pub(super) fn record_start(&mut self) {
+    pub(super) fn record_start(&mut self, follows_recovery: bool) {
         self.recorder.record(Event::Started {
             version: env!("KVD_VERSION").to_owned(),
             last: self.driver.last_index().0,
         });
+        if follows_recovery {
+            self.recorder.record(Event::Recovered);
+        }
     }
 
     /// Records that the snapshot which was begun last is complete.

@@ -48,6 +48,7 @@ use crate::config::Config;
 use crate::driver::{ClientId, Driver, Effect, Event, TICK_MS};
 use crate::events::Witness;
 use crate::exit::{ExitCode, Failure};
+use crate::identity::FIRST_EPOCH;
 use crate::wire::peer::{self, PeerMessage};
 
 /// Events of tasks that may wait for the loop. A full channel slows down these tasks, and with them
@@ -221,6 +222,8 @@ impl Shell {
         let members = admission::IdentityFile::new(booted.identity, tell_reports.clone(), knocker);
         let members = Arc::new(members);
         let boot_counter = booted.hello.boot_counter;
+        // A recovery raises the epoch, and counts the starts of the directory anew.
+        let follows_recovery = booted.hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
         let (endpoint, network) = Endpoint::bind(
             booted.endpoint_options,
             booted.credentials,
@@ -331,7 +334,7 @@ impl Shell {
             cluster,
             stopping: None,
         };
-        shell.record_start();
+        shell.record_start(follows_recovery);
         Ok(shell)
     }
 

@@ -106,6 +106,8 @@ pub enum Event {
         /// Last entry of its log.
         last: u64,
     },
+    /// The node has started for the first time since `kvd recover` made it the only member.
+    Recovered,
     /// The node stops in good order.
     Stopping,
     /// The role changed, or the term within a role.
@@ -393,6 +395,7 @@ impl Event {
             | Event::TransferStarted { to }
             | Event::Sent { to, .. } => Some(to),
             Event::Started { .. }
+            | Event::Recovered
             | Event::Stopping
             | Event::Role { .. }
             | Event::Leader { .. }
@@ -447,6 +450,7 @@ impl fmt::Display for Event {
             Event::Started { version, last } => {
                 write!(f, "started, kvd {version}, log up to {last}")
             }
+            Event::Recovered => f.write_str("is the only member after a recovery"),
             Event::Stopping => f.write_str("stops"),
             Event::Role {
                 to, term, why, by, ..

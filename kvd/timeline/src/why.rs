@@ -3,6 +3,8 @@
 mod blame;
 mod cause;
 mod hand_over;
+mod missing;
+mod obstacles;
 mod present;
 mod silence;
 mod slow;
@@ -10,10 +12,13 @@ mod stall;
 mod title;
 
 pub use self::cause::Cause;
+use self::cause::Finding;
 use crate::course::outage::{Accuracy, Gap};
-use crate::course::{Facts, Outage, Trouble};
+use crate::course::tenure::End;
+use crate::course::{Facts, Outage};
 use crate::order::Story;
-use crate::words::{clause, moment};
+use crate::record::Reason;
+use crate::words::moment;
 
 /// An answer, and the entries of the story that show it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,15 +85,9 @@ impl Facts<'_> {
 
     fn change(&self, gap: &Gap<'_>) -> Change {
         let finding = self.finding(gap);
+        let cause = self.cause_in_words(gap, &finding);
         let mut evidence = finding.evidence;
         evidence.extend(gap.new.and_then(|new| new.shown_by));
-        let mut cause = finding.text;
-        if !finding.causes.contains(&Cause::MajorityDown) {
-            cause.extend(
-                self.others_down(gap)
-                    .map(|others| format!(", and {others}")),
-            );
-        }
         let text = match gap.new {
             Some(new) => {
                 let when = if new.is_dated { "at" } else { "before" };
@@ -109,21 +108,18 @@ impl Facts<'_> {
         }
     }
 
-    /// The other nodes that were down in an outage, if no majority was left.
-    fn others_down(&self, gap: &Gap<'_>) -> Option<String> {
-        let (old, outage) = (gap.old?, gap.outage?);
-        let middle_us = outage.from_us.midpoint(outage.to_us);
-        let is_down = |lane: &usize| {
-            let absence = self.absences.during(*lane, middle_us, middle_us);
-            absence.is_some_and(|it| matches!(it.trouble, Trouble::Crash | Trouble::Stop))
-        };
-        let others = self.index.lanes().filter(|lane| Some(*lane) != old.lane);
-        let names: Vec<&str> = others
-            .filter(is_down)
-            .map(|it| self.index.name(it))
-            .collect();
-        let is_blocking = outage.is_over && 2 * (names.len() + 1) >= self.index.lanes().len();
-        clause(&names, "was down", "were down").filter(|_| is_blocking)
+    /// The cause with what prolonged the outage, and with what the records may hide.
+    fn cause_in_words(&self, gap: &Gap<'_>, finding: &Finding) -> String {
+        let mut parts = vec![finding.text.clone()];
+        parts.extend(self.obstacles(gap, finding));
+        let cause = parts.join(", and ");
+        match self.unseen_term(gap) {
+            // A recovery skips a term.
+            Some(term) if finding.causes != [Cause::Recovery] => {
+                format!("{cause}; another node may have led term {term}")
+            }
+            Some(_) | None => cause,
+        }
     }
 
     fn explanation(&self, text: String, mut evidence: Vec<usize>) -> Explanation {
@@ -134,8 +130,17 @@ impl Facts<'_> {
 }
 
 fn outage_in_words(gap: &Gap<'_>) -> Option<String> {
-    gap.outage.as_ref().map(Outage::length_in_words)
+    let length = gap.outage?.length_in_words();
+    let has_timed_out = !gap.losses.is_empty()
+        || (gap.old).is_some_and(|old| matches!(old.end, End::Fall(_, Reason::QuorumLost)));
+    // The bound alone would hide that most of the outage passed before a node noticed it.
+    Some(match gap.accuracy == Accuracy::AtLeast && has_timed_out {
+        true => format!("{length} after an election timeout"),
+        false => length,
+    })
 }
 
+#[cfg(test)]
+mod mixed_faults;
 #[cfg(test)]
 mod tests;

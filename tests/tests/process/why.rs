@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_tests::{Cluster, Flood, Load, dump, eventually};
+use kvd_tests::{Cluster, Flood, Load, NodeProcess, dump, eventually};
 use serde_json::Value;
 
 use crate::rolling::finish;
@@ -171,6 +171,46 @@ fn why_begins_with_the_lack_of_a_leader() {
             "{told}"
         );
     }
+}
+
+#[test]
+fn directories_that_do_not_belong_together_are_refused() {
+    let [mut own, mut other] = [(); 2].map(|()| Cluster::builder().nodes(1).build());
+    let [dir, foreign] = [&mut own, &mut other].map(|cluster| {
+        let leader = cluster.leader();
+        cluster.kvctl(&["set", "a", "1"]).ok();
+        cluster.nodes[leader].data_dir().display().to_string()
+    });
+    own.kvctl(&["why", "leader", "--data-dir", &dir])
+        .expect_code(0);
+    for (dirs, words) in [
+        (&[&foreign][..], "belongs to another cluster"),
+        (&[&dir, &foreign], "belong to different clusters"),
+        (&[&dir, &dir], "both belong to n1"),
+    ] {
+        let mut line = vec!["why", "leader"];
+        line.extend(dirs.iter().flat_map(|dir| ["--data-dir", dir.as_str()]));
+        let refused = own.kvctl(&line).expect_code(2);
+        assert!(refused.stderr.contains(words), "{}", refused.stderr);
+    }
+}
+
+#[test]
+fn why_leader_names_a_recovery() {
+    let mut cluster = Cluster::start();
+    cluster.kvctl(&["set", "a", "1"]).ok();
+    cluster.wait_converged();
+    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    cluster.nodes.truncate(1);
+    let dir = cluster.nodes[0].data_dir().display().to_string();
+    cluster
+        .kvd(&["recover", "apply", &dir, "--confirm", "test"])
+        .ok();
+    cluster.nodes[0].start();
+    cluster.leader();
+    expect(&cluster, "leader", "a recovery", |told| {
+        told["explanations"][0]["causes"][0] == "recovery"
+    });
 }
 
 #[test]

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::course::Facts;
 use crate::course::outage::Gap;
+use crate::record::{Event, Role};
 
 /// Why a reign ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -36,6 +37,8 @@ pub enum Cause {
     Drain,
     /// The leader was removed from the cluster.
     Removal,
+    /// An administrator recovered the cluster from the data of one node.
+    Recovery,
 }
 
 /// What the records say about the end of a reign.
@@ -44,6 +47,8 @@ pub(crate) struct Finding {
     pub(crate) causes: Vec<Cause>,
     pub(crate) text: String,
     pub(crate) evidence: Vec<usize>,
+    /// Whether it also explains why the other nodes elected nobody.
+    pub(super) is_complete: bool,
 }
 
 impl Finding {
@@ -52,7 +57,13 @@ impl Finding {
             causes: causes.to_vec(),
             text,
             evidence: Vec::new(),
+            is_complete: causes.contains(&Cause::MajorityDown),
         }
+    }
+
+    pub(super) fn complete(mut self) -> Finding {
+        self.is_complete = true;
+        self
     }
 
     pub(super) fn shown_by(mut self, places: impl IntoIterator<Item = usize>) -> Finding {
@@ -62,9 +73,46 @@ impl Finding {
 }
 
 impl Facts<'_> {
+    /// Why the leader changed.
+    pub(crate) fn finding(&self, gap: &Gap<'_>) -> Finding {
+        let end = self.end_of_office(gap);
+        let Some(recovery) = self.recovery(gap) else {
+            return end;
+        };
+        let survivor = self.index.name(self.index.lane(recovery));
+        let mut text = format!("the cluster was recovered from the data of {survivor}");
+        if gap.old.is_some() && !end.causes.is_empty() {
+            text = format!("{text} after {}", end.text);
+        }
+        let finding = Finding::new(&[Cause::Recovery], text).complete();
+        finding.shown_by(end.evidence).shown_by([recovery])
+    }
+
+    /// The recovery after which the new leader was the first.
+    fn recovery(&self, gap: &Gap<'_>) -> Option<usize> {
+        let (index, new) = (&self.index, gap.new?);
+        let (own, election) = (index.own(new.lane?), new.shown_by?);
+        let earlier = own[..own.partition_point(|it| *it < election)].iter();
+        let last = earlier.copied().rfind(|place| {
+            matches!(
+                index.event(*place),
+                Event::Recovered
+                    | Event::Leader {
+                        leader: Some(_),
+                        ..
+                    }
+                    | Event::Role {
+                        to: Role::Leader,
+                        ..
+                    }
+            )
+        });
+        last.filter(|place| *index.event(*place) == Event::Recovered)
+    }
+
     /// Why the old leader of a gap lost its office. Each rule starts from the end of the reign and
     /// goes back only along records that lead to it.
-    pub(crate) fn finding(&self, gap: &Gap<'_>) -> Finding {
+    fn end_of_office(&self, gap: &Gap<'_>) -> Finding {
         let Some(old) = gap.old else {
             return match self.is_new_cluster() {
                 true => Finding::new(&[Cause::NewCluster], "the cluster is new".to_owned()),

@@ -1,9 +1,9 @@
 //! Reigns that their leader ended itself: by a hand-over, or by stepping down.
 
 use super::cause::{Cause, Finding};
-use crate::course::Facts;
 use crate::course::outage::MOMENT_US;
 use crate::course::tenure::{End, Tenure};
+use crate::course::{Facts, Trouble};
 use crate::record::{Event, Reason, Unfitness};
 use crate::words::length;
 
@@ -24,7 +24,8 @@ impl Facts<'_> {
         }
         let takeover = self.takeover(old);
         let finding = match (self.effective_transfer(old, takeover), takeover) {
-            (Some(transfer), _) => self.motive(old, transfer).shown_by([transfer]),
+            (Some(transfer), Some(takeover)) => self.completed_transfer(old, transfer, takeover),
+            (Some(transfer), None) => self.motive(old, transfer).shown_by([transfer]),
             (None, Some(takeover)) => self.motive_by_others(old, takeover),
             (None, None) => return None,
         };
@@ -54,6 +55,27 @@ impl Facts<'_> {
         };
         let mut deeds = old.deeds.iter().copied();
         deeds.rfind(|it| matches!(index.event(*it), Event::TransferStarted { to } if to == target))
+    }
+
+    /// The motive of a transfer. Its order can reach the target after the leader has given up.
+    fn completed_transfer(&self, old: &Tenure<'_>, transfer: usize, takeover: usize) -> Finding {
+        let (index, lane) = (&self.index, self.index.lane(takeover));
+        let mut finding = self.motive(old, transfer).shown_by([transfer]);
+        let mut later = old.deeds.iter().copied().filter(|place| *place > transfer);
+        let abort = later.find(|it| matches!(index.event(*it), Event::TransferAborted { .. }));
+        let Some(abort) = abort.filter(|it| index.at(*it) <= index.at(takeover)) else {
+            return finding;
+        };
+        let absence = (self.absences).during(lane, index.at(transfer), index.at(takeover));
+        let pause = absence.filter(|it| it.trouble == Trouble::Pause);
+        let paused =
+            pause.map(|it| format!("was paused for {} and ", length(it.to_us - it.from_us)));
+        let (target, paused, name) = (index.name(lane), paused.unwrap_or_default(), old.name);
+        finding.text +=
+            &format!(", but {target} {paused}took over after {name} had given up the transfer");
+        finding
+            .shown_by([abort])
+            .shown_by(pause.and_then(|it| it.shown_by))
     }
 
     /// Why a transfer began. A leader records its own reason in the same turn; a transfer without
@@ -117,11 +139,11 @@ impl Facts<'_> {
         Finding::new(&[], text).shown_by(farewell)
     }
 
-    /// Where the successor learned of members without the old leader.
-    fn removal(&self, old: &Tenure<'_>, takeover: usize) -> Option<usize> {
+    /// Where a node learned of members without the old leader, before this record of its own.
+    pub(super) fn removal(&self, old: &Tenure<'_>, record: usize) -> Option<usize> {
         let index = &self.index;
-        let own = index.own(index.lane(takeover));
-        let before = own[..own.partition_point(|place| *place < takeover)]
+        let own = index.own(index.lane(record));
+        let before = own[..own.partition_point(|place| *place < record)]
             .iter()
             .rev();
         let mut in_reign = before.take_while(|place| index.at(**place) >= old.from_us);

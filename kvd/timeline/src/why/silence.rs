@@ -14,7 +14,7 @@ const LOST_CONTACT: [Cause; 3] = [Cause::Pause, Cause::Cut, Cause::MajorityDown]
 
 /// What a follower did while its leader did not hear it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Doing {
+pub(super) enum Doing {
     Ran,
     Away(Trouble),
     Unknown,
@@ -28,10 +28,16 @@ impl Facts<'_> {
         let stop = old.last_deed(index, |event| *event == Event::Stopping);
         let finding = if let Some(pause) = self.last_pause(old, &gap.losses) {
             self.pause(old, gap, pause)
+        } else if let Some(all) = stop.and_then(|stop| self.common_stop(old, gap, stop)) {
+            all
         } else if let Some(isolation) = isolation {
-            self.isolation(old, gap, isolation)
+            let mut finding = self.isolation(old, gap, isolation);
+            finding
+                .text
+                .extend(stop.map(|_| format!(", and {} was told to stop", old.name)));
+            finding
         } else if let Some(death) = self.death(old) {
-            self.absent_leader(old, death).shown_by(stop)
+            self.absent_leader(old, gap, death)
         } else {
             self.unexplained(old, gap)
         };
@@ -40,7 +46,27 @@ impl Facts<'_> {
             End::Open | End::Lost => None,
         };
         let first_loss = gap.losses.iter().copied().min_by_key(|it| index.at(*it));
-        finding.shown_by(first_loss).shown_by(fall)
+        finding.shown_by(stop).shown_by(first_loss).shown_by(fall)
+    }
+
+    /// The stop of the whole cluster, if all followers stopped with their leader.
+    fn common_stop(&self, old: &Tenure<'_>, gap: &Gap<'_>, stop: usize) -> Option<Finding> {
+        let (index, at_us) = (&self.index, self.index.at(stop));
+        let (from_us, to_us) = (at_us - CLOCK_TOLERANCE_US, at_us + CLOCK_TOLERANCE_US);
+        let others = index.lanes().filter(|lane| Some(*lane) != old.lane);
+        let stops = others.map(|lane| {
+            let absence = self.absences.during(lane, from_us, to_us)?;
+            let is_in_time = (from_us..gap.outage?.to_us).contains(&absence.from_us);
+            let is_stopped = absence.trouble == Trouble::Stop && is_in_time;
+            absence.shown_by.filter(|_| is_stopped)
+        });
+        let stops: Vec<usize> = stops.collect::<Option<_>>()?;
+        let text = "all nodes were told to stop".to_owned();
+        (!stops.is_empty()).then(|| {
+            Finding::new(&[Cause::Stop], text)
+                .complete()
+                .shown_by(stops)
+        })
     }
 
     /// A pause is the certain cause if the followers gave up during it, and went on without the
@@ -82,7 +108,7 @@ impl Facts<'_> {
         Finding::new(causes, text).shown_by([pause])
     }
 
-    fn absent_leader(&self, old: &Tenure<'_>, death: &Absence) -> Finding {
+    fn absent_leader(&self, old: &Tenure<'_>, gap: &Gap<'_>, death: &Absence) -> Finding {
         let name = old.name;
         let (causes, text): (&[Cause], _) = match death.trouble {
             Trouble::Crash => (&[Cause::Crash], format!("{name} crashed")),
@@ -96,7 +122,7 @@ impl Facts<'_> {
             ),
             Trouble::Pause => (&[Cause::Pause], format!("{name} was paused")),
             Trouble::Cut | Trouble::SlowDisk | Trouble::Silent | Trouble::Removed => {
-                return fell_silent(name);
+                return self.fell_silent(old, gap);
             }
         };
         Finding::new(causes, text).shown_by(death.shown_by)
@@ -169,6 +195,7 @@ impl Facts<'_> {
     fn unexplained(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
         let name = old.name;
         match old.end {
+            _ if old.lane.is_none() => self.unread(old, gap),
             End::Fall(fall, Reason::QuorumLost) => self.quorum_lost(old, fall),
             End::Fall(..) | End::Open if old.last.is_some() && !gap.losses.is_empty() => {
                 unheard(name)
@@ -206,13 +233,8 @@ fn unheard(name: &str) -> Finding {
     Finding::new(&LOST_CONTACT, text)
 }
 
-fn fell_silent(name: &str) -> Finding {
-    let text = format!("{name} fell silent (it crashed, hangs or is cut off)");
-    Finding::new(&[Cause::Crash, Cause::Pause, Cause::Cut], text)
-}
-
 /// Puts into words what the followers did that a leader did not hear.
-fn lost_majority(name: &str, doings: &[(&str, Doing)]) -> Finding {
+pub(super) fn lost_majority(name: &str, doings: &[(&str, Doing)]) -> Finding {
     let those = |wanted: &[Doing]| -> Vec<&str> {
         let found = doings.iter().filter(|(_, doing)| wanted.contains(doing));
         found.map(|(peer, _)| *peer).collect()
@@ -239,7 +261,9 @@ fn lost_majority(name: &str, doings: &[(&str, Doing)]) -> Finding {
     let mut parts: Vec<String> = away.into_iter().flatten().collect();
     if !ran.is_empty() {
         parts.insert(0, format!("{name} was cut off from {}", list(&ran, "and")));
-        return Finding::new(&[Cause::Cut], parts.join(", and "));
+        let mut finding = Finding::new(&[Cause::Cut], parts.join(", and "));
+        finding.is_complete = parts.len() > 1;
+        return finding;
     }
     parts.extend(clause(
         &unknown,

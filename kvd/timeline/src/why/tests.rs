@@ -170,7 +170,7 @@ fn pause_and_cut_are_told_apart_unless_the_nodes_are_old() {
     let cut = n1(&[(9_610, ISOLATED), (12_000, &deposed)]);
     let text = "n1 was cut off from n2; no leader for 540 ms";
     check(cut, measured_timeout(), &[Cut], text);
-    let text = "n1 lost contact with the majority (nodes were paused, cut off or down); no leader for at least 20 ms";
+    let text = "n1 lost contact with the majority (nodes were paused, cut off or down); no leader for at least 20 ms after an election timeout";
     check(
         n1(&[(12_000, &deposed)]),
         timeout(),
@@ -400,6 +400,6 @@ fn writes_that_waited_for_a_leader_are_no_load() {
 fn failover_of_older_nodes_is_no_load_either() {
     let waited = [timeout(), events(&[(10_500, &writes(480, 1, 1))])].concat();
     let story = story(vec![n1(&[(20_000, STARTED)]), n2(waited)], &[]);
-    let text = "no leader for at least 20 ms at 00:00:09: n1 crashed; see why leader";
+    let text = "no leader for at least 20 ms after an election timeout at 00:00:09: n1 crashed; see why leader";
     assert_eq!(story.why_slow().unwrap().text, text);
 }

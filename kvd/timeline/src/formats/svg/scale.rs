@@ -151,6 +151,7 @@ pub(super) fn is_change(event: &Event) -> bool {
     matches!(
         event,
         Event::Started { .. }
+            | Event::Recovered
             | Event::Stopping
             | Event::Role {
                 from: Role::Leader,
