@@ -149,6 +149,22 @@ fn paused_or_silent_node_that_prevents_an_election_is_named() {
 }
 
 #[test]
+fn removed_node_has_no_part_in_an_outage() {
+    let members = r#""members","index":5,"voters":["n1","n2","n3"],"learners":[]"#;
+    let nodes = vec![
+        leader(&[(2_000, members), (9_800, STARTED)]),
+        follower("n2", &[(6_400, &unheard(400)), (10_000, &elected(2))]),
+        follower("n3", &[(5_000, STOPPING), (20_000, STARTED)]),
+        follower("n4", &[(3_000, &link("down", "n2"))]),
+    ];
+    check(
+        nodes,
+        &[Crash],
+        "n1 crashed, and n3 was down; no leader for 4.0 s",
+    );
+}
+
+#[test]
 fn node_that_was_down_has_no_part_in_a_hand_over() {
     let fall = role("leader", "follower", 2, "higher_term");
     let takeover = role("follower", "candidate", 2, "transfer");

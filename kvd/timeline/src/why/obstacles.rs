@@ -3,13 +3,14 @@
 use super::cause::{Cause, Finding};
 use crate::course::absence::LINK_TIMEOUT_US;
 use crate::course::outage::{Gap, MOMENT_US};
+use crate::course::tenure::Tenure;
 use crate::course::{Facts, Trouble};
 use crate::record::Event;
 use crate::words::{clause, list};
 
-/// Records about a node that are searched for the state of a link. This bounds the work for each
-/// outage.
-const REPORTS_MAX: usize = 256;
+/// How many reports are searched for the state of a link, and how many reigns for the members. This
+/// bounds the work for each outage.
+const SEARCHED_MAX: usize = 256;
 
 impl Facts<'_> {
     /// The absences and lost links of the other nodes in an outage, if no majority was left.
@@ -28,17 +29,44 @@ impl Facts<'_> {
         let is_cut_off = |lane| Some(lane) == old.lane && finding.causes.contains(&Cause::Cut);
         let is_running =
             |lane: &usize| self.trouble_at(*lane, at_us).is_none() && !is_cut_off(*lane);
-        let running: Vec<usize> = self.index.lanes().filter(is_running).collect();
+        let (voters, count) = self.voters(old);
+        let running: Vec<usize> = voters.iter().copied().filter(is_running).collect();
         let reaches_majority = |lane: &usize| {
             let is_reached = |peer: &&usize| !self.is_link_lost(*lane, **peer, at_us);
-            2 * running.iter().filter(is_reached).count() > self.nodes_with(old)
+            2 * running.iter().filter(is_reached).count() > count
         };
         if running.iter().any(reaches_majority) {
             return Vec::new();
         }
         // The sentence for an outage that goes on begins with the nodes that are away.
-        let absent = outage.is_over.then(|| self.absent(old.lane, at_us));
+        let absent = outage
+            .is_over
+            .then(|| self.absent(&voters, old.lane, at_us));
         [absent.unwrap_or_default(), self.lost_links(&running, at_us)].concat()
+    }
+
+    /// The lanes of the voters at the end of a reign, and the number of all voters. Every node
+    /// counts if no leader recorded the members.
+    fn voters(&self, old: &Tenure<'_>) -> (Vec<usize>, usize) {
+        let index = &self.index;
+        let earlier = &self.tenures[..self.tenures.partition_point(|it| it.term <= old.term)];
+        // A leader without records may have changed the members.
+        let recorded = earlier
+            .iter()
+            .rev()
+            .take(SEARCHED_MAX)
+            .take_while(|it| it.last.is_some());
+        let mut deeds = recorded.flat_map(|tenure| tenure.deeds.iter().rev());
+        let known = deeds.find_map(|place| {
+            let Event::Members { voters, .. } = index.event(*place) else {
+                return None;
+            };
+            let lanes = index
+                .lanes()
+                .filter(|lane| voters.iter().any(|it| it == index.name(*lane)));
+            Some((lanes.collect(), voters.len()))
+        });
+        known.unwrap_or_else(|| (index.lanes().collect(), self.nodes_with(old)))
     }
 
     fn trouble_at(&self, lane: usize, at_us: i64) -> Option<Trouble> {
@@ -47,9 +75,9 @@ impl Facts<'_> {
     }
 
     /// A clause for each way in which nodes besides the old leader were away.
-    fn absent(&self, leader: Option<usize>, at_us: i64) -> Vec<String> {
+    fn absent(&self, voters: &[usize], leader: Option<usize>, at_us: i64) -> Vec<String> {
         let those = |troubles: &[Trouble]| -> Vec<&str> {
-            let others = self.index.lanes().filter(|lane| Some(*lane) != leader);
+            let others = voters.iter().copied().filter(|lane| Some(*lane) != leader);
             let found = others.filter(|lane| {
                 let trouble = self.trouble_at(*lane, at_us);
                 trouble.is_some_and(|it| troubles.contains(&it))
@@ -94,7 +122,7 @@ impl Facts<'_> {
         let index = &self.index;
         let about = index.about(index.name(peer));
         let earlier = &about[..about.partition_point(|place| index.at(*place) <= at_us)];
-        let last = earlier.iter().rev().take(REPORTS_MAX).find(|place| {
+        let last = earlier.iter().rev().take(SEARCHED_MAX).find(|place| {
             let event = index.event(**place);
             let is_of_link = matches!(event, Event::LinkUp { .. } | Event::LinkDown { .. });
             is_of_link && index.lane(**place) == lane
