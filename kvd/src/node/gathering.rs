@@ -54,6 +54,10 @@ impl Shell {
     }
 
     pub(super) fn send_records(&self, to: u64, ask: RecordsAsk) {
+        if self.recorder.is_off() {
+            // An empty answer would say that nothing has happened.
+            return;
+        }
         let (lines, more) = self.recent.own_lines(ask.after);
         let answer = RecentRecords {
             asked_us: ask.clock_us,

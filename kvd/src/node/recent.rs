@@ -39,6 +39,8 @@ pub(super) struct Gathered {
     pub(super) records: Vec<Record>,
     /// How far its clock is ahead of ours.
     pub(super) ahead_us: i64,
+    /// Until when the records of a peer were fetched, by our clock. `None` for this node.
+    pub(super) fetched_us: Option<u64>,
 }
 
 impl Recent {
@@ -101,7 +103,7 @@ impl Recent {
         let kept = self.lock();
         Gathered {
             records: kept.own.after(RecordPlace::default()).cloned().collect(),
-            ahead_us: 0,
+            ..Gathered::default()
         }
     }
 
@@ -112,6 +114,7 @@ impl Recent {
         Some(Gathered {
             records: peer.digest.after(RecordPlace::default()).cloned().collect(),
             ahead_us: peer.ahead_us,
+            fetched_us: Some(peer.fetched_us),
         })
     }
 }

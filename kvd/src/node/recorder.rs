@@ -4,14 +4,14 @@
 //! their numbers are missing in the files, so readers can tell.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use kvd_client::events::{DIR, EventsPage, file_name, files, read};
+use kvd_client::events::{DIR, file_name, files, read};
 use kvd_timeline::{Event, Record};
 
 use super::recent::Recent;
@@ -23,9 +23,9 @@ const FILES: u64 = 8;
 /// Records that may wait for the disk.
 const WAITING_MAX: usize = 4096;
 
-/// Bytes of the last file that are read at a time. The last ones tell the number of the last record
-/// and the latest events.
-const PAGE_BYTES: usize = 1 << 20;
+/// Bytes of the newest records that a start reads for the live page. A busy node writes about half
+/// of this in the time that the page shows.
+const RECALLED_BYTES: u64 = 4 << 20;
 
 /// Appended entries that share a record.
 #[derive(Clone, Copy, Debug)]
@@ -80,12 +80,10 @@ impl Recorder {
             return Ok(recorder);
         }
         // What is recorded is no reason to keep a node from starting.
-        let earlier = last_page(&dir).unwrap_or_default();
-        recorder.next = earlier.last + 1;
-        for line in earlier.lines.split(|byte| *byte == b'\n') {
-            if let Ok(record) = serde_json::from_slice(line) {
-                recorder.recent.note(&record);
-            }
+        recorder.next = last_number(&dir).unwrap_or_default() + 1;
+        let earlier = newest_bytes(&dir, RECALLED_BYTES).unwrap_or_default();
+        for record in leading_up_to(boot, &earlier) {
+            recorder.recent.note(&record);
         }
         let (lines, waiting) = sync_channel(WAITING_MAX);
         let writer = Writer {
@@ -100,10 +98,14 @@ impl Recorder {
         Ok(recorder)
     }
 
+    pub(super) fn is_off(&self) -> bool {
+        self.lines.is_none()
+    }
+
     /// Records an event. Those that happen all the time wait for the next [`Recorder::flush`], and
     /// are merged.
     pub(super) fn record(&mut self, event: Event) {
-        if self.lines.is_none() {
+        if self.is_off() {
             return;
         }
         let at_us = now_us();
@@ -178,19 +180,40 @@ pub(super) fn now_us() -> u64 {
     })
 }
 
-/// The end of the records in a folder.
-fn last_page(dir: &Path) -> io::Result<EventsPage> {
-    let Some(first) = files(dir)?.last().copied() else {
-        return Ok(EventsPage::default());
-    };
-    let mut last = first.saturating_sub(1);
-    loop {
-        let page = read(dir, last, 0, PAGE_BYTES)?;
-        last = page.last;
-        if !page.more {
-            return Ok(page);
-        }
+/// The number of the last record in a folder.
+fn last_number(dir: &Path) -> io::Result<u64> {
+    let before_last_file = files(dir)?.last().map_or(0, |it| it.saturating_sub(1));
+    Ok(read(dir, before_last_file, u64::MAX, usize::MAX)?.last)
+}
+
+/// The last bytes of the files in a folder. Each start begins a file, so the last one is not enough.
+fn newest_bytes(dir: &Path, mut left: u64) -> io::Result<Vec<u8>> {
+    let mut ends = Vec::new();
+    for first in files(dir)?.into_iter().rev() {
+        let mut file = File::open(dir.join(file_name(first)))?;
+        let length = file.metadata()?.len();
+        let taken = length.min(left);
+        file.seek(SeekFrom::Start(length - taken))?;
+        let mut end = Vec::new();
+        file.take(taken).read_to_end(&mut end)?;
+        ends.push(end);
+        left -= taken;
     }
+    ends.reverse();
+    // A crash may have left the last line of a file unfinished.
+    Ok(ends.join(&b'\n'))
+}
+
+/// The records in some lines that precede a start. A recovery counts the starts anew, and records
+/// with a higher count would hide all that follow.
+fn leading_up_to(mut boot: u64, lines: &[u8]) -> Vec<Record> {
+    let newest_first = lines.rsplit(|byte| *byte == b'\n');
+    let mut records: Vec<Record> = newest_first
+        .filter_map(|line| serde_json::from_slice::<Record>(line).ok())
+        .take_while(|it| it.boot <= std::mem::replace(&mut boot, it.boot))
+        .collect();
+    records.reverse();
+    records
 }
 
 /// The thread's end.

@@ -59,7 +59,8 @@ pub struct Outage {
     pub to_us: i64,
     /// Whether a leader was elected at `to_us`.
     pub is_over: bool,
-    pub(crate) accuracy: Accuracy,
+    /// How well `from_us` is known.
+    pub accuracy: Accuracy,
     /// The whole outage, once it is cut to the window.
     pub(crate) uncut: Option<Extent>,
 }

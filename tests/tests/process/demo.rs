@@ -1,6 +1,7 @@
 //! Tests `kvd demo`.
 
 mod dev;
+mod page;
 mod typed;
 mod words;
 

@@ -105,3 +105,100 @@ fn pages_that_ask_at_the_same_time_share_an_answer() {
     let first = made();
     eventually("a new answer", || made() != first);
 }
+
+/// The marks of one kind in the lane of a node.
+fn marks<'a>(data: &'a Value, node: &str, trouble: &str) -> Vec<&'a Value> {
+    let all = list(&data["marks"]).iter();
+    all.filter(|it| it["node"] == node && it["trouble"] == trouble)
+        .collect()
+}
+
+fn has_text(value: &Value, words: &str) -> bool {
+    value.as_str().is_some_and(|text| text.contains(words))
+}
+
+#[test]
+fn past_outlasts_several_restarts_of_all_nodes() {
+    let mut cluster = Cluster::start();
+    cluster.kvctl_line("set color red --timeout 60s").ok();
+    let before = page_data(&cluster, 2, "the write", |it| it["writes"][0].is_object());
+    for node in [0, 1, 2, 0, 1, 2] {
+        cluster.nodes[node].stop();
+        cluster.nodes[node].start();
+        cluster.wait_converged();
+    }
+    let after = page_data(&cluster, 2, "two stops of each node", |data| {
+        let mut nodes = cluster.nodes.iter();
+        nodes.all(|it| marks(data, &it.name, "stop").len() == 2)
+    });
+    assert_eq!(after["writes"][0], before["writes"][0]);
+    assert_eq!(
+        after["reigns"][0]["from_us"],
+        before["reigns"][0]["from_us"]
+    );
+    assert!(marks(&after, "n1", "unrecorded").is_empty(), "{after}");
+}
+
+#[test]
+fn writes_of_a_leader_whose_recorder_is_turned_off_are_unknown() {
+    let mut cluster = Cluster::start();
+    cluster.wait_converged();
+    let has_records = |data: &Value| list(&data["events"]).iter().any(|it| it["node"] == "n2");
+    page_data(&cluster, 0, "records of n2", has_records);
+    cluster.nodes[1].stop();
+    cluster.nodes[1].configure(&[("recorder", "max_bytes", 0.into())]);
+    cluster.nodes[1].start();
+    cluster.wait_converged();
+    for asked in [0, 1] {
+        page_data(&cluster, asked, "unknown writes", |data| {
+            if data["health"]["leader"] != "n2" {
+                drop(cluster.kvctl_line("leader transfer n2"));
+            }
+            let mut unknown = data["unknown_writes"].as_array().into_iter().flatten();
+            unknown.any(|it| it["node"] == "n2" && it["to_us"] == data["now_us"])
+        });
+    }
+}
+
+#[test]
+fn node_that_reaches_nobody_claims_no_outage() {
+    let mut cluster = Cluster::start();
+    cluster.wait_converged();
+    let own = (cluster.leader() + 1) % 3;
+    for other in [1, 2] {
+        cluster.nodes[(own + other) % 3].pause();
+    }
+    let data = page_data(&cluster, own, "an unseen outage", |data| {
+        let last = list(&data["outages"]).last();
+        last.is_some_and(|it| it["kind"] == "unseen") && data["unknown_writes"][0].is_object()
+    });
+    let doubt = format!("{} reaches no other member", cluster.nodes[own].name);
+    assert!(has_text(&data["headline"], &doubt), "{data}");
+    assert!(has_text(&data["present"], &doubt), "{data}");
+    assert!(has_text(&data["why"]["slow"], "not known"), "{data}");
+}
+
+#[test]
+fn halted_node_names_no_leader_of_the_past() {
+    let mut cluster = Cluster::start();
+    cluster.wait_converged();
+    let own = (cluster.leader() + 1) % 3;
+    let others = [(own + 1) % 3, (own + 2) % 3];
+    for node in [own, others[0], others[1]] {
+        cluster.nodes[node].stop();
+    }
+    let dir = cluster.nodes[own].data_dir().display().to_string();
+    let words = ["recover", "apply", &dir, "--confirm", "test"];
+    cluster.kvd(&words).ok();
+    for node in others {
+        cluster.nodes[node].start();
+    }
+    cluster
+        .kvctl_at(others[0], &["set", "color", "red", "--timeout", "60s"])
+        .ok();
+    cluster.nodes[own].start();
+    let data = page_data(&cluster, own, "the halt", |data| {
+        data["nodes"][0]["halted"] == true && data["health"]["leader"].is_null()
+    });
+    assert!(has_text(&data["present"], "knows no leader"), "{data}");
+}

@@ -78,7 +78,7 @@ fn live_page_follows_a_failover_a_lost_majority_and_the_death_of_its_own_node() 
 
     cluster.nodes[other].kill();
     wait_for_state(&mut tab, "unavailable");
-    tab.wait_for_text("#chart", "no leader since");
+    tab.wait_for_text("#chart", "leader not known");
     tab.wait_for_text("#list-pager", "may be behind");
 
     cluster.nodes[old].start();
@@ -149,4 +149,39 @@ fn what_nodes_say_stays_text() {
     }
     assert_eq!(tab.value("document.images.length"), 0);
     assert_eq!(tab.value(OVERFLOWING), json!([]));
+}
+
+#[test]
+fn what_is_not_known_is_drawn_neither_as_an_outage_nor_as_no_writes() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    let mut tab = open(&cluster.nodes[0]);
+    wait_for_state(&mut tab, "healthy");
+    // One expression, so that no answer of the node comes in between.
+    let drawn = tab.value(
+        "(() => {
+            const now_us = chart.view.now_us;
+            const ago = (from, to) => ({ from_us: now_us - from * 1e6, to_us: now_us - to * 1e6 });
+            changeChart({ minutes: 1, view: {
+                ...chart.view,
+                writes: [],
+                unknown_writes: [{ node: 'n1', ...ago(60, 0) }],
+                outages: [{ kind: 'bounded', is_over: true, length: 'at most 20 s', ...ago(50, 30) }],
+                marks: [{ node: 'n1', trouble: 'silent', ...ago(13, 0) }],
+            } });
+            const text = $('chart').textContent;
+            const left = (it) => document.querySelector(it).getBBox().x;
+            return {
+                red: document.querySelectorAll('#chart :is(.solid, .shade).trouble').length,
+                zero: text.includes('no writes') || text.includes('0 now'),
+                told: text.includes('not known: no records of n1'),
+                early: left('#chart .mark.trouble ~ text.trouble')
+                    < left('#chart .mark.trouble'),
+            };
+        })()",
+    );
+    let expected = json!({ "red": 0, "zero": false, "told": true, "early": false });
+    assert_eq!(drawn, expected);
 }

@@ -3,6 +3,10 @@
 //! All open pages share one answer, so their number does not matter to the other members.
 
 mod events;
+mod links;
+mod missing;
+mod present;
+mod stretch;
 mod view;
 
 use std::sync::Arc;
@@ -57,8 +61,8 @@ async fn shared_answer(site: &Arc<Site>) -> Option<Bytes> {
 async fn look(site: &Site) -> Option<View> {
     let overview = site.asker.survey().await?;
     let gathered = |member: &MemberAddress| match member.id == overview.own {
-        true => Some(site.recent.of_this_node()),
-        false => site.recent.of_peer(member.id),
+        true => site.recent.of_this_node(),
+        false => site.recent.of_peer(member.id).unwrap_or_default(),
     };
     let members = overview.members.iter();
     Some(View {

@@ -14,6 +14,8 @@ pub(super) struct Peer {
     pub(super) digest: Digest,
     /// How far its clock is ahead of ours.
     pub(super) ahead_us: i64,
+    /// When it was last asked for records and sent all that it had, by our clock.
+    pub(super) fetched_us: u64,
 }
 
 impl Peer {
@@ -22,6 +24,9 @@ impl Peer {
         let trip_us = now_us.checked_sub(answer.asked_us);
         if let Some(trip_us) = trip_us.filter(|trip_us| *trip_us < CLOCK_TOLERANCE_US) {
             self.note_clock(answer.clock_us, now_us - trip_us / 2);
+        }
+        if !answer.more {
+            self.fetched_us = answer.asked_us.min(now_us);
         }
         for line in answer.lines.split(|byte| *byte == b'\n') {
             if let Ok(record) = serde_json::from_slice::<Record>(line) {

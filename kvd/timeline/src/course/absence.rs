@@ -106,6 +106,12 @@ impl Ending {
     fn until_start(&self, index: &Index<'_>, start: usize) -> Option<Absence> {
         let to_us = index.at(start);
         let reports = self.reports(index, to_us + LINK_TIMEOUT_US);
+        // If its own records begin here, the others may tell of earlier absences too.
+        let is_earlier_link = |it: &usize| {
+            self.last.is_none() && is_link_up(index, *it) && index.at(*it) + MOMENT_US < to_us
+        };
+        let linked = reports.iter().rposition(is_earlier_link);
+        let reports = &reports[linked.map_or(0, |at| at + 1)..];
         let reports = without_next_process(index, reports, to_us);
         let (from_us, accuracy) = self.last_sign(index, &reports, to_us)?;
         let stop = self.stop.or_else(|| farewell(index, &reports));

@@ -245,6 +245,8 @@ impl Facts<'_> {
         match at_least {
             _ if self.has_stopped(old) => Some((died.from_us, Accuracy::About)),
             Some((at_us, _)) if has_followers(at_us) => at_least,
+            // Without records of the leader, the bound would be its whole reign.
+            _ if old.last.is_none() => at_least,
             Some(_) | None => Some((lived_us, Accuracy::AtMost)),
         }
     }

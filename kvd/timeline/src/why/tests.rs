@@ -403,3 +403,21 @@ fn failover_of_older_nodes_is_no_load_either() {
     let text = "no leader for at least 20 ms after an election timeout at 00:00:09: n1 crashed; see why leader";
     assert_eq!(story.why_slow().unwrap().text, text);
 }
+
+#[test]
+fn records_that_begin_late_make_no_long_outage_and_no_long_stop() {
+    let (stops, linked) = (r#""peer_stopped","peer":"n1""#, r#""link_up","peer":"n1""#);
+    let seen = events(&[
+        (5_000, stops),
+        (5_100, r#""leader","term":2,"leader":"n2""#),
+        (5_100, r#""vote_granted","term":2,"to":"n2""#),
+        (7_000, linked),
+        (18_000, stops),
+    ]);
+    let n1 = records("n1", &[events(&[(20_000, STARTED)])]);
+    let n3 = records("n3", &[follows(), seen]);
+    let course = story(vec![n1, records("n2", &[]), n3], &[]).course();
+    assert_eq!(course.outages, []);
+    let marks = course.marks.iter().map(|it| (it.from_us, it.to_us));
+    assert_eq!(Vec::from_iter(marks), [(18_000_000, 20_000_000)]);
+}

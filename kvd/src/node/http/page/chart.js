@@ -60,7 +60,7 @@ function drawChart() {
   const cursor = svg("line", "cursor", { x1: pointerX, x2: pointerX, y1: bandTop, y2: bottom });
   $("chart").setAttribute("height", bottom + 28);
   fill($("chart"), [
-    ...view.outages.filter(axis.shows).map(column),
+    ...view.outages.filter((it) => it.kind === "measured" && axis.shows(it)).map(column),
     ...drawTicks(axis, bottom),
     ...drawBand(view, axis, bandTop),
     ...view.nodes.flatMap(({ name }, at) => drawLane(view, axis, name, lanesTop + at * LANE_STEP)),

@@ -42,9 +42,30 @@ function drawRun(axis, run, yOf, bottom, { tone, hasLine }) {
   return hasLine ? [area, svg("polyline", `curve ${tone}`, { points })] : [area];
 }
 
+// Joins the times of unknown writes that overlap. A node is named if it alone can have led.
+function unknownTimes(view) {
+  const joined = [];
+  for (const next of [...view.unknown_writes].sort((a, b) => a.from_us - b.from_us)) {
+    const last = joined.at(-1);
+    if (!last || next.from_us > last.to_us) joined.push({ ...next });
+    else Object.assign(last, { to_us: Math.max(last.to_us, next.to_us), node: null });
+  }
+  return joined;
+}
+
+function drawUnknown(axis, stretch, top) {
+  const texts = [`not known: no records of ${stretch.node ?? "the leader"}`, "not known", "?"];
+  return [
+    bar("mark unknown faint", axis, stretch, top, GRAPH_HEIGHT, texts[0]),
+    ...inscription("faint", extent(axis, stretch), top + GRAPH_HEIGHT / 2, texts),
+  ];
+}
+
 // `graph.curves` name the fields of a sum that are drawn, the highest first.
 function drawGraph(view, axis, top, graph) {
   const writes = view.writes.filter((sum) => sum.at_us > axis.fromUs);
+  const unknown = unknownTimes(view).filter(axis.shows);
+  const isIdle = !writes.length && !unknown.length;
   const most = roundUp(Math.max(graph.least, ...writes.map((sum) => sum[graph.curves[0].field])));
   const bottom = top + GRAPH_HEIGHT;
   const level = (y, text) => [
@@ -60,8 +81,9 @@ function drawGraph(view, axis, top, graph) {
     label("strong", axis.left, top - 12, graph.title),
     ...level(top, graph.unit(most)),
     ...level(bottom, "0"),
+    ...unknown.flatMap((stretch) => drawUnknown(axis, stretch, top)),
     ...graph.curves.flatMap(drawCurve),
-    label("faint middle", (axis.left + axis.right) / 2, top + GRAPH_HEIGHT / 2, writes.length ? "" : "no writes"),
+    label("faint middle", (axis.left + axis.right) / 2, top + GRAPH_HEIGHT / 2, isIdle ? "no writes" : ""),
     label("faint end", axis.right, top - 12, graph.reading),
   ];
 }
@@ -75,9 +97,11 @@ function sumAt(view, pointerUs) {
 function graphsOf(view, pointerUs) {
   const sum = sumAt(view, pointerUs);
   const when = pointerUs === null ? "now" : `at ${clock(pointerUs)}`;
+  const atUs = pointerUs ?? view.now_us - DELAY_US;
+  const isUnknown = !sum && view.unknown_writes.some((it) => it.from_us <= atUs && atUs <= it.to_us);
   return [{
     title: "Writes per second",
-    reading: `${count(sum?.count ?? 0)} ${when}`,
+    reading: `${isUnknown ? "not known" : count(sum?.count ?? 0)} ${when}`,
     least: 5,
     unit: (most) => (most < 10000 ? count(most) : `${most / 1000}k`),
     curves: [{ field: "count", hasLine: true }],

@@ -7,14 +7,25 @@ const LANE_STEP = 25;
 // An outage of half a second must be seen among fifteen minutes.
 const BAR_WIDTH_MIN = 3;
 
+// `short` stands in a bar that is too narrow for the word.
 const TROUBLES = {
-  crash: { tone: "trouble", word: "crashed" },
-  silent: { tone: "trouble", word: "no answer" },
-  cut: { tone: "trouble", word: "cut off" },
-  stop: { tone: "faint", word: "stopped" },
-  removed: { tone: "faint", word: "removed" },
-  pause: { tone: "warning", word: "paused" },
-  slow_disk: { tone: "warning", word: "slow disk" },
+  crash: { tone: "trouble", word: "crashed", short: "down" },
+  silent: { tone: "trouble", word: "no answer", short: "silent" },
+  cut: { tone: "trouble", word: "cut off", short: "cut" },
+  stop: { tone: "faint", word: "stopped", short: "off" },
+  removed: { tone: "faint", word: "removed", short: "gone" },
+  pause: { tone: "warning", word: "paused", short: "pause" },
+  slow_disk: { tone: "warning", word: "slow disk", short: "slow" },
+  no_link: { tone: "warning", word: "no link", short: "no link" },
+  unrecorded: { tone: "faint unknown", word: "no records", short: "?" },
+};
+
+// Only a measured outage is red. A bounded one lies somewhere in its bar. An unseen one may be none
+// at all: the node does not reach the majority.
+const OUTAGES = {
+  measured: { classes: "outage solid", tone: "trouble", word: "no leader" },
+  bounded: { classes: "mark unknown", tone: "warning", word: "perhaps no leader" },
+  unseen: { classes: "mark unknown", tone: "faint", word: "leader not known" },
 };
 
 // Where a stretch of time lies on the axis.
@@ -77,39 +88,46 @@ function drawBand(view, axis, y) {
   const outages = view.outages.filter(axis.shows);
   const reigns = withoutOverlap(view.reigns, view.outages).filter(axis.shows);
   const caption = (outage) => {
+    const { tone, word } = OUTAGES[outage.kind];
     const [when, lasted] = [clock(outage.from_us), `no leader for ${lengthOf(axis, outage)}`];
-    const dated = outage.is_over ? `${when} ${lasted}` : `no leader since ${when}`;
-    const text = axis.isDated(outage) ? dated : lasted;
+    const dated = outage.is_over ? `${when} ${lasted}` : `${word} since ${when}`;
+    const undated = outage.kind === "unseen" ? word : lasted;
+    const text = axis.isDated(outage) ? dated : undated;
     const { x, width } = extent(axis, outage);
-    return { classes: "trouble strong", x: x + (width - textWidth(text)) / 2, text };
+    return { classes: `${tone} strong`, x: x + (width - textWidth(text)) / 2, text };
+  };
+  const drawOutage = (outage) => {
+    const { classes, tone, word } = OUTAGES[outage.kind];
+    return bar(`${classes} ${tone}`, axis, outage, y - 4, BAND_HEIGHT + 8, word);
   };
   const longestFirst = [...outages].sort((a, b) => (b.to_us - b.from_us) - (a.to_us - a.from_us));
   return [
     label("faint end", axis.left - 8, y + BAND_HEIGHT / 2, "leader"),
     svg("rect", "track", { x: axis.left, y, width: axis.right - axis.left, height: BAND_HEIGHT }),
     ...reigns.flatMap((reign) => drawReign(view, axis, reign, y)),
-    ...outages.map((it) => bar("outage solid trouble", axis, it, y - 4, BAND_HEIGHT + 8, "no leader")),
+    ...outages.map(drawOutage),
     ...spread(axis, y - 14, longestFirst.map(caption)),
   ];
 }
 
 // One slow sync does not make a slow disk.
 function troubleOf(mark) {
+  if (mark.peer) return { ...TROUBLES.no_link, word: `no link to ${mark.peer}` };
   const isHiccup = mark.trouble === "slow_disk" && mark.to_us - mark.from_us < SECOND_US;
-  return isHiccup ? { tone: "faint", word: "slow sync" } : TROUBLES[mark.trouble];
+  return isHiccup ? { tone: "faint", word: "slow sync", short: "slow" } : TROUBLES[mark.trouble];
 }
 
-// The word of a trouble stands in its bar, or beside a bar that is too short.
+// The word of a trouble stands in its bar, or behind a bar that is too short. Before the bar it
+// would date the trouble too early.
 function markCaption(axis, mark) {
-  const { tone, word } = troubleOf(mark);
+  const { tone, word, short } = troubleOf(mark);
   const { x, width } = extent(axis, mark);
   const isSince = mark.to_us >= axis.toUs && axis.isDated(mark);
   const long = isSince ? `${word} since ${clock(mark.from_us)}` : `${word}, ${lengthOf(axis, mark)}`;
-  const inside = [long, word].find((text) => textWidth(text) + 10 <= width);
-  if (inside) return { classes: `${tone} strong`, x: x + 4, text: inside };
+  const inside = [long, word, short].find((text) => textWidth(text) + 10 <= width);
+  if (inside) return [{ classes: `${tone} strong`, x: x + 4, text: inside }];
   const hasRoomAfter = x + width + textWidth(word) + 4 <= axis.right;
-  const beside = hasRoomAfter ? x + width + 4 : x - textWidth(word) - 4;
-  return { classes: `${tone} strong halo`, x: beside, text: word };
+  return hasRoomAfter ? [{ classes: `${tone} strong halo`, x: x + width + 4, text: word }] : [];
 }
 
 function drawLane(view, axis, name, y) {
@@ -127,6 +145,6 @@ function drawLane(view, axis, name, y) {
     svg("rect", "track", { x: axis.left, y, width: axis.right - axis.left, height: LANE_HEIGHT }),
     ...marks.map(drawMark),
     ...view.reigns.filter(own).map(drawLead),
-    ...spread(axis, middle, marks.reverse().map((mark) => markCaption(axis, mark))),
+    ...spread(axis, middle, marks.reverse().flatMap((mark) => markCaption(axis, mark))),
   ];
 }
