@@ -8,6 +8,7 @@ use super::{Facts, Mark, Trouble};
 use crate::clocks::CLOCK_TOLERANCE_US;
 use crate::record::{Event, Role};
 use crate::why::Cause;
+use crate::window::Presence;
 
 /// Slow syncs with less time between them share a mark.
 const SLOW_SYNCS_APART_US: i64 = 1_000_000;
@@ -188,6 +189,7 @@ impl Facts<'_> {
             let from_us = lost_us - LINK_TIMEOUT_US;
             let ran = |lane: usize| {
                 self.absences.during(lane, from_us, lost_us).is_none()
+                    && !self.may_have_ended(lane, lost_us)
                     && self
                         .membership
                         .is_member(lane, lost_us + CLOCK_TOLERANCE_US)
@@ -197,6 +199,13 @@ impl Facts<'_> {
             (is_broken && ran(lane) && ran(index.lane_of(peer)?)).then_some((from_us, to_us))
         });
         broken.collect()
+    }
+
+    /// Whether the records of a node that was not asked end before this time.
+    fn may_have_ended(&self, lane: usize, at_us: i64) -> bool {
+        let index = &self.index;
+        let last_us = index.own(lane).last().map(|place| index.at(*place));
+        index.story.presence(lane) == Presence::NotAsked && last_us < Some(at_us)
     }
 }
 

@@ -226,3 +226,11 @@ fn reign_ends_with_a_crash_that_only_the_leader_recorded() {
     ]);
     assert_eq!(since(0, vec![n1]).course().reigns[0].to_us, 5_000_000);
 }
+
+#[test]
+fn survivor_is_not_cut_off_from_nodes_whose_records_end() {
+    let n2 = follower("n2", &[(11_000, &down("n1"))]);
+    let window = Window::since(0, 30_000_000).with("n1", Presence::NotAsked);
+    let story = Story::merge(vec![leader(&[]), n2]).within(&window);
+    assert_eq!(marks(&story), []);
+}
