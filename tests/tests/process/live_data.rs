@@ -129,7 +129,9 @@ fn past_outlasts_several_restarts_of_all_nodes() {
     }
     let after = page_data(&cluster, 2, "two stops of each node", |data| {
         let mut nodes = cluster.nodes.iter();
-        nodes.all(|it| marks(data, &it.name, "stop").len() == 2)
+        // The others tell of the stops of a node before its own records are fetched.
+        let is_fetched = |name: &str| list(&data["events"]).iter().any(|it| it["node"] == name);
+        nodes.all(|it| is_fetched(&it.name) && marks(data, &it.name, "stop").len() == 2)
     });
     assert_eq!(after["writes"][0], before["writes"][0]);
     assert_eq!(
