@@ -121,6 +121,8 @@ impl Timeline {
             PeerMessage::UseReserve => "use the reserve".to_owned(),
             PeerMessage::RecordsAsk(_) => "asks for records".to_owned(),
             PeerMessage::Records(_) => "records".to_owned(),
+            PeerMessage::Probe { .. } => "probe".to_owned(),
+            PeerMessage::Echo { .. } => "echo".to_owned(),
             other => format!("{other:?}"),
         };
         let text = match arrives {
