@@ -11,8 +11,13 @@ pub(crate) struct Outside {
     pub(crate) to_us: i64,
 }
 
-/// The times outside of the cluster for each lane, in their order.
-pub(crate) struct Membership(Vec<Vec<Outside>>);
+/// Who was a member at which time.
+pub(crate) struct Membership {
+    /// The times outside of the cluster for each lane, in their order.
+    outside: Vec<Vec<Outside>>,
+    /// The voters of each configuration, and since when.
+    voters: Vec<(i64, Vec<String>)>,
+}
 
 /// A configuration, and when the first node recorded it.
 struct Configuration<'a> {
@@ -26,11 +31,25 @@ impl Membership {
     pub(crate) fn of(index: &Index<'_>) -> Membership {
         let all = configurations(index);
         let lanes = index.lanes().map(|lane| outside(index, &all, lane));
-        Membership(lanes.collect())
+        Membership {
+            outside: lanes.collect(),
+            voters: all
+                .iter()
+                .map(|it| (it.at_us, it.voters.to_vec()))
+                .collect(),
+        }
+    }
+
+    /// `None` if no node recorded the members before this time.
+    pub(crate) fn voters_at(&self, at_us: i64) -> Option<&[String]> {
+        let known = self
+            .voters
+            .partition_point(|(since_us, _)| *since_us <= at_us);
+        self.voters[..known].last().map(|(_, voters)| &voters[..])
     }
 
     pub(crate) fn outside(&self, lane: usize) -> &[Outside] {
-        &self.0[lane]
+        &self.outside[lane]
     }
 
     pub(crate) fn is_member(&self, lane: usize, at_us: i64) -> bool {

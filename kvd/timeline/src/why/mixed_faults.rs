@@ -164,6 +164,28 @@ fn removed_node_has_no_part_in_an_outage() {
     );
 }
 
+/// Only the followers can tell that n4 does not vote.
+#[test]
+fn learner_has_no_part_in_an_outage() {
+    let members = r#""members","index":5,"voters":["n1","n2","n3"],"learners":["n4"]"#;
+    let n2 = [
+        (2_000, members),
+        (9_990, &unheard(400)),
+        (10_000, &elected(2)),
+    ];
+    let nodes = vec![
+        missing("n1"),
+        follower("n2", &n2),
+        follower("n3", &[(2_000, members)]),
+        missing("n4"),
+    ];
+    check(
+        nodes,
+        &[Crash, Pause, Cut],
+        "n1 fell silent (it crashed, hangs or is cut off); no leader for 410 ms",
+    );
+}
+
 #[test]
 fn node_that_was_down_has_no_part_in_a_hand_over() {
     let fall = role("leader", "follower", 2, "higher_term");

@@ -8,8 +8,7 @@ use crate::course::{Facts, Trouble};
 use crate::record::Event;
 use crate::words::{clause, list};
 
-/// How many reports are searched for the state of a link, and how many reigns for the members. This
-/// bounds the work for each outage.
+/// How many reports are searched for the state of a link. This bounds the work for each outage.
 const SEARCHED_MAX: usize = 256;
 
 impl Facts<'_> {
@@ -29,7 +28,7 @@ impl Facts<'_> {
         let is_cut_off = |lane| Some(lane) == old.lane && finding.causes.contains(&Cause::Cut);
         let is_running =
             |lane: &usize| self.trouble_at(*lane, at_us).is_none() && !is_cut_off(*lane);
-        let (voters, count) = self.voters(old);
+        let (voters, count) = self.voters(old, at_us);
         let running: Vec<usize> = voters.iter().copied().filter(is_running).collect();
         let reaches_majority = |lane: &usize| {
             let is_reached = |peer: &&usize| !self.is_link_lost(*lane, **peer, at_us);
@@ -45,28 +44,15 @@ impl Facts<'_> {
         [absent.unwrap_or_default(), self.lost_links(&running, at_us)].concat()
     }
 
-    /// The lanes of the voters at the end of a reign, and the number of all voters. Every node
-    /// counts if no leader recorded the members.
-    fn voters(&self, old: &Tenure<'_>) -> (Vec<usize>, usize) {
+    /// The lanes of the voters at a time after a reign, and the number of all voters. Every node
+    /// counts if none recorded the members.
+    fn voters(&self, old: &Tenure<'_>, at_us: i64) -> (Vec<usize>, usize) {
         let index = &self.index;
-        let earlier = &self.tenures[..self.tenures.partition_point(|it| it.term <= old.term)];
-        // A leader without records may have changed the members.
-        let recorded = earlier
-            .iter()
-            .rev()
-            .take(SEARCHED_MAX)
-            .take_while(|it| it.last.is_some());
-        let mut deeds = recorded.flat_map(|tenure| tenure.deeds.iter().rev());
-        let known = deeds.find_map(|place| {
-            let Event::Members { voters, .. } = index.event(*place) else {
-                return None;
-            };
-            let lanes = index
-                .lanes()
-                .filter(|lane| voters.iter().any(|it| it == index.name(*lane)));
-            Some((lanes.collect(), voters.len()))
-        });
-        known.unwrap_or_else(|| (index.lanes().collect(), self.nodes_with(old)))
+        let Some(voters) = self.membership.voters_at(at_us) else {
+            return (index.lanes().collect(), self.nodes_with(old));
+        };
+        let votes = |lane: &usize| voters.iter().any(|it| it == index.name(*lane));
+        (index.lanes().filter(votes).collect(), voters.len())
     }
 
     fn trouble_at(&self, lane: usize, at_us: i64) -> Option<Trouble> {
