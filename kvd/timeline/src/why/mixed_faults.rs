@@ -164,6 +164,41 @@ fn removed_node_has_no_part_in_an_outage() {
     );
 }
 
+/// The clock of n1 is minutes behind, and no record shows that. The followers wake, hear old
+/// messages of n1, and then miss it.
+#[test]
+fn followers_that_just_woke_were_not_cut_off_whatever_the_clocks_say() {
+    let isolated = r#""majority_unheard","peers":["n2","n3"],"ms":150"#;
+    let fall = role("leader", "follower", 1, "quorum_lost");
+    let woke = (25_000, r#""paused","ms":400"#);
+    let nodes = vec![
+        leader(&[(5_000, isolated), (5_200, &fall)]),
+        follower(
+            "n2",
+            &[woke, (25_300, &unheard(300)), (25_310, &elected(2))],
+        ),
+        follower("n3", &[woke, (25_305, &unheard(305))]),
+    ];
+    let story = Story::merge(nodes);
+    let change = story.changes().pop().unwrap();
+    assert!(change.causes.contains(&MajorityDown), "{change:?}");
+}
+
+/// n3 votes for n2 although it has not missed n1, which may have handed over.
+#[test]
+fn election_that_only_a_voter_recorded_has_no_known_cause() {
+    let n3 = [
+        (9_995, r#""vote_granted","term":2,"to":"n2""#),
+        (10_000, r#""leader","term":2,"leader":"n2""#),
+    ];
+    for n1 in [missing("n1"), leader(&[(20_000, STARTED)])] {
+        let mut story = Story::merge(vec![n1, missing("n2"), follower("n3", &n3)]);
+        story = story.within(&Window::since(0, 30_000_000).with("n1", Presence::Silent));
+        let change = story.changes().pop().unwrap();
+        assert_eq!(change.causes, [], "{change:?}");
+    }
+}
+
 /// Only the followers can tell that n4 does not vote.
 #[test]
 fn learner_has_no_part_in_an_outage() {

@@ -36,6 +36,15 @@ impl Facts<'_> {
                 .text
                 .extend(stop.map(|_| format!(", and {} was told to stop", old.name)));
             finding
+        } else if let Some(new) = self
+            .unexplained_candidate(old, gap)
+            .filter(|_| stop.is_none())
+        {
+            let old = old.name;
+            Finding::new(
+                &[],
+                format!("{old} led before; no record says why {new} stood for election"),
+            )
         } else if let Some(death) = self.death(old) {
             self.absent_leader(old, gap, death)
         } else {
@@ -47,6 +56,19 @@ impl Facts<'_> {
         };
         let first_loss = gap.losses.iter().copied().min_by_key(|it| index.at(*it));
         finding.shown_by(stop).shown_by(first_loss).shown_by(fall)
+    }
+
+    /// The new leader, if only its voters recorded the election and none missed the old leader.
+    /// That one may have handed over, and died later.
+    fn unexplained_candidate<'a>(&self, old: &Tenure<'_>, gap: &Gap<'a>) -> Option<&'a str> {
+        let (index, new) = (&self.index, gap.new?);
+        let is_own_role = |place: usize| {
+            Some(index.lane(place)) == new.lane && matches!(index.event(place), Event::Role { .. })
+        };
+        let is_told = matches!(old.end, End::Fall(..))
+            || !gap.losses.is_empty()
+            || index.of_term(new.term).any(is_own_role);
+        (!is_told).then_some(new.name)
     }
 
     /// The stop of the whole cluster, if all followers stopped with their leader.
@@ -168,12 +190,17 @@ impl Facts<'_> {
             from_us - CLOCK_TOLERANCE_US,
             to_us + CLOCK_TOLERANCE_US,
         );
+        // By its own clock: a node that has just woken hears old messages, and then misses the leader.
+        let before_loss = loss.and_then(|place| {
+            let from_us = index.began(place) - MOMENT_US;
+            self.absences.during(lane, from_us, index.at(place))
+        });
         // It measured the silence, so it is of a release that would have recorded a pause.
         let has_measured = loss.is_some_and(|place| index.lasted(place) > 0);
         let has_won = gap
             .new
             .is_some_and(|new| new.lane == Some(lane) && new.from_us <= to_us + CLOCK_TOLERANCE_US);
-        match near.is_none() && (has_measured || has_won) {
+        match near.or(before_loss).is_none() && (has_measured || has_won) {
             true => Doing::Ran,
             false => Doing::Unknown,
         }

@@ -2,9 +2,8 @@
 
 use kvd_sim::sim::judge::{Question, Score, Scores, judge};
 
-/// Never a cause that was not at work, and nearly always the outage that there was.
-fn check(score: &Score) {
-    assert!(score.wrong.is_empty(), "{}", score.wrong.join("\n"));
+/// Nearly always the outage that there was.
+fn check_outages(score: &Score) {
     let stated = score.right_outages + score.wrong_outages.len() as u64;
     assert!(stated * 10 >= score.changes() * 8, "outages are not stated");
     let off = score.wrong_outages.join("\n");
@@ -14,11 +13,11 @@ fn check(score: &Score) {
 #[test]
 fn why_leader_names_no_cause_that_was_not_at_work() {
     let (seeds, changes_least) = match test_tier::long() {
-        true => (300, 2_000),
-        false => (14, 100),
+        true => (1_000..1_300, 2_000),
+        false => (0..14, 100),
     };
     let mut scores = Scores::default();
-    for seed in 0..seeds {
+    for seed in seeds {
         judge(seed, &mut scores).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
     let [single, mixed] = [false, true].map(|it| &scores.0[&(it, Question::Afterwards)]);
@@ -26,7 +25,9 @@ fn why_leader_names_no_cause_that_was_not_at_work() {
         "{scores}\nnamed rightly after one fault: {:?}",
         single.right
     );
-    scores.0.values().for_each(check);
+    let wrong: Vec<String> = scores.0.values().flat_map(|it| it.wrong.clone()).collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    scores.0.values().for_each(check_outages);
     assert!(single.changes() + mixed.changes() >= changes_least);
     assert!(
         single.right() * 10 >= single.changes() * 9,
