@@ -16,6 +16,11 @@ impl Facts<'_> {
     pub(super) fn fell_silent(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
         let name = old.name;
         let Some(lost) = self.absent_followers(old, gap) else {
+            let mut losses = gap.losses.iter();
+            if !gap.losses.is_empty() && losses.all(|loss| self.follows_start(*loss)) {
+                let text = format!("{name} led before the other nodes restarted, and is silent");
+                return Finding::new(&[], text);
+            }
             return Finding::new(&SILENCE, format!("{name} fell silent ({SILENCE_IN_WORDS})"));
         };
         Finding {
@@ -23,6 +28,24 @@ impl Facts<'_> {
             text: format!("{}, or fell silent before ({SILENCE_IN_WORDS})", lost.text),
             ..lost
         }
+    }
+
+    /// Whether a node had known no leader since its start when it made this record.
+    fn follows_start(&self, place: usize) -> bool {
+        let index = &self.index;
+        let own = index.own(index.lane(place));
+        let earlier = own[..own.partition_point(|it| *it < place)].iter().rev();
+        let mut telling = earlier.map(|it| index.event(*it)).filter(|event| {
+            matches!(
+                event,
+                Event::Started { .. }
+                    | Event::Leader {
+                        leader: Some(_),
+                        ..
+                    }
+            )
+        });
+        matches!(telling.next(), Some(Event::Started { .. }))
     }
 
     /// The followers that were away before one gave up the leader, if it had no majority without

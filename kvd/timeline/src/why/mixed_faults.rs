@@ -199,6 +199,36 @@ fn election_that_only_a_voter_recorded_has_no_known_cause() {
     }
 }
 
+/// n1 may have led until its followers stopped, and stopped with them.
+#[test]
+fn followers_that_restarted_did_not_hear_their_leader_fall_silent() {
+    let timeout = role("follower", "pre_candidate", 1, "election_timeout");
+    let restart = [(5_000, STOPPING), (9_000, STARTED)];
+    let n2 = [(9_400, &timeout[..]), (9_410, &elected(2))];
+    let nodes = vec![
+        missing("n1"),
+        follower("n2", &[restart, n2].concat()),
+        follower("n3", &restart),
+    ];
+    let window = Window::since(0, 30_000_000).with("n1", Presence::Silent);
+    let change = Story::merge(nodes).within(&window).changes().pop().unwrap();
+    assert_eq!(change.causes, [], "{change:?}");
+}
+
+/// The record of the leader seems later than it was.
+#[test]
+fn pause_after_the_election_is_not_its_cause() {
+    let isolated = r#""majority_unheard","peers":["n2","n3"],"ms":150"#;
+    let woke = (12_000, r#""paused","ms":1950"#);
+    let nodes = vec![
+        leader(&[(10_150, isolated)]),
+        follower("n2", &[(9_990, &unheard(400)), (10_000, &elected(2)), woke]),
+        follower("n3", &[(9_995, &unheard(400)), woke]),
+    ];
+    let change = Story::merge(nodes).changes().pop().unwrap();
+    assert!(change.causes.contains(&Cut), "{change:?}");
+}
+
 /// Only the followers can tell that n4 does not vote.
 #[test]
 fn learner_has_no_part_in_an_outage() {

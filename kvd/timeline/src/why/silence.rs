@@ -182,7 +182,11 @@ impl Facts<'_> {
             .copied()
             .find(|it| index.lane(*it) == lane);
         if let Some(absence) = self.absences.during(lane, from_us, to_us) {
-            return self.away_as(absence, gap.old);
+            // By its own clock: what began after it gave up the leader did not lead to that.
+            return match loss.is_some_and(|place| index.at(place) < absence.from_us) {
+                true => Doing::Unknown,
+                false => self.away_as(absence, gap.old),
+            };
         }
         // Its clock may differ, and a node that has just started may not have its links yet.
         let near = self.absences.during(

@@ -13,7 +13,7 @@ fn check_outages(score: &Score) {
 #[test]
 fn why_leader_names_no_cause_that_was_not_at_work() {
     let (seeds, changes_least) = match test_tier::long() {
-        true => (1_000..1_300, 2_000),
+        true => (2_000..2_300, 2_000),
         false => (0..14, 100),
     };
     let mut scores = Scores::default();
