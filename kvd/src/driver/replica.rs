@@ -199,6 +199,11 @@ impl Replica {
         stamp_ms + ((self.now - since) * TICK_MS).min(STAMP_MS)
     }
 
+    /// Whether a peer has announced this protocol version, or a later one.
+    pub(super) fn speaks(&self, peer: NodeId, version: u8) -> bool {
+        self.protocols.get(&peer) >= Some(&u16::from(version))
+    }
+
     /// Whether a peer understands commands of this version.
     pub(super) fn knows_command(&self, peer: NodeId, version: u8) -> bool {
         let protocol = self.protocols.get(&peer);

@@ -180,7 +180,7 @@ impl Replica {
             let is_needed = |peer: &&PeerStatus| peer.lacks_room && peer.matched >= last.matched;
             needed.extend(voting.filter(is_needed).map(|peer| peer.id));
         }
-        needed.retain(|peer| self.protocols.get(peer) >= Some(&u16::from(RESERVE_VERSION)));
+        needed.retain(|peer| self.speaks(*peer, RESERVE_VERSION));
         needed
     }
 

@@ -181,7 +181,7 @@ impl Driver {
 
     /// Whether a peer has announced this protocol version, or a later one.
     pub(crate) fn speaks(&self, peer: NodeId, version: u8) -> bool {
-        self.replica.protocols.get(&peer) >= Some(&u16::from(version))
+        self.replica.speaks(peer, version)
     }
 
     /// Why this node cannot serve.
