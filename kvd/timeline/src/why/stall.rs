@@ -50,38 +50,31 @@ impl Facts<'_> {
     }
 
     fn paused(&self, pause: usize) -> Stall {
-        let index = &self.index;
-        let (lane, from_us, to_us) = (index.lane(pause), index.began(pause), index.at(pause));
-        let text = format!(
-            "the leader {} was paused or got no processor time for {} at {}",
-            index.name(lane),
-            length(to_us - from_us),
-            moment(from_us, index.to_us),
-        );
-        Stall {
-            lane,
-            from_us,
-            to_us,
-            text,
-            evidence: vec![pause],
-        }
+        self.stall(vec![pause], |leader, when| {
+            format!("the leader {leader} was paused or got no processor time {when}")
+        })
     }
 
     fn failed_transfer(&self, start: usize, end: usize, successor: &str) -> Stall {
+        self.stall(vec![start, end], |leader, when| {
+            format!(
+                "{leader} took no writes {when}: it handed over to {successor}, which did not take over"
+            )
+        })
+    }
+
+    /// The stall that these records of a leader span. `tell` gets its name, and the length and start.
+    fn stall(&self, evidence: Vec<usize>, tell: impl Fn(&str, &str) -> String) -> Stall {
         let index = &self.index;
-        let (lane, from_us, to_us) = (index.lane(start), index.at(start), index.at(end));
-        let text = format!(
-            "{} took no writes for {} at {}: it handed over to {successor}, which did not take over",
-            index.name(lane),
-            length(to_us - from_us),
-            moment(from_us, index.to_us),
-        );
+        let (first, last) = (evidence[0], evidence[evidence.len() - 1]);
+        let (lane, from_us, to_us) = (index.lane(first), index.began(first), index.at(last));
+        let (lasted, began) = (length(to_us - from_us), moment(from_us, index.to_us));
         Stall {
             lane,
             from_us,
             to_us,
-            text,
-            evidence: vec![start, end],
+            text: tell(index.name(lane), &format!("for {lasted} at {began}")),
+            evidence,
         }
     }
 }
