@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::status::NodeRole;
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
-use kvd_timeline::{Entry, NodeRecords, Presence, Record, Story};
+use kvd_timeline::{Entry, NodeRecords, Presence, Record, Story, micros};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -97,11 +97,6 @@ impl Answers {
         }
         Ok(self.nodes)
     }
-}
-
-fn micros(time: SystemTime) -> i64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
 }
 
 /// Merges the records of all nodes that answer and of all directories. A node without records has

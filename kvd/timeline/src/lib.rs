@@ -42,7 +42,7 @@ pub use parse::NodeRecords;
 pub use record::{Event, Reason, Record, Role, Stages, Unfitness};
 pub use text::draw_text;
 pub use why::{Cause, Change, Explanation};
-pub use window::{Presence, Window};
+pub use window::{Presence, Window, micros};
 pub use words::clock;
 
 #[cfg(doctest)]

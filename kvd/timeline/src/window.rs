@@ -1,5 +1,7 @@
 //! The time that a story is about, and how its reader found the nodes.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use serde::{Deserialize, Serialize};
 
 use crate::clocks::TIME_MAX_US;
@@ -158,4 +160,11 @@ impl Story {
             false => Presence::Runs,
         }
     }
+}
+
+/// A time as windows and stories give it: microseconds since 1970, or 0 for an earlier one.
+#[must_use]
+pub fn micros(time: SystemTime) -> i64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
 }

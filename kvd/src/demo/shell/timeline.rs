@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kvd_api::status::NodeRole;
 use kvd_client::events::{DIR, read};
 use kvd_timeline::{
-    NodeRecords, Presence, Story, Window, draw_html, draw_mermaid, draw_svg, draw_text,
+    NodeRecords, Presence, Story, Window, draw_html, draw_mermaid, draw_svg, draw_text, micros,
 };
 
 use super::Shell;
@@ -58,10 +58,4 @@ impl Shell {
             Err(_) => Presence::Ended,
         }
     }
-}
-
-/// Microseconds since 1970.
-fn micros(time: SystemTime) -> i64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
 }

@@ -10,7 +10,7 @@ mod stretch;
 mod view;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
@@ -22,7 +22,6 @@ use tokio::time::Instant;
 use self::view::View;
 use super::{Endpoint, Site, refused};
 use crate::driver::refuse_rights;
-use crate::node::recorder::now_us;
 
 /// How long an answer is used again. Less than the pause of a page, which thus never gets the same
 /// answer twice.
@@ -70,6 +69,6 @@ async fn look(site: &Site) -> Option<View> {
         node: site.node.clone(),
         survey: overview.survey(),
         members: members.map(|it| (it.clone(), gathered(it))).collect(),
-        now_us: i64::try_from(now_us()).unwrap_or(i64::MAX),
+        now_us: kvd_timeline::micros(SystemTime::now()),
     })
 }
