@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The place of a record among those of its node. The number alone is not enough: a crash loses the
-/// last records, and the next start uses their numbers again.
+/// Identifies a record of a node by start and number. The number alone is not enough: a crash loses
+/// the last records, and the next start uses their numbers again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RecordPlace {
     /// How often the node had started.

@@ -54,7 +54,7 @@ impl Shell {
             .max_by_key(|status| status.term)
     }
 
-    /// Waits for a running leader: after a crash there is none for a moment.
+    /// Prints the leader. Waits for an election that is under way.
     pub(super) fn show_leader(&self) -> Result<(), String> {
         let leader = self.settled_leader().or_else(|| self.leader());
         let leader = leader.ok_or_else(|| self.no_leader())?;

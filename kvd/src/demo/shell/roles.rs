@@ -97,7 +97,7 @@ impl Shell {
         Role::parse(word).filter(|_| self.cluster.node(word).is_err())
     }
 
-    /// The node that a role means. `follower` is none of the nodes that the line names already.
+    /// Resolves a role to a node. `follower` skips the nodes in `named`.
     fn node_with(
         &self,
         role: Role,

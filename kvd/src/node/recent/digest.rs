@@ -1,8 +1,9 @@
 //! The records of one node, thinned so that they fit into memory and still explain what happened.
 //!
 //! Some events repeat many times a second: commits, slow syncs, the pre-votes of a node without a
-//! majority. Between two other events, those of one kind form a *series*. Its first and its last
-//! record date an incident, so they last. Of those in between there are only samples, for a while.
+//! majority. A *series* is a run of such records of one kind. Any event that does not repeat ends
+//! it. The first and last record of a series are kept, because they date an incident. The records
+//! between them are sampled, and expire.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};

@@ -1,5 +1,5 @@
-//! The sentences about the present. Records tell the past, and those of one node may lack its end,
-//! so the reports of the members have the last word.
+//! Describes the present state. The newest records of a node may be missing, so the reports of the
+//! members take precedence over the records.
 
 use std::collections::BTreeSet;
 
