@@ -5,18 +5,21 @@
 //! and options may stand anywhere. A word that begins with a dash is a value only if no option can
 //! look like it: a number, `-----BEGIN ...`, a text with spaces.
 
+pub(crate) mod spellings;
+#[cfg(test)]
+mod tests;
+
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
-use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
+use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
 
-use crate::cli::Cli;
+use crate::cli::{Cli, help};
 
 /// Names of commands in other tools, and the commands of `kvctl` that they may stand for.
 const SYNONYMS: &[(&str, &[&str])] = &[
-    ("put", &["set"]),
     ("write", &["set"]),
     ("read", &["get"]),
     ("rm", &["del", "remove"]),
@@ -29,7 +32,11 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("inc", &["incr"]),
     ("load", &["import"]),
     ("dump", &["export"]),
-    ("backup", &["snapshot"]),
+    ("endpoint", &["status", "health"]),
+    ("move-leader", &["leader"]),
+    ("compaction", &["compact"]),
+    ("cluster", &["init", "status", "member"]),
+    ("log", &["timeline", "node"]),
     ("members", &["member"]),
     ("nodes", &["member"]),
 ];
@@ -40,27 +47,94 @@ pub(crate) fn parse(
     words: impl IntoIterator<Item = OsString>,
     warn: impl FnOnce(&str),
 ) -> Result<Cli, clap::Error> {
-    let mut root = Cli::command();
-    root.build();
-    let sorted = sort(&root, words);
-    if let Some(warning) = &sorted.warning {
-        warn(warning);
-    }
-    let matches = Cli::command()
-        .try_get_matches_from(sorted.words)
-        .map_err(|mut error| {
-            if error.kind() == ErrorKind::InvalidSubcommand && !sorted.suggestions.is_empty() {
-                let names = sorted.suggestions.into_iter().map(str::to_owned).collect();
-                error.insert(
-                    ContextKind::SuggestedSubcommand,
-                    ContextValue::Strings(names),
-                );
-            }
-            error
-        })?;
+    let mut root = help::command();
+    let matches = matches(&mut root, words.into_iter().collect(), warn)?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?;
     cli.global.has_timeout = matches.value_source("timeout") != Some(ValueSource::DefaultValue);
     Ok(cli)
+}
+
+fn matches(
+    root: &mut Command,
+    words: Vec<OsString>,
+    warn: impl FnOnce(&str),
+) -> Result<ArgMatches, clap::Error> {
+    // The subcommands know the global options only once the tree is built.
+    root.build();
+    let words = spellings::current(root, without_help_command(root, words)?);
+    let sorted = sort(root, words);
+    if let Some(warning) = &sorted.warning {
+        warn(warning);
+    }
+    root.try_get_matches_from_mut(sorted.words)
+        .map_err(|error| with_advice(error, &sorted.suggestions))
+}
+
+/// Turns `help COMMAND` into `COMMAND --help`. The help of a topic is returned as clap returns any
+/// help: as an error.
+fn without_help_command(
+    root: &Command,
+    mut words: Vec<OsString>,
+) -> Result<Vec<OsString>, clap::Error> {
+    let places = command_places(root, &words);
+    let Some(&at) = places.first().filter(|at| words[**at] == "help") else {
+        return Ok(words);
+    };
+    let subject = places.get(1).map(|at| &words[*at]);
+    if let Some(topic) = subject.and_then(|name| help::topic(name.to_str()?)) {
+        topic.try_get_matches_from(["kvctl", "--help"])?;
+    }
+    let has_subject = subject.is_some_and(|name| name != "help");
+    words.remove(at);
+    // Behind `--` the option would be a value, and the command would run.
+    let end = words.iter().position(|word| word == "--");
+    words.truncate(if has_subject {
+        end.unwrap_or(words.len())
+    } else {
+        at
+    });
+    words.push(if has_subject { "--help" } else { "-h" }.into());
+    Ok(words)
+}
+
+/// The places of the first two words that can name a command: only global options precede them.
+fn command_places(root: &Command, words: &[OsString]) -> Vec<usize> {
+    let mut places = Vec::new();
+    let mut words = words.iter().enumerate().skip(1).peekable();
+    while let Some((at, word)) = words.next_if(|(_, word)| *word != "--" && places.len() < 2) {
+        match kind(word, root) {
+            Kind::Value => places.push(at),
+            Kind::Option => {}
+            Kind::OptionWithoutValue => {
+                words.next_if(|(_, next)| is_value_of_option(next, root));
+            }
+            Kind::Unknown => break,
+        }
+    }
+    places
+}
+
+/// Replaces clap's guess for an unknown command where the user's intent is known.
+fn with_advice(mut error: clap::Error, suggestions: &[&str]) -> clap::Error {
+    if error.kind() != ErrorKind::InvalidSubcommand {
+        return error;
+    }
+    let unknown = error.get(ContextKind::InvalidSubcommand);
+    if unknown.is_some_and(|name| name.to_string() == "restore") {
+        let tip = "kvd restore FILE makes a new cluster from a backup; see kvd restore --help";
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    } else if !suggestions.is_empty() {
+        let names = suggestions.iter().map(ToString::to_string).collect();
+        error.insert(
+            ContextKind::SuggestedSubcommand,
+            ContextValue::Strings(names),
+        );
+    }
+    error
 }
 
 /// A command line with its values behind a `--`.

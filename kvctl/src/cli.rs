@@ -1,9 +1,12 @@
 //! Defines the command line of `kvctl` with clap; the doc comments are the help texts.
+//! [`help`] arranges them and adds the examples.
 
 mod cert;
 mod check;
 mod coordination;
+mod examples;
 mod files;
+pub(crate) mod help;
 mod live;
 mod node;
 mod records;
@@ -17,22 +20,17 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub(crate) use cert::{CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
-pub(crate) use check::{CheckVerb, Load, LoadArgs};
+pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
 pub(crate) use files::{ExportArgs, FileFormat, ImportArgs, ImportFormat};
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
-pub(crate) use records::{BundleArgs, DebugVerb, EventsArgs, SourceArgs, TimelineArgs, WhyVerb};
-pub(crate) use token::{TokenArgs, TokenVerb};
+pub(crate) use records::{DebugArgs, SourceArgs, TimelineArgs, WhyVerb};
+pub(crate) use token::{BundleTokenArgs, TokenVerb};
 
-/// The command-line client of kvd.
+/// The command-line client of kvd, a replicated key-value store.
 #[derive(Debug, Parser)]
-#[command(
-    name = "kvctl",
-    version = env!("KVD_VERSION"),
-    disable_help_subcommand = true,
-    after_help = "Exit codes: 0 done, found, serving; 1 the answer is no (absent, comparison failed, unavailable);\n2 usage; 3 no node could be reached; 4 no leader or quorum, nothing was written;\n5 outcome unknown, the write may have taken effect; 6 not authorised;\n7 refused (too large, overloaded, no space); 70 a bug or this machine failed;\n130 a backup was interrupted; 141 the reader of the output closed it early.\n\nOptions may stand anywhere. A value that looks like an option goes after --:\nkvctl set flags -- --fast"
-)]
+#[command(name = "kvctl", version = env!("KVD_VERSION"), disable_help_subcommand = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -73,8 +71,8 @@ pub(crate) struct Global {
     /// The cluster to talk to, by its name in `kvctl context list`.
     #[arg(long, global = true, env = "KVCTL_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
-    /// Output format; auto prints readable text on a terminal, and plain otherwise.
-    #[arg(short, long, global = true, env = "KVCTL_OUTPUT", value_enum, default_value_t = Format::Auto, value_name = "FORMAT")]
+    /// Output format; by default table on a terminal, and plain otherwise.
+    #[arg(short, long, global = true, env = "KVCTL_OUTPUT", value_enum, default_value_t = Format::Auto, hide_default_value = true, value_name = "FORMAT")]
     pub(crate) output: Format,
     /// Time limit of a command: 500ms, 5s; a number without a unit is seconds.
     #[arg(long, global = true, env = "KVCTL_TIMEOUT", default_value = "5s", value_parser = parse_duration, value_name = "DURATION")]
@@ -106,6 +104,7 @@ pub(crate) struct Global {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
     /// Readable text on a terminal, plain otherwise.
+    #[value(hide = true)]
     Auto,
     /// Readable text.
     Table,
@@ -114,8 +113,10 @@ pub(crate) enum Format {
     /// One JSON object.
     Json,
     /// One JSON object per line, for each record.
+    #[value(hide = true)]
     Jsonl,
     /// One field per line: its name, a tab and its value, escaped as in plain.
+    #[value(hide = true)]
     Fields,
     /// Keys and values without escapes.
     Raw,
@@ -144,118 +145,105 @@ pub(crate) enum Colour {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Write a key: kvctl set color red
+    /// Write a key.
+    #[command(visible_alias = "put")]
     Set(SetArgs),
-    /// Read a key, or several: kvctl get color
+    /// Read a key, or several.
     Get(GetArgs),
-    /// Delete keys: kvctl del color size
+    /// Delete keys.
     Del(DelArgs),
-    /// List keys: kvctl ls user/
+    /// List keys.
     Ls(LsArgs),
-    /// Open a value in $EDITOR and write it back: kvctl edit motd
+    /// Open a value in $EDITOR and write it back.
     Edit {
         /// The key; it is created if it does not exist.
         #[arg(value_parser = a_key())]
         key: OsString,
     },
-    /// Write a key if it holds a certain value: kvctl cas color red blue
+    /// Write a key if it holds a certain value.
     Cas(CasArgs),
-    /// Add to a number and print it: kvctl incr visits
+    /// Add to a number and print it.
     Incr(IncrArgs),
-    /// Change several keys together, if all conditions hold: kvctl txn move.txn
+    /// Change several keys together, if all conditions hold.
     Txn(TxnArgs),
-    /// Print changes as they happen, or run a command for each: kvctl watch config/ --prefix
+    /// Print changes as they happen, or run a command for each.
     Watch(WatchArgs),
-    /// List the kept versions of a key: kvctl history color
+    /// List the kept versions of a key.
     History {
         /// The key.
         #[arg(value_parser = a_key())]
         key: OsString,
     },
-    /// Drop past revisions, or set how many are kept: kvctl compact 18204
+    /// Drop past revisions, or set how many are kept.
     Compact(CompactArgs),
-    /// Manage leases, whose keys disappear when they end: kvctl lease grant --ttl 30s
+    /// Manage leases, whose keys disappear when they end.
     #[command(subcommand)]
     Lease(LeaseVerb),
-    /// Run a command while holding a lock: kvctl lock backup -- ./backup.sh
+    /// Run a command while holding a lock.
     Lock(LockArgs),
-    /// Lead among several clients until stopped: kvctl elect scheduler host7
+    /// Lead among several clients until stopped.
     Elect(ElectArgs),
-    /// Write many keys from a file: kvctl import words.tsv
+    /// Write many keys from a file.
     Import(ImportArgs),
-    /// Print many keys: kvctl export > all.tsv
+    /// Print many keys.
     Export(ExportArgs),
-    /// Back up the whole cluster, or verify a backup: kvctl snapshot save prod.kvdbackup
-    #[command(subcommand)]
-    Snapshot(SnapshotVerb),
-    /// Show the cluster at a glance: kvctl status
+    /// Back up the whole cluster, or verify a backup.
+    #[command(
+        subcommand,
+        after_help = "kvd restore makes a new cluster from a backup."
+    )]
+    Backup(BackupVerb),
+    /// Show the cluster at a glance.
     Status(StatusArgs),
-    /// Show members, writes, disks and events live: kvctl top
+    /// Show members, writes, disks and events live.
     Top(TopArgs),
-    /// Check whether the cluster serves: kvctl health --wait 30s
+    /// Check whether the cluster serves.
     Health(HealthArgs),
-    /// Test the cluster, with PASS or FAIL and numbers: kvctl check net
-    #[command(subcommand)]
-    Check(CheckVerb),
-    /// Measure the round trip to each node: kvctl ping
-    Ping(PingArgs),
-    /// Measure how long reads and writes take: kvctl latency
-    Latency(LatencyArgs),
-    /// Draw what each node did, on one time axis: kvctl timeline --since 10m
+    /// Test the cluster, with PASS or FAIL and numbers.
+    Check(CheckArgs),
+    /// Draw what each node did on one time axis, or list it.
     Timeline(TimelineArgs),
-    /// List what the nodes recorded: kvctl events --follow
-    Events(EventsArgs),
-    /// Explain why the leader changed, or why writes were slow: kvctl why leader
+    /// Explain why the leader changed, or why writes were slow.
     #[command(subcommand)]
     Why(WhyVerb),
-    /// Show the leader, or transfer leadership: kvctl leader transfer n2
+    /// Show the leader, or transfer leadership.
     Leader(LeaderArgs),
-    /// Show or change the members: kvctl member list
-    #[command(subcommand)]
-    Member(MemberVerb),
-    /// Add machines to which no file can be copied: kvctl token list
-    #[command(subcommand)]
+    /// Show or change the members.
+    #[command(
+        subcommand,
+        after_help = "A learner becomes a voter by itself once it has caught up. If one does not, member promote NODE says why."
+    )]
+    Member(MemberCommand),
+    /// Older spellings of member add --token, member token, member list --tokens and member remove.
+    #[command(subcommand, hide = true)]
     Token(TokenVerb),
-    /// Control running nodes: kvctl node reload
+    /// Drain, stop or reload running nodes.
     #[command(subcommand)]
     Node(NodeVerb),
-    /// Manage the logs of the nodes: kvctl log discard
-    #[command(subcommand)]
-    Log(LogVerb),
-    /// Verify the whole log of each node; damaged entries are reported and repaired from peers:
-    /// kvctl scrub
-    Scrub {
-        /// The nodes to check; all members by default.
-        #[arg(value_name = "NODE")]
-        nodes: Vec<String>,
-    },
-    /// Create a new cluster: kvctl cluster init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400
-    /// n3=10.0.0.3:7400
-    #[command(subcommand)]
-    Cluster(ClusterVerb),
-    /// Manage certificates: kvctl cert renew
+    /// Create a cluster: certificates, and one secret bundle per node.
+    Init(InitArgs),
+    /// Issue, renew or revoke certificates.
     #[command(subcommand)]
     Cert(CertVerb),
-    /// Collect what a bug report needs: kvctl debug bundle
-    #[command(subcommand)]
-    Debug(DebugVerb),
-    /// Manage the clusters this user knows: kvctl context list
+    /// Collect what a bug report needs.
+    Debug(DebugArgs),
+    /// Manage the clusters this user knows.
     #[command(subcommand)]
     Context(ContextVerb),
-    /// Type commands at a prompt, with history and completion: kvctl shell
+    /// Type commands at a prompt, with history and completion.
     Shell,
-    /// Print a script that completes commands, keys, members and contexts: kvctl completions bash
+    /// Print the completion script for a shell.
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages into a directory: kvctl man /usr/local/share/man/man1
+    /// Write the manual pages into a directory.
     Man {
         /// The directory; it is created if it does not exist.
         #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
         dir: PathBuf,
     },
-    /// Print the version: kvctl version
+    /// Print the version.
     Version,
 }
 
@@ -290,6 +278,9 @@ pub(crate) struct SetArgs {
     /// Delete the key when this lease ends; see kvctl lease.
     #[arg(long, value_name = "ID")]
     pub(crate) lease: Option<u64>,
+    /// Delete the key after this time, at least a second, unless it is written again before.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "lease")]
+    pub(crate) ttl: Option<Duration>,
     /// Write only while the lock with this fencing number is held; see kvctl lock.
     #[arg(long, value_name = "N")]
     pub(crate) fence: Option<u64>,
@@ -386,11 +377,10 @@ pub(crate) struct IncrArgs {
     pub(crate) request_id: Option<u128>,
 }
 
-/// The subcommands of `snapshot`.
+/// The subcommands of `backup`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum SnapshotVerb {
-    /// Save a consistent backup of the cluster to a file, for kvd restore: kvctl snapshot save
-    /// prod.kvdbackup
+pub(crate) enum BackupVerb {
+    /// Save a consistent backup of the cluster to a file, for kvd restore.
     Save {
         /// The file.
         file: PathBuf,
@@ -402,7 +392,7 @@ pub(crate) enum SnapshotVerb {
         #[arg(long, value_name = "NAME")]
         node: Option<String>,
     },
-    /// Verify a backup and show what it contains: kvctl snapshot inspect prod.kvdbackup
+    /// Verify a backup and show what it contains.
     Inspect {
         /// The file.
         file: PathBuf,
@@ -430,37 +420,34 @@ pub(crate) struct LeaderArgs {
 /// The subcommands of `leader`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaderVerb {
-    /// Print the leader: kvctl leader show
+    /// Print the leader.
     Show,
-    /// Transfer leadership, and wait for the new leader: kvctl leader transfer n2
+    /// Transfer leadership, and wait for the new leader.
     Transfer {
         /// The new leader; by default the best suited node.
         node: Option<String>,
     },
 }
 
-/// The subcommands of `log`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum LogVerb {
-    /// Write a snapshot now and discard the log entries that no kept snapshot needs; waits until it
-    /// is done: kvctl log discard n3
-    Discard {
-        /// The nodes; all members by default.
-        #[arg(value_name = "NODE")]
-        nodes: Vec<String>,
-        /// Discard nothing; print the logs as they are.
-        #[arg(long)]
-        dry_run: bool,
-    },
-}
-
 /// The subcommands of `member`.
 #[derive(Debug, Subcommand)]
+pub(crate) enum MemberCommand {
+    #[command(flatten)]
+    InCluster(MemberVerb),
+    /// Print an existing bundle, such as one of kvctl init, as a token.
+    Token(BundleTokenArgs),
+}
+
+/// The subcommands of `member` that ask the cluster.
+#[derive(Debug, Subcommand)]
 pub(crate) enum MemberVerb {
-    /// Show the members and the quorum: kvctl member list
-    List,
-    /// Add nodes as learners, which become voters once they have caught up: kvctl member add
-    /// n4=10.0.0.4:7400 --bundle n4.kvd
+    /// Show the members and the quorum.
+    List {
+        /// Show only the added nodes that have not joined, and when their tokens expire.
+        #[arg(long)]
+        tokens: bool,
+    },
+    /// Add nodes as learners, which become voters once they have caught up.
     Add {
         /// Names and addresses of the new nodes.
         #[arg(required = true, value_name = "NODE=ADDR")]
@@ -470,7 +457,8 @@ pub(crate) enum MemberVerb {
         #[command(flatten)]
         new: NewNodeArgs,
     },
-    /// Promote learners to voters now, or say why that is not possible yet: kvctl member promote n4
+    /// Promote learners to voters now, or say why that is not possible yet.
+    #[command(hide = true)]
     Promote {
         /// The learners.
         #[arg(required = true, value_name = "NODE")]
@@ -479,7 +467,7 @@ pub(crate) enum MemberVerb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Remove members for good, all in one step: kvctl member remove n3
+    /// Remove members for good, all in one step.
     Remove {
         /// The members.
         #[arg(required = true, value_name = "NODE")]
@@ -491,8 +479,7 @@ pub(crate) enum MemberVerb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Replace a member by a new node once the new node has caught up: kvctl member replace n3
-    /// n4=10.0.0.4:7400 --bundle n4.kvd
+    /// Replace a member by a new node once the new node has caught up.
     Replace {
         /// The member that is removed for good.
         #[arg(value_name = "NODE")]
@@ -505,13 +492,13 @@ pub(crate) enum MemberVerb {
         #[command(flatten)]
         new: NewNodeArgs,
     },
-    /// Change the addresses of members: kvctl member update n2=10.0.0.12:7400
+    /// Change the addresses of members.
     Update {
         /// Names and new addresses of the members.
         #[arg(required = true, value_name = "NODE=ADDR")]
         nodes: Vec<String>,
         /// Tell the new addresses only to the node that kvctl connects to, which works without a
-        /// quorum: kvctl -e 10.0.0.11:7400 member update n2=10.0.0.12:7400 --local
+        /// quorum.
         #[arg(long, conflicts_with = "dry_run")]
         local: bool,
         /// Change nothing; print what would change.
@@ -523,13 +510,22 @@ pub(crate) enum MemberVerb {
 /// How nodes that are added get their certificates.
 #[derive(Debug, Args)]
 pub(crate) struct IdentityArgs {
-    /// Write the secret bundle for `kvd join` into this new file; repeated for several nodes.
+    /// Write the secret bundle for `kvd join` into this new file, by default NODE.kvd; repeated for
+    /// several nodes.
     #[arg(long, value_name = "FILE")]
     pub(crate) bundle: Vec<PathBuf>,
     /// Node id of a certificate that was issued elsewhere, 16 hex digits; repeated for several
     /// nodes.
     #[arg(long, value_name = "ID", conflicts_with = "bundle", value_parser = parse_node_id)]
     pub(crate) id: Vec<u64>,
+    /// Print the bundle of one node as a line of text, for a machine to which no file can be
+    /// copied. Run `kvd join --token - --start` there, and paste it. A token contains the private
+    /// key of its node, also after it has expired: remove the member if it is not used.
+    #[arg(long, conflicts_with_all = ["bundle", "id"])]
+    pub(crate) token: bool,
+    /// Time after which `kvd join` refuses the token.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1h", requires = "token", conflicts_with_all = ["bundle", "id"])]
+    pub(crate) ttl: Duration,
 }
 
 /// Options for nodes that are added.
@@ -550,14 +546,7 @@ pub(crate) struct NewNodeArgs {
     pub(crate) dry_run: bool,
 }
 
-/// The subcommands of `cluster`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum ClusterVerb {
-    /// Create certificates and one secret bundle per node: kvctl cluster init prod n1=10.0.0.1:7400
-    Init(InitArgs),
-}
-
-/// `cluster init`
+/// `init`
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
     /// Name of the cluster.
@@ -583,19 +572,19 @@ pub(crate) struct InitArgs {
 /// The subcommands of `context`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContextVerb {
-    /// List the contexts: kvctl context list
+    /// List the contexts.
     List,
-    /// Set the default context: kvctl context use prod
+    /// Set the default context.
     Use {
         /// Its name.
         name: String,
     },
-    /// Show a context, by default the default one: kvctl context show prod
+    /// Show a context, by default the default one.
     Show {
         /// Its name.
         name: Option<String>,
     },
-    /// Remove a context, but not its certificate files: kvctl context remove prod
+    /// Remove a context, but not its certificate files.
     Remove {
         /// Its name.
         name: String,
@@ -603,14 +592,12 @@ pub(crate) enum ContextVerb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Add a cluster with its addresses and certificates: kvctl context add prod -e 10.0.0.1:7400
-    /// --ca ca.pem --cert me.pem --key me.key
+    /// Add a cluster with its addresses and certificates.
     Add {
         /// Name of the new context.
         name: String,
     },
-    /// Write a context with its certificates and private key to one file, for another machine:
-    /// kvctl context export prod
+    /// Write a context with its certificates and private key to one file, for another machine.
     Export {
         /// Its name.
         name: String,
@@ -618,7 +605,7 @@ pub(crate) enum ContextVerb {
         #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
         file: Option<PathBuf>,
     },
-    /// Add a cluster from a file that `context export` wrote: kvctl context import prod.kvctl
+    /// Add a cluster from a file that `context export` wrote.
     Import {
         /// The file; `-` reads standard input.
         #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
@@ -686,61 +673,7 @@ mod tests {
     #[test]
     fn the_command_tree_is_consistent() {
         Cli::command().debug_assert();
-    }
-
-    /// Every command takes every global flag, so `-o json` works everywhere.
-    #[test]
-    fn every_command_takes_every_format_and_begins_its_help_with_an_example() {
-        let mut command = Cli::command();
-        command.build();
-        check(&command, "kvctl");
-    }
-
-    fn check(command: &clap::Command, path: &str) {
-        for verb in command.get_subcommands() {
-            let path = format!("{path} {}", verb.get_name());
-            check(verb, &path);
-            if verb.has_subcommands() && verb.get_name() != "leader" {
-                continue;
-            }
-            assert!(
-                verb.get_arguments().any(|arg| arg.get_id() == "output"),
-                "{path}"
-            );
-            let about = verb
-                .get_about()
-                .map(ToString::to_string)
-                .unwrap_or_default();
-            assert!(about.contains(": kvctl "), "{path} has no example: {about}");
-        }
-    }
-
-    /// The examples in the help texts are command lines that exist.
-    #[test]
-    fn examples_of_the_help_can_be_typed() {
-        let mut command = Cli::command();
-        command.build();
-        let mut examples = Vec::new();
-        collect_examples(&command, &mut examples);
-        assert!(examples.len() > 40, "{}", examples.len());
-        for example in examples {
-            // What follows is for the shell.
-            let typed = example.split(" > ").next().unwrap_or_default();
-            let parsed = crate::arguments::parse(typed.split(' ').map(OsString::from), |warning| {
-                panic!("{example}: {warning}");
-            });
-            assert!(parsed.is_ok(), "{example}: {parsed:?}");
-        }
-    }
-
-    fn collect_examples(command: &clap::Command, examples: &mut Vec<String>) {
-        for verb in command.get_subcommands() {
-            collect_examples(verb, examples);
-            let about = verb.get_about().map(ToString::to_string);
-            let about = about.unwrap_or_default();
-            let example = about.split_once(": kvctl ");
-            examples.extend(example.map(|(_, words)| format!("kvctl {words}")));
-        }
+        help::command().debug_assert();
     }
 
     #[test]

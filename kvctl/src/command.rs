@@ -50,7 +50,7 @@ use bytes::Bytes;
 use kvd_api::command::{CommandResult, OpResult, RangeQuery};
 use kvd_client::client::{Client, Pages, ReadAnswer};
 
-use crate::cli::{Cli, ClusterVerb, Format, SnapshotVerb, Verb};
+use crate::cli::{BackupVerb, Cli, Format, MemberCommand, Verb};
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -107,9 +107,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Del(args) => del::run(args, global, &session()?).await,
         Verb::Ls(args) => ls::run(args, &session()?).await,
         Verb::Edit { key } => edit::run(key, &session()?).await,
-        Verb::Check(verb) => check::run(verb, &session()?).await,
-        Verb::Ping(args) => ping::run(args, &session()?).await,
-        Verb::Latency(args) => latency::run(args, &session()?).await,
+        Verb::Check(args) => check::run(args.verb, &session()?).await,
         Verb::Cas(args) => cas::run(args, &session()?).await,
         Verb::Incr(args) => incr::run(args, &session()?).await,
         Verb::Txn(args) if args.explain => txn::explain(&args, &Printer::new(global)),
@@ -117,32 +115,37 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Txn(args) => txn::run(args, &session()?).await,
         Verb::Watch(args) => watch::run(args, &session()?).await,
         Verb::History { key } => watch::history(key, &session()?).await,
-        Verb::Compact(args) => compact::run(&args, &session()?).await,
+        Verb::Compact(args) => compact::run(&args, global, &session()?).await,
         Verb::Lease(verb) => lease::run(verb, &session()?).await,
         Verb::Lock(args) => lock::lock(args, global.has_timeout, &session()?).await,
         Verb::Elect(args) => lock::elect(args, &session()?).await,
         Verb::Import(args) if args.dry_run => import::dry_run(&args, &Printer::new(global)),
         Verb::Import(args) => import::run(args, &session()?).await,
         Verb::Export(args) => export::run(args, &session()?).await,
-        Verb::Snapshot(SnapshotVerb::Save { file, force, node }) => {
+        Verb::Backup(BackupVerb::Save { file, force, node }) => {
             snapshot::save(file, node.as_deref(), force, &session()?).await
         }
-        Verb::Snapshot(SnapshotVerb::Inspect { file }) => snapshot::inspect(file),
+        Verb::Backup(BackupVerb::Inspect { file }) => snapshot::inspect(file),
         Verb::Status(args) => status::run(args, &session()?).await,
         Verb::Top(args) => live::run(args, &session()?).await,
         Verb::Health(args) => health::run(args, &session()?).await,
         Verb::Leader(args) => leader::run(args, &session()?).await,
-        Verb::Log(verb) => log::run(verb, &session()?).await,
-        Verb::Scrub { nodes } => scrub::run(&nodes, &session()?).await,
+        Verb::Timeline(args) if args.list || args.follow => {
+            events::run(args, session(), &Printer::new(global)).await
+        }
         Verb::Timeline(args) => timeline::run(args, session(), &Printer::new(global)).await,
-        Verb::Events(args) => events::run(args, session(), &Printer::new(global)).await,
         Verb::Why(verb) => why::run(verb, session(), &Printer::new(global)).await,
-        Verb::Debug(verb) => debug::run(verb, session()?, &Printer::new(global)).await,
-        Verb::Member(verb) => member::run(verb, global, &session()?).await,
+        Verb::Debug(args) => debug::run(args, session()?, &Printer::new(global)).await,
+        Verb::Member(MemberCommand::InCluster(verb)) => {
+            member::run(verb, global, &session()?).await
+        }
+        Verb::Member(MemberCommand::Token(args)) => {
+            member::token::of_bundle(&args.file, args.ttl, global)
+        }
         Verb::Token(verb) => member::token::run(verb, global, memory).await,
         Verb::Node(verb) => node::run(verb, global, &session()?).await,
         Verb::Shell => shell::run(&Printer::new(global)),
-        Verb::Cluster(ClusterVerb::Init(args)) => cluster::init(&args).map(Answer::done),
+        Verb::Init(args) => cluster::init(&args).map(Answer::done),
         Verb::Cert(verb) => cert::run(verb, global, memory).await,
         Verb::Context(verb) => context::run(verb, global),
         Verb::Completions { shell } => manual::completions(shell),

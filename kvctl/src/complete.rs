@@ -6,25 +6,39 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
+use std::process::exit;
 
 use clap::{Arg, Command, CommandFactory as _};
 use clap_complete::env::Shells;
 use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, Shell};
+use kvd_client::text::words;
 
-use crate::cli::Cli;
+use crate::arguments::spellings;
+use crate::cli::{Cli, help};
 use crate::fault::Fault;
-use crate::output::output_fault;
+use crate::output::{self, output_fault};
 use crate::subprocess::Inherited;
 
-/// Set by the script, to the name of its shell.
+/// Set by the script: to `words` or `line` by ours, and to the name of its shell by one of clap.
 const VARIABLE: &str = "KVCTL_COMPLETE";
 /// How long a press of the tab key may wait for the cluster.
 const TIMEOUT: &str = "2s";
 /// Keys that one press reads.
 const KEYS_MAX: usize = 5000;
 
+/// Our scripts. Those of clap split words at `:` and `=` in bash, miss the first tab in zsh, and
+/// offer hidden commands.
+const SCRIPTS: [(Shell, &str); 3] = [
+    (Shell::Bash, include_str!("complete/kvctl.bash")),
+    (Shell::Zsh, include_str!("complete/kvctl.zsh")),
+    (Shell::Fish, include_str!("complete/kvctl.fish")),
+];
+
 /// The script that makes a shell ask this program.
 pub(crate) fn script(shell: Shell) -> Result<Vec<u8>, Fault> {
+    if let Some((_, script)) = SCRIPTS.iter().find(|(name, _)| *name == shell) {
+        return Ok(script.as_bytes().to_vec());
+    }
     let shells = Shells::builtins();
     let completer = shells.completer(&shell.to_string());
     let completer = completer.ok_or_else(|| Fault::usage(format!("{shell} is not supported")))?;
@@ -36,20 +50,100 @@ pub(crate) fn script(shell: Shell) -> Result<Vec<u8>, Fault> {
 
 /// If a shell asks for candidates, prints them and ends the process.
 pub(crate) fn answer_shell() {
-    let command = || {
-        let typed = std::env::args_os().skip_while(|word| word != "--").skip(1);
-        with_names(Cli::command(), "", &Inherited::default().with(typed))
+    let typed = || std::env::args_os().skip_while(|word| word != "--").skip(1);
+    let answer = match std::env::var(VARIABLE).as_deref() {
+        Ok("words") => answer_words(typed().collect()),
+        Ok("line") => answer_line(&typed().collect::<Vec<_>>()),
+        _ => {
+            let command = || with_names(Cli::command(), "", &Inherited::default().with(typed()));
+            return CompleteEnv::with_factory(command).var(VARIABLE).complete();
+        }
     };
-    CompleteEnv::with_factory(command).var(VARIABLE).complete();
+    exit(output::write(answer.as_bytes()).map_or_else(|fault| fault.code.number().into(), |()| 0));
+}
+
+/// A line for each candidate for the last word, with its description behind a tab.
+fn answer_words(words: Vec<OsString>) -> String {
+    let found = candidates(words, Inherited::default()).into_iter();
+    found
+        .map(|it| format!("{}\t{}\n", it.word, it.about))
+        .collect()
+}
+
+/// For bash, which gives the line up to the cursor, and the part of its last word that it will
+/// replace: that behind the last `:` or `=`. A line for each replacement.
+fn answer_line(arguments: &[OsString]) -> String {
+    let [line, replaced] = arguments else {
+        return String::new();
+    };
+    let words = split_unfinished(&line.to_string_lossy());
+    let last = words.last().map_or("", String::as_str);
+    let kept = last
+        .strip_suffix(&*replaced.to_string_lossy())
+        .unwrap_or_default();
+    let found = candidates(
+        words.iter().map(OsString::from).collect(),
+        Inherited::default(),
+    );
+    let ends = found.iter().filter_map(|it| it.word.strip_prefix(kept));
+    ends.map(|end| format!("{end}\n")).collect()
+}
+
+/// The words of a line that is being typed. The last one may be empty, or lack its closing quote.
+fn split_unfinished(line: &str) -> Vec<String> {
+    // The added letter makes a word of what follows a last space.
+    let mut endings = ["x", "x\"", "x'"].into_iter();
+    let split = endings.find_map(|ending| words::split(&format!("{line}{ending}")).ok());
+    let mut words = split.unwrap_or_default();
+    if let Some(last) = words.last_mut() {
+        last.pop();
+    }
+    words
+}
+
+/// A word that may be meant.
+pub(crate) struct Candidate {
+    pub(crate) word: String,
+    /// One line; empty for a key or a name.
+    about: String,
 }
 
 /// The candidates for the last word of a command line.
-pub(crate) fn last_word(words: Vec<OsString>, options: Inherited) -> Vec<String> {
-    let mut command = with_names(Cli::command(), "", &options.with(words.clone()));
-    let (last, dir) = (words.len() - 1, std::env::current_dir().ok());
-    let found = clap_complete::engine::complete(&mut command, words, last, dir.as_deref());
-    let text = |it: CompletionCandidate| it.get_value().to_str().map(str::to_owned);
-    found.into_iter().flatten().filter_map(text).collect()
+pub(crate) fn candidates(mut words: Vec<OsString>, options: Inherited) -> Vec<Candidate> {
+    let Some(last) = words.pop() else {
+        return Vec::new();
+    };
+    let mut root = Cli::command();
+    root.build();
+    let mut words = spellings::current(&root, words);
+    words.push(last.clone());
+    let root = with_names(Cli::command(), "", &options.with(words.clone()));
+    let (at, dir) = (words.len() - 1, std::env::current_dir().ok());
+    let found = clap_complete::engine::complete(&mut with_help(root), words, at, dir.as_deref());
+    let offered = found.into_iter().flatten().filter(|it| !it.is_hide_set());
+    // Options would bury the keys and commands, so they wait for their dash.
+    let is_wanted = |it: &Candidate| !last.is_empty() || !it.word.starts_with('-');
+    offered.filter_map(candidate).filter(is_wanted).collect()
+}
+
+/// `None` for the name of a file that no line of an answer can carry.
+fn candidate(found: CompletionCandidate) -> Option<Candidate> {
+    let word = found.get_value().to_str()?.to_owned();
+    let about = found
+        .get_help()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let about = about.lines().next().unwrap_or_default().to_owned();
+    (!word.contains(char::is_control)).then_some(Candidate { word, about })
+}
+
+/// Adds `help`, which is followed by a command or a topic.
+fn with_help(root: Command) -> Command {
+    let help = Command::new("help")
+        .about("Show the help of a command or of a topic")
+        .subcommands(root.get_subcommands().cloned())
+        .subcommands(help::TOPICS.map(Command::new));
+    root.subcommand(help)
 }
 
 /// Lets the arguments of a command and of all below it look up their candidates.

@@ -232,7 +232,7 @@ fn origin(global: &Global, (name, known): NamedContext<'_>, seeds: &Seeds) -> Op
 fn no_cluster() -> Fault {
     Fault::usage("no cluster is selected")
         .with_known("there is no --endpoints, no --context, no admin socket and no default context")
-        .with_help("kvctl cluster init NAME NODE=ADDR... creates a cluster and its context; kvctl context list shows the contexts")
+        .with_help("kvctl init NAME NODE=ADDR... creates a cluster and its context; kvctl context list shows the contexts")
 }
 
 fn context_of<'a>(contexts: &'a KnownContexts, name: &str) -> Result<&'a KnownContext, Fault> {
@@ -338,9 +338,8 @@ pub(crate) fn authority_file(global: &Global) -> Result<PathBuf, Fault> {
     match name {
         Some(name) => Ok(context_of(&contexts, name)?.context.ca.clone()),
         None => Err(
-            Fault::usage("the CA certificate of the cluster is not known").with_help(
-                "give --ca DIR/ca.pem, with the directory that kvctl cluster init created",
-            ),
+            Fault::usage("the CA certificate of the cluster is not known")
+                .with_help("give --ca DIR/ca.pem, with the directory that kvctl init created"),
         ),
     }
 }

@@ -84,7 +84,7 @@ impl From<ClientError> for Fault {
         match error {
             ClientError::Unreachable(evidence) => {
                 Fault::new(code, "nobody could be reached").about(&evidence).with_help(
-                    "check the addresses (kvctl context show, --endpoints) and that kvd runs there (journalctl -u kvd)",
+                    "check the addresses (kvctl context show, --endpoints) and that kvd runs there",
                 )
             }
             ClientError::NoQuorum { detail, evidence } => no_quorum(code, &detail, &evidence),
@@ -170,10 +170,10 @@ fn no_quorum(code: ExitCode, detail: &str, evidence: &Evidence) -> Fault {
         .collect();
     if quorum_lost {
         let help = format!(
-            "start kvd on {} (journalctl -u kvd shows why it stopped); read old data with --consistency local; {MAJORITY_LOST}",
+            "start kvd on {} (the last line of its log says why it stopped); read old data with --consistency local; {MAJORITY_LOST}",
             missing.join(" or ")
         );
-        return Fault::new(code, "no quorum: the cluster cannot accept writes now")
+        return Fault::new(code, "no quorum: too few voters are reachable")
             .about(evidence)
             .with_help(help);
     }
@@ -270,10 +270,10 @@ mod tests {
         assert_eq!(
             Fault::from(error).render(false),
             "\
-error: no quorum: the cluster cannot accept writes now
+error: no quorum: too few voters are reachable
   asked n1, n2, n3 for 5 s: n1 answered (follower, term 7), n2 connection refused, n3 timed out
   quorum is 2 of 3; 1 is reachable
-help: start kvd on n2 or n3 (journalctl -u kvd shows why it stopped); read old data with --consistency local; \
+help: start kvd on n2 or n3 (the last line of its log says why it stopped); read old data with --consistency local; \
 if a majority is lost for good: kvd recover plan DIR, on a machine that is left
 "
         );

@@ -65,7 +65,7 @@ impl Memory {
                 if fault.code == ExitCode::Unreachable && !seeds.addresses().is_empty() =>
             {
                 fault.with_help(format_args!(
-                    "check that kvd runs there (journalctl -u kvd). If the members were replaced since context {name} was last used, give the \
+                    "check that kvd runs there. If the members were replaced since context {name} was last used, give the \
                      address of a current member, and kvctl learns the others: kvctl --context {name} -e HOST:PORT status"
                 ))
             }

@@ -15,7 +15,7 @@ pub const DEFAULT_CONFIG: &str = "/etc/kvd/kvd.toml";
     name = "kvd",
     version = env!("KVD_VERSION"),
     disable_help_subcommand = true,
-    after_help = "First steps:\n  kvd demo                      three nodes in this process, and a shell on them\n  kvctl cluster init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400 n3=10.0.0.3:7400\n  kvd join n1.kvd --start       on each node, with its own bundle"
+    after_help = "First steps:\n  kvd demo                      three nodes in this process, and a shell on them\n  kvctl init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400 n3=10.0.0.3:7400\n  kvd join n1.kvd --start       on each node, with its own bundle"
 )]
 pub struct Cli {
     /// The command.
@@ -256,7 +256,7 @@ pub struct DevArgs {
 /// `kvd join`
 #[derive(Debug, clap::Args)]
 pub struct JoinArgs {
-    /// Secret bundle of the node, made by `kvctl cluster init`.
+    /// Secret bundle of the node, made by `kvctl init`.
     #[arg(value_name = "BUNDLE")]
     pub bundle: PathBuf,
     /// Put configuration, certificates, data and admin socket below this directory.
@@ -270,7 +270,7 @@ pub struct JoinArgs {
 /// `kvd restore`
 #[derive(Debug, clap::Args)]
 pub struct RestoreArgs {
-    /// The backup, made by `kvctl snapshot save` or by `[backup]` in a node's configuration.
+    /// The backup, made by `kvctl backup save` or by `[backup]` in a node's configuration.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// New or empty directory for the keys and bundles of the new cluster.

@@ -65,7 +65,7 @@ pub struct Config {
 /// `[cluster]`
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Made by `kvctl cluster init`. The certificate and the data directory must have the same id.
+    /// Made by `kvctl init`. The certificate and the data directory must have the same id.
     pub id: ClusterId,
     /// The name of the cluster, for people.
     pub name: String,

@@ -1,7 +1,7 @@
 //! `kvd demo`: a real cluster in one process, with a shell.
 //!
 //! Each node is complete: it has its own log on the real disk, its own address on loopback and its
-//! own certificates. They are made as `kvctl cluster init` and `kvd join` make them.
+//! own certificates. They are made as `kvctl init` and `kvd join` make them.
 
 #[macro_use]
 mod output;

@@ -86,7 +86,7 @@ impl Program {
         let token = Arg::new("token")
             .long("token")
             .action(clap::ArgAction::SetTrue)
-            .help("BUNDLE is a token from `kvctl token create`; `-` reads it from standard input");
+            .help("BUNDLE is a token from `kvctl member add --token`; `-` reads it from standard input");
         let output = Arg::new("output")
             .short('o')
             .long("output")

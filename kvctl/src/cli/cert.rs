@@ -8,23 +8,21 @@ use clap::{Args, Subcommand};
 /// The subcommands of `cert`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertVerb {
-    /// Make a certificate for a person or a program: kvctl cert issue prometheus
+    /// Make a certificate for a person or a program.
     Issue(IssueArgs),
-    /// List the certificates of the authority, of this user and of all nodes: kvctl cert list
+    /// List the certificates of the authority, of this user and of all nodes.
     List,
-    /// Show the certificates in files: kvctl cert inspect admin.pem
+    /// Show the certificates in files.
     Inspect {
         /// The files, PEM.
         #[arg(required = true, value_name = "FILE", value_parser = OsStringValueParser::new().map(PathBuf::from))]
         files: Vec<PathBuf>,
     },
-    /// Let all nodes refuse a person or a program, and close their connections: kvctl cert revoke
-    /// prometheus
+    /// Let all nodes refuse a person or a program, and close their connections.
     Revoke(RevokeArgs),
-    /// Renew the certificates of all nodes and of this user with the key of the CA: kvctl cert
-    /// renew
+    /// Renew the certificates of all nodes and of this user with the key of the CA.
     Renew(RenewArgs),
-    /// Stop trusting an authority that was replaced: kvctl cert retire
+    /// Stop trusting an authority that was replaced.
     Retire(RetireArgs),
 }
 

@@ -4,20 +4,38 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::parse_duration;
+use super::{LatencyArgs, PingArgs, parse_duration};
+
+/// `check`
+#[derive(Debug, Args)]
+#[command(after_help = "Without a command it runs net, disk and data, which change no key.")]
+pub(crate) struct CheckArgs {
+    #[command(subcommand)]
+    pub(crate) verb: Option<CheckVerb>,
+}
 
 /// The subcommands of `check`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CheckVerb {
-    /// Write at a steady rate, and judge rate and times: kvctl check perf --load m
-    Perf(LoadArgs),
-    /// Judge the speed and the free space of the disks: kvctl check disk
-    Disk,
-    /// Judge the round trips to the nodes and between them: kvctl check net
+    /// Judge the round trips to the nodes and between them.
     Net,
-    /// Compare the data of all nodes: kvctl check data
+    /// Judge the speed and the free space of the disks.
+    Disk,
+    /// Compare the data of all nodes.
     Data,
-    /// Write and read through all nodes, and check that no read is stale: kvctl check linearizable
+    /// Measure the round trip to each node.
+    Ping(PingArgs),
+    /// Measure how long reads and writes take.
+    Latency(LatencyArgs),
+    /// Verify the whole log of each node; damaged entries are reported and repaired from peers.
+    Scrub {
+        /// The nodes to check; all members by default.
+        #[arg(value_name = "NODE")]
+        nodes: Vec<String>,
+    },
+    /// Write at a steady rate, and judge rate and times.
+    Perf(LoadArgs),
+    /// Write and read through all nodes, and check that no read is stale.
     Linearizable(LoadArgs),
 }
 

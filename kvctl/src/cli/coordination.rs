@@ -12,7 +12,7 @@ use super::{parse_duration, parse_request_id};
 /// `watch`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A command gets the new value on its standard input, and KVD_EVENT (put or delete), KVD_KEY and KVD_REVISION\nin its environment: kvctl watch config -- systemctl reload app\n\nAfter a lost connection the watch continues on another node, without a gap or a repetition."
+    after_help = "A command gets the new value on its standard input, and KVD_EVENT (put or delete), KVD_KEY and KVD_REVISION in its environment.\n\nAfter a lost connection the watch continues on another node, without a gap or a repetition."
 )]
 pub(crate) struct WatchArgs {
     /// The key; with --prefix the prefix, with --range the first key.
@@ -42,7 +42,7 @@ pub(crate) struct WatchArgs {
 /// `compact`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A limit that is not given stays as it is. A new cluster keeps one hour, and at most a quarter of the size of the\nlive data but at least 64 MiB."
+    after_help = "On a terminal it asks first. A limit that is not given stays as it is. A new cluster keeps one hour, and at most a quarter of the size of the live data but at least 64 MiB."
 )]
 pub(crate) struct CompactArgs {
     /// Drop everything before this revision; by default all past revisions.
@@ -69,13 +69,13 @@ fn parse_size(text: &str) -> Result<u64, String> {
 /// The subcommands of `lease`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaseVerb {
-    /// Create a lease and print its id: kvctl lease grant --ttl 30s
+    /// Create a lease and print its id.
     Grant {
         /// Time after which the lease ends, unless it is renewed.
         #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
         ttl: Duration,
     },
-    /// Renew a lease until this command is stopped: kvctl lease keep-alive 1234
+    /// Renew a lease until this command is stopped.
     KeepAlive {
         /// The id of the lease.
         id: u64,
@@ -83,7 +83,7 @@ pub(crate) enum LeaseVerb {
         #[arg(long)]
         once: bool,
     },
-    /// End a lease and delete its keys: kvctl lease revoke 1234
+    /// End a lease and delete its keys.
     Revoke {
         /// The id of the lease.
         id: u64,
@@ -91,9 +91,9 @@ pub(crate) enum LeaseVerb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// List the leases: kvctl lease list
+    /// List the leases.
     List,
-    /// Show a lease: kvctl lease show 1234
+    /// Show a lease.
     Show {
         /// The id of the lease.
         id: u64,
@@ -103,7 +103,7 @@ pub(crate) enum LeaseVerb {
 /// `lock`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The command gets the fencing number of the lock in KVD_LOCK_FENCE. A write with --fence $KVD_LOCK_FENCE has no\neffect once the lock is lost.\n\nExit code: that of COMMAND; 4 if the lock was not free within --timeout, or with --no-wait; 5 if it was lost while COMMAND ran."
+    after_help = "The command gets the fencing number of the lock in KVD_LOCK_FENCE. A write with --fence $KVD_LOCK_FENCE has no effect once the lock is lost.\n\nExit code: that of COMMAND; 4 if the lock was not free within --timeout, or with --no-wait; 5 if it was lost while COMMAND ran."
 )]
 pub(crate) struct LockArgs {
     /// The name of the lock.

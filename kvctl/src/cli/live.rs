@@ -13,10 +13,10 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
     /// Keep showing the cluster until q or Ctrl-C, as kvctl top does.
-    #[arg(long, short)]
+    #[arg(long, short, hide = true)]
     pub(crate) watch: bool,
     /// Time between two looks with --watch.
-    #[arg(long, default_value = "1s", value_parser = parse_interval, value_name = "DURATION", requires = "watch")]
+    #[arg(long, default_value = "1s", value_parser = parse_interval, value_name = "DURATION", requires = "watch", hide = true)]
     pub(crate) interval: Duration,
     /// Show only this node, with all details; exit code 1 if it does not answer.
     #[arg(long, value_name = "NAME")]
@@ -26,7 +26,7 @@ pub(crate) struct StatusArgs {
 /// `top`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "q or Ctrl-C ends it. If the output is not a terminal, or with -o plain, it prints one block of\nrecords in each interval, with an empty line behind it. The first field of a record names its kind:\ntime, cluster, node, writes, warning or event. -o json prints one object in each interval."
+    after_help = "q or Ctrl-C ends it. If the output is not a terminal, or with -o plain, it prints one block of records in each interval, with an empty line behind it. The first field of a record names its kind: time, cluster, node, writes, warning or event. -o json prints one object in each interval."
 )]
 pub(crate) struct TopArgs {
     /// Time between two looks.
@@ -40,7 +40,7 @@ pub(crate) struct TopArgs {
     pub(crate) count: Option<u64>,
 }
 
-/// `ping`
+/// `check ping`
 #[derive(Debug, Args)]
 pub(crate) struct PingArgs {
     /// The nodes; all members by default.
@@ -51,10 +51,10 @@ pub(crate) struct PingArgs {
     pub(crate) count: u32,
 }
 
-/// `latency`
+/// `check latency`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A local read is answered by one node alone. A read is confirmed by a majority. A write is stored by a\nmajority; it changes no key."
+    after_help = "A local read is answered by one node alone. A read is confirmed by a majority. A write is stored by a majority; it changes no key."
 )]
 pub(crate) struct LatencyArgs {
     /// How long to measure.

@@ -9,13 +9,13 @@ use super::parse_duration;
 /// The subcommands of `node`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeVerb {
-    /// Load the configuration and the certificates again: kvctl node reload
+    /// Load the configuration and the certificates again.
     Reload {
         /// The nodes; by default the one of the admin socket or of a single endpoint, else all.
         #[arg(value_name = "NODE")]
         nodes: Vec<String>,
     },
-    /// Move leadership and load balancers away from a node: kvctl node drain n2
+    /// Move leadership and load balancers away from a node.
     #[command(
         after_help = "The node hands leadership over, leaves elections to others, and fails /readyz. It still votes and answers requests. A restart or --undo ends this."
     )]
@@ -26,7 +26,7 @@ pub(crate) enum NodeVerb {
         #[arg(long, conflicts_with_all = ["force", "dry_run"])]
         undo: bool,
     },
-    /// Change what nodes log: kvctl node log-level debug n2 --for 10m
+    /// Change what nodes log.
     LogLevel {
         /// error, warn, info, debug, trace, or a filter like info,raft_net=debug.
         level: String,
@@ -37,11 +37,21 @@ pub(crate) enum NodeVerb {
         #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
         time: Option<Duration>,
     },
-    /// Stop a node after it has handed leadership over: kvctl node stop n2
+    /// Stop a node after it has handed leadership over.
     #[command(
         after_help = "The process ends with exit code 0, so systemd does not start it again."
     )]
     Stop(OutageArgs),
+    /// Write a snapshot now, and discard the log entries that no kept snapshot needs.
+    #[command(after_help = "The command waits until the nodes have done so.")]
+    DiscardLog {
+        /// The nodes; all members by default.
+        #[arg(value_name = "NODE")]
+        nodes: Vec<String>,
+        /// Discard nothing; print the logs as they are.
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
 /// A node that is taken out of service.

@@ -8,6 +8,9 @@ use clap::{Args, Subcommand};
 
 use super::parse_duration;
 
+/// The options of `timeline` that only a drawing has.
+const DRAWING: [&str; 5] = ["messages", "ascii", "svg", "html", "mermaid"];
+
 /// Which nodes.
 #[derive(Debug, Args)]
 pub(crate) struct SourceArgs {
@@ -30,6 +33,12 @@ pub(crate) struct TimelineArgs {
     pub(crate) around: Option<SystemTime>,
     #[command(flatten)]
     pub(crate) source: SourceArgs,
+    /// List the events, one per line, instead of drawing them.
+    #[arg(long, conflicts_with_all = DRAWING)]
+    pub(crate) list: bool,
+    /// List the events, and continue with new ones until the command is interrupted.
+    #[arg(long, short, conflicts_with_all = DRAWING, conflicts_with_all = ["dirs", "around"])]
+    pub(crate) follow: bool,
     /// Show all appended and committed entries.
     #[arg(long)]
     pub(crate) messages: bool,
@@ -47,17 +56,12 @@ pub(crate) struct TimelineArgs {
     pub(crate) mermaid: Option<PathBuf>,
 }
 
-/// The subcommands of `debug`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum DebugVerb {
-    /// Write the status of all nodes and their events into one file, without keys, values and
-    /// certificates: kvctl debug bundle
-    Bundle(BundleArgs),
-}
-
-/// `debug bundle`
+/// `debug`
 #[derive(Debug, Args)]
-pub(crate) struct BundleArgs {
+#[command(
+    after_help = "The file has the status of all nodes and their events, but no keys, values or certificates."
+)]
+pub(crate) struct DebugArgs {
     /// A new file, by default one that is named after the time; `-` writes to standard output.
     #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) file: Option<PathBuf>,
@@ -66,23 +70,10 @@ pub(crate) struct BundleArgs {
     pub(crate) since: Duration,
 }
 
-/// `events`
-#[derive(Debug, Args)]
-pub(crate) struct EventsArgs {
-    /// How far back to look.
-    #[arg(long, default_value = "10m", value_parser = parse_duration, value_name = "DURATION")]
-    pub(crate) since: Duration,
-    #[command(flatten)]
-    pub(crate) source: SourceArgs,
-    /// Continue with new events until the command is interrupted.
-    #[arg(long, short, conflicts_with = "dirs")]
-    pub(crate) follow: bool,
-}
-
 /// `why`
 #[derive(Debug, Subcommand)]
 pub(crate) enum WhyVerb {
-    /// Explain the latest changes of leadership: kvctl why leader
+    /// Explain the latest changes of leadership.
     Leader {
         /// How far back to look.
         #[arg(long, default_value = "1h", value_parser = parse_duration, value_name = "DURATION")]
@@ -90,7 +81,7 @@ pub(crate) enum WhyVerb {
         #[command(flatten)]
         source: SourceArgs,
     },
-    /// Show where slow writes spent their time: kvctl why slow
+    /// Show where slow writes spent their time.
     Slow {
         /// How far back to look.
         #[arg(long, default_value = "10m", value_parser = parse_duration, value_name = "DURATION")]

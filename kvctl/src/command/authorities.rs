@@ -33,7 +33,7 @@ impl Authorities {
         let wrong = |file: &Path, why: &dyn std::fmt::Display| {
             Fault::usage(format!("{}: {why}", file.display()))
                 .with_known("certificates are signed with the private key of the cluster's CA")
-                .with_help("--ca-key FILE; kvctl cluster init wrote it as ca.key")
+                .with_help("--ca-key FILE; kvctl init wrote it as ca.key")
         };
         let read = |file: &Path| fs::read_to_string(file).map_err(|error| wrong(file, &error));
         let ca_pem = read(ca_file)?;

@@ -13,9 +13,9 @@ use kvd_client::client::{Client, ClusterStatus};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::Answer;
 use super::latency::idle_write;
 use super::nodes::check_answered;
+use super::{Answer, latency, ping, scrub};
 use crate::cli::CheckVerb;
 use crate::connect::Session;
 use crate::fault::Fault;
@@ -35,23 +35,64 @@ const WRITES: usize = 100;
 /// Pause between two looks at the states of the nodes.
 const PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) async fn run(verb: CheckVerb, session: &Session) -> Result<Answer, Fault> {
-    let client = session.client();
-    let results = match verb {
-        CheckVerb::Net => net::run(&client, session).await,
-        CheckVerb::Disk => disk(&client, session).await,
-        CheckVerb::Data => data(&client, session).await,
-        CheckVerb::Perf(load) => with_cleaning(&client, perf::run(&client, &load)).await,
-        CheckVerb::Linearizable(load) => {
-            with_cleaning(&client, linearizable::run(&client, &load, session)).await
+pub(super) async fn run(verb: Option<CheckVerb>, session: &Session) -> Result<Answer, Fault> {
+    match verb {
+        None => judge(session, harmless).await,
+        Some(CheckVerb::Net) => judge(session, net::run).await,
+        Some(CheckVerb::Disk) => judge(session, disk).await,
+        Some(CheckVerb::Data) => judge(session, data).await,
+        Some(CheckVerb::Ping(args)) => ping::run(args, session).await,
+        Some(CheckVerb::Latency(args)) => latency::run(args, session).await,
+        Some(CheckVerb::Scrub { nodes }) => scrub::run(&nodes, session).await,
+        Some(CheckVerb::Perf(load)) => {
+            let check = async |client: &Client, _: &Session| {
+                with_cleaning(client, perf::run(client, &load)).await
+            };
+            judge(session, check).await
         }
-    };
+        Some(CheckVerb::Linearizable(load)) => {
+            let check = async |client: &Client, session: &Session| {
+                with_cleaning(client, linearizable::run(client, &load, session)).await
+            };
+            judge(session, check).await
+        }
+    }
+}
+
+/// Runs a check. The answer is no unless all its results pass.
+async fn judge(
+    session: &Session,
+    check: impl AsyncFnOnce(&Client, &Session) -> Result<Vec<Checking>, Fault>,
+) -> Result<Answer, Fault> {
+    let client = session.client();
+    let results = check(&client, session).await;
     client.close().await;
     let checked = Checked(results?);
     Ok(match checked.0.iter().all(|result| result.pass) {
         true => Answer::done(checked),
         false => Answer::no(checked),
     })
+}
+
+/// The checks that change no key. Only a cluster that cannot be asked at all is an error; without a
+/// quorum, for example, the results of the other checks are still wanted.
+async fn harmless(client: &Client, session: &Session) -> Result<Vec<Checking>, Fault> {
+    let checks = [
+        ("net", Ok(net::run(client, session).await?)),
+        ("disk", disk(client, session).await),
+        ("data", data(client, session).await),
+    ];
+    let mut all = Vec::new();
+    for (name, results) in checks {
+        match results {
+            Ok(results) => all.extend(results.into_iter().map(|result| Checking {
+                subject: format!("{name} {}", result.subject),
+                ..result
+            })),
+            Err(fault) => all.push(Checking::new(name, false, fault.what)),
+        }
+    }
+    Ok(all)
 }
 
 /// Runs a check that writes keys. They are removed also if a signal ends it.

@@ -1,4 +1,4 @@
-//! `kvctl cluster init`: creates the CA, one bundle with a certificate per node, and the
+//! `kvctl init`: creates the CA, one bundle with a certificate per node, and the
 //! administrator's certificate.
 
 use std::net::SocketAddr;

@@ -9,21 +9,30 @@ use kvd_client::client::{Client, ClientError};
 use kvd_client::text::size::format_bytes;
 use serde_json::json;
 
-use super::{Answer, name_cluster};
-use crate::cli::CompactArgs;
+use super::{Answer, context, name_cluster};
+use crate::cli::{CompactArgs, Global};
 use crate::connect::Session;
 use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
 
-pub(super) async fn run(args: &CompactArgs, session: &Session) -> Result<Answer, Fault> {
+pub(super) async fn run(
+    args: &CompactArgs,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
     let client = session.client();
-    let answer = compact(args, &client, session).await;
+    let answer = compact(args, global, &client, session).await;
     client.close().await;
     answer
 }
 
-async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Result<Answer, Fault> {
+async fn compact(
+    args: &CompactArgs,
+    global: &Global,
+    client: &Client,
+    session: &Session,
+) -> Result<Answer, Fault> {
     let (change, mut said) = match (args.max_age, args.max_bytes) {
         (None, None) => plan_compaction(args.revision, client).await?,
         _ => plan_limits(args, present_limits(args, client, &session.printer).await?),
@@ -33,8 +42,9 @@ async fn compact(args: &CompactArgs, client: &Client, session: &Session) -> Resu
         said.text.push_str(" would be dropped");
         return Ok(Answer::done(said));
     }
-    name_cluster(client, &session.printer, "compacting").await?;
+    let cluster = name_cluster(client, &session.printer, "compacting").await?;
     if let Some(change) = change {
+        context::confirm(&format!("Drop {} in cluster {cluster}?", said.text), global)?;
         client.change_history(change).await?;
     }
     said.text.push_str(match said.facts["dropped"] == 1 {

@@ -122,7 +122,8 @@ impl List {
 impl View for List {
     fn human(&self) -> Vec<u8> {
         if self.0.contexts.is_empty() {
-            return b"there are no contexts; kvctl cluster init, context add and context import add one\n".to_vec();
+            return b"there are no contexts; kvctl init, context add and context import add one\n"
+                .to_vec();
         }
         self.rows(("*", " "))
     }

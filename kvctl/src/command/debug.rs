@@ -1,4 +1,4 @@
-//! `kvctl debug bundle`: collects what a bug report needs in one file. It has no keys, values or
+//! `kvctl debug`: collects what a bug report needs in one file. It has no keys, values or
 //! certificates of the cluster.
 
 use std::path::PathBuf;
@@ -11,17 +11,17 @@ use serde_json::json;
 use super::records::{Events, Window, collect};
 use super::status::Status;
 use super::{Answer, version};
-use crate::cli::{BundleArgs, DebugVerb, SourceArgs};
+use crate::cli::{DebugArgs, SourceArgs};
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence, View as _, json_line, write};
 
 pub(super) async fn run(
-    verb: DebugVerb,
+    args: DebugArgs,
     session: Session,
     printer: &Printer,
 ) -> Result<Answer, Fault> {
-    let DebugVerb::Bundle(BundleArgs { file, since }) = verb;
+    let DebugArgs { file, since } = args;
     let client = session.client();
     let began = std::time::Instant::now();
     let status = Status::ask(&client).await;

@@ -1,4 +1,4 @@
-//! `kvctl events`: lists what the nodes recorded.
+//! `kvctl timeline --list`: lists what the nodes recorded.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use kvd_timeline::Story;
 use super::Answer;
 use super::nodes::check_answered;
 use super::records::{Events, Tail, Window, collect};
-use crate::cli::{EventsArgs, Format};
+use crate::cli::{Format, TimelineArgs};
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::Printer;
@@ -18,11 +18,13 @@ use crate::signals::Signals;
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(
-    args: EventsArgs,
+    args: TimelineArgs,
     session: Result<Session, Fault>,
     printer: &Printer,
 ) -> Result<Answer, Fault> {
-    let window = Window::last(args.since);
+    let window = args
+        .around
+        .map_or_else(|| Window::last(args.since), Window::around);
     if args.follow {
         let session = session?;
         let mut signals = Signals::listen()?;
@@ -49,7 +51,7 @@ async fn print(story: &Story, printer: &Printer) -> Result<(), Fault> {
 async fn follow(
     client: &Client,
     session: &Session,
-    args: &EventsArgs,
+    args: &TimelineArgs,
     window: Window,
 ) -> Result<(), Fault> {
     let mut survey = client.cluster_status().await;

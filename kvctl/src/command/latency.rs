@@ -1,4 +1,4 @@
-//! `kvctl latency`: measures how long reads and writes take, one after the other.
+//! `kvctl check latency`: measures how long reads and writes take, one after the other.
 
 use kvd_api::command::{Command, KeyRange, Op, RangeQuery};
 use kvd_api::protocol::Consistency;

@@ -1,4 +1,4 @@
-//! `kvctl log discard`: lets nodes write a snapshot and discard the log before it.
+//! `kvctl node discard-log`: lets nodes write a snapshot and discard the log before it.
 
 use std::time::Duration;
 
@@ -9,7 +9,6 @@ use tokio::time::Instant;
 
 use super::nodes::{self, check_answered};
 use super::{Answer, name_cluster};
-use crate::cli::LogVerb;
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -20,13 +19,12 @@ const STATUS_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 /// Pause between two requests for the status of nodes that write their snapshots.
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) async fn run(verb: LogVerb, session: &Session) -> Result<Answer, Fault> {
-    let LogVerb::Discard { nodes, dry_run } = verb;
-    discard(&nodes, dry_run, session).await
-}
-
 /// Tells each node to write a snapshot and to discard its log, and waits until they have done so.
-async fn discard(names: &[String], dry_run: bool, session: &Session) -> Result<Answer, Fault> {
+pub(super) async fn discard(
+    names: &[String],
+    dry_run: bool,
+    session: &Session,
+) -> Result<Answer, Fault> {
     let deadline = Instant::now() + session.options.timeout;
     let timeout = session.options.timeout.min(STATUS_TIMEOUT_MAX);
     let client = session.client_with(ClientOptions {

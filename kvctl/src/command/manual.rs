@@ -5,13 +5,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use clap::{Command, CommandFactory as _};
+use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
 use serde_json::json;
 
 use super::Answer;
-use crate::cli::Cli;
+use crate::cli::help;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{self, Printer, Sentence};
@@ -23,9 +23,7 @@ pub(super) fn completions(shell: Shell) -> Result<Answer, Fault> {
 }
 
 pub(super) fn man(dir: &Path, printer: &Printer) -> Result<Answer, Fault> {
-    let mut command = Cli::command();
-    command.build();
-    let written = fs::create_dir_all(dir).and_then(|()| write_pages(&command, dir));
+    let written = fs::create_dir_all(dir).and_then(|()| write_manual(dir));
     let count = written.map_err(|error| {
         let what = format!("the manual cannot be written to {}: {error}", dir.display());
         Fault::new(ExitCode::Internal, what)
@@ -37,6 +35,15 @@ pub(super) fn man(dir: &Path, printer: &Printer) -> Result<Answer, Fault> {
     );
     let facts = json!({ "ok": true, "pages": count, "dir": dir });
     Ok(Answer::confirmed(Sentence { text, facts }, printer))
+}
+
+/// Returns the number of pages.
+fn write_manual(dir: &Path) -> io::Result<usize> {
+    Man::new(help::first_page()).generate_to(dir)?;
+    let mut root = help::command();
+    root.build();
+    let pages = root.get_subcommands().map(|it| write_pages(it, dir));
+    pages.sum::<io::Result<usize>>().map(|pages| pages + 1)
 }
 
 /// Writes a page for the command and for each subcommand; returns how many.

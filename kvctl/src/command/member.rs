@@ -27,7 +27,8 @@ pub(super) async fn run(
 ) -> Result<Answer, Fault> {
     let client = session.client();
     let answer = match verb {
-        MemberVerb::List => client
+        MemberVerb::List { tokens: true } => token::list(&client).await,
+        MemberVerb::List { .. } => client
             .member_list()
             .await
             .map(|table| Answer::done(List(table)))
@@ -175,6 +176,15 @@ async fn join(
     identity: &IdentityArgs,
     args: &NewNodeArgs,
 ) -> Result<Answer, Fault> {
+    if identity.token {
+        let wanted = token::Wanted {
+            nodes,
+            replaces,
+            ttl: identity.ttl,
+            new: args,
+        };
+        return token::create(&wanted, global, session, client).await;
+    }
     let table = client.member_list().await?;
     let mut new = new_node::plan(nodes, args, global, &table).await?;
     new_node::identify(&mut new, identity)?;
@@ -202,7 +212,7 @@ async fn join(
     if args.dry_run {
         return Ok(Answer::done(changed));
     }
-    if !identity.bundle.is_empty() {
+    if identity.id.is_empty() {
         let bundles = new_node::bundles(&new, args, global, client, &table).await?;
         new_node::write_bundles(&new, &bundles, &new_node::terms(session).await?)?;
     }

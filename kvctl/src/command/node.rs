@@ -44,6 +44,9 @@ pub(super) async fn run(
             .await
         }
         NodeVerb::Drain { outage, .. } => outage::drain(&outage, session).await,
+        NodeVerb::DiscardLog { nodes, dry_run } => {
+            super::log::discard(&nodes, dry_run, session).await
+        }
         NodeVerb::Stop(outage) => outage::stop(&outage, global, session).await,
     }
 }

@@ -1,4 +1,4 @@
-//! `kvctl ping`: measures the round trip to each node.
+//! `kvctl check ping`: measures the round trip to each node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `kvctl scrub`: lets nodes verify their logs, and reports damaged entries.
+//! `kvctl check scrub`: lets nodes verify their logs, and reports damaged entries.
 
 use kvd_api::protocol::ScrubReport;
 use kvd_api::wording::counted;

@@ -1,5 +1,7 @@
 //! `kvctl set`: writes a key, with an optional condition.
 
+mod ttl;
+
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read, Seek as _, Stdin};
 use std::os::fd::AsFd as _;
@@ -11,7 +13,7 @@ use kvd_api::command::{
 };
 use kvd_api::protocol::Refusal;
 use kvd_api::transaction::{Condition, Step, Transaction};
-use kvd_client::client::ClientError;
+use kvd_client::client::{Client, ClientError};
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
 use serde_json::{Value, json};
 
@@ -36,17 +38,26 @@ pub(super) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
         value,
         want_previous: prev,
     };
-    let command = match test {
-        _ if args.lease.is_some() || args.fence.is_some() => {
-            with_lease(&key, test, put, args.lease, args.fence)
+    let command = |lease: Option<u64>| match test {
+        _ if lease.is_some() || args.fence.is_some() => {
+            with_lease(&key, test, put, lease, args.fence)
         }
         None => put.into(),
         Some(test) => conditional(&key, test, put),
     };
     let client = session.client();
-    let result = match request_id {
-        Some(id) => client.write_named(command, id).await,
-        None => client.write(command).await,
+    let result = match args.ttl {
+        Some(ttl) => {
+            ttl::write(
+                &client,
+                ttl,
+                |lease| command(Some(lease)),
+                request_id,
+                &session.printer,
+            )
+            .await
+        }
+        None => write(&client, command(args.lease), request_id).await,
     };
     client.close().await;
     let result = result?;
@@ -72,6 +83,17 @@ pub(super) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
             Err(ClientError::Refused(Refusal::NoSuchLease { id }).into())
         }
         _ => Err(unexpected_answer()),
+    }
+}
+
+async fn write(
+    client: &Client,
+    command: Command,
+    request_id: Option<u128>,
+) -> Result<CommandResult, ClientError> {
+    match request_id {
+        Some(id) => client.write_named(command, id).await,
+        None => client.write(command).await,
     }
 }
 

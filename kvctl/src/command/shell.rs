@@ -86,7 +86,6 @@ fn run_line(line: &str, options: &Inherited, input: Stdio) -> Result<Option<u8>,
     match &words[..] {
         [] => return Ok(Some(0)),
         ["exit" | "quit"] => return Ok(None),
-        ["help", rest @ ..] => kvctl.args(rest).arg("--help"),
         ["kvctl", rest @ ..] | rest => kvctl.args(rest),
     };
     let status = kvctl.stdin(input).status().map_err(failed)?;
@@ -117,7 +116,7 @@ impl Completer for Tab {
         words.insert(0, "kvctl".to_owned());
         words.push(line[start..cursor].to_owned());
         let words = words.into_iter().map(OsString::from).collect();
-        let found = complete::last_word(words, self.0.clone()).into_iter();
+        let found = complete::candidates(words, self.0.clone()).into_iter();
         let ended = |word: String| {
             if word.ends_with('/') {
                 word
@@ -125,7 +124,7 @@ impl Completer for Tab {
                 word + " "
             }
         };
-        Ok((start, found.map(ended).collect()))
+        Ok((start, found.map(|it| ended(it.word)).collect()))
     }
 }
 

@@ -1,4 +1,4 @@
-//! `kvctl snapshot`: saves and verifies backups of the whole cluster.
+//! `kvctl backup`: saves and verifies backups of the whole cluster.
 
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ impl From<SaveError> for Fault {
                 let help = if why.is_newer() {
                     "read it with a newer kvctl"
                 } else if let BackupError::NotABackup { .. } = why {
-                    "backups are made by kvctl snapshot save"
+                    "backups are made by kvctl backup save"
                 } else {
                     "take another backup: this one cannot be restored"
                 };

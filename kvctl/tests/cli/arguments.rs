@@ -99,7 +99,7 @@ fn numbers_and_texts_stay_values_and_so_does_everything_behind_two_dashes() {
 fn names_of_commands_in_other_tools_get_a_suggestion() {
     let dir = tempdir();
     for (words, name) in [
-        (["put", "a", "b"], "'set'"),
+        (["write", "a", "b"], "'set'"),
         (["rm", "a", "b"], "'del'"),
         (["keys", "a", "b"], "'ls'"),
         (["member", "rm", "n1"], "'remove'"),

@@ -145,7 +145,7 @@ fn keys_of_a_cluster_are_never_overwritten() {
 fn without_a_cluster_the_error_says_how_to_name_one() {
     let dir = tempdir();
     let message = stderr(dir.path(), &["get", "color"], 2);
-    assert!(message.contains("help: kvctl cluster init"), "{message}");
+    assert!(message.contains("help: kvctl init"), "{message}");
 }
 
 #[test]

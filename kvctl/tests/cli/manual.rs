@@ -17,7 +17,7 @@ fn completions_are_scripts_that_the_shell_reads() {
         fs::write(dir.path().join(shell), script).unwrap();
     }
     // Completes a word as the tab key does.
-    let ask = r#"PATH=${0%/*}; source ./bash; COMP_WORDS=(kvctl $1); COMP_CWORD=1; _clap_complete_kvctl kvctl $1 kvctl; echo ${COMPREPLY[*]}"#;
+    let ask = r#"PATH=${0%/*}; source ./bash; COMP_LINE="kvctl $1"; COMP_POINT=${#COMP_LINE}; _kvctl kvctl $1 kvctl; echo ${COMPREPLY[*]}"#;
     for (typed, completed) in [
         ("con", "context\n"),
         ("hea", "health\n"),

@@ -1,6 +1,6 @@
 //! Creates clusters and plans new nodes: ids, addresses, certificates and bundles.
 //!
-//! `kvctl cluster init`, `kvctl member add` and `kvd demo` use it, and so do programs that embed a
+//! `kvctl init`, `kvctl member add` and `kvd demo` use it, and so do programs that embed a
 //! node:
 //!
 //! ```no_run

@@ -1,6 +1,6 @@
 //! The secret bundle: one file of mode 0600 with everything that a node needs to join a cluster.
 //!
-//! `kvctl cluster init` writes one bundle for each node, and `kvd join` reads it. The file is
+//! `kvctl init` writes one bundle for each node, and `kvd join` reads it. The file is
 //! readable text: a first line with the version, a TOML body, and a last line with a checksum of
 //! all previous lines, which detects a damaged or truncated copy.
 
@@ -156,7 +156,7 @@ pub enum BundleError {
         why: String,
     },
     /// The text does not begin like a token.
-    #[error("this is not a token of `kvctl token create`")]
+    #[error("this is not a token of `kvctl member add --token`")]
     NotAToken,
     /// The time of a token is over.
     #[error("the token expired {seconds} s ago, by the clock of this machine")]

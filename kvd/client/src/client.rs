@@ -10,7 +10,7 @@
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! // The context that `kvctl cluster init prod ...` has created.
+//! // The context that `kvctl init prod ...` has created.
 //! let client = kvd_client::Client::from_context("prod")?;
 //! client.put("color", "red").await?;
 //! let found = client.get("color").await?;

@@ -127,7 +127,7 @@ pub static KEYS: [Key; 33] = [
         "id",
         Kind::Text,
         "c0ffee42",
-        "eight hex digits, made by `kvctl cluster init`",
+        "eight hex digits, made by `kvctl init`",
     ),
     required("cluster", "name", Kind::Text, "prod", "name of the cluster"),
     key(

@@ -161,7 +161,18 @@ fn changes_that_cannot_be_are_refused() {
             7,
             "none that others can reach",
         ),
-        (&["member", "add", "n4=127.0.0.1:1"], 2, "bundle"),
+        (
+            &[
+                "member",
+                "add",
+                "n4=127.0.0.1:1",
+                "n5=127.0.0.1:2",
+                "--bundle",
+                &bundle,
+            ],
+            2,
+            "bundle",
+        ),
     ];
     for (words, code, why) in cases {
         let ran = cluster.kvctl(words).expect_code(code);

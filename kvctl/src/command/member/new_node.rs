@@ -118,6 +118,12 @@ pub(super) async fn plan(
 /// Gives each node the file for its bundle, or the id in its certificate.
 pub(super) fn identify(nodes: &mut [NewNode], args: &IdentityArgs) -> Result<(), Fault> {
     let given = args.bundle.len().max(args.id.len());
+    if given == 0 {
+        for new in nodes {
+            new.bundle = Some(format!("{}.kvd", new.node.name).into());
+        }
+        return Ok(());
+    }
     if given != nodes.len() {
         return Err(Fault::usage(format!(
             "{}, but {} or {}",

@@ -1,7 +1,7 @@
-//! `kvctl token`: adds nodes whose bundles are lines of text.
+//! `kvctl member add --token`: adds nodes whose bundles are lines of text.
 //!
 //! The cluster knows a token only as a member that has not joined. The time at which a token expires
-//! is in the token, and for `token list` in the directory `tokens` beside the contexts.
+//! is in the token, and for `--tokens` in the directory `tokens` beside the contexts.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use kvd_client::client::Client;
 use serde_json::{Value, json};
 
 use super::{change, new_node};
-use crate::cli::{Global, TokenArgs, TokenVerb};
+use crate::cli::{Global, NewNodeArgs, TokenVerb};
 use crate::command::status::table;
 use crate::command::{Answer, name_cluster};
 use crate::connect::{Session, contexts_file};
@@ -23,6 +23,16 @@ use crate::fault::Fault;
 use crate::memory::Memory;
 use crate::output::{Printer, Sentence, View, record};
 
+/// A node that is added with a token.
+pub(super) struct Wanted<'a> {
+    /// As `NODE=ADDR`. Only one is accepted: the output is one token.
+    pub(super) nodes: &'a [String],
+    pub(super) replaces: Option<String>,
+    pub(super) ttl: Duration,
+    pub(super) new: &'a NewNodeArgs,
+}
+
+/// `kvctl token`, the older spellings.
 pub(crate) async fn run(
     verb: TokenVerb,
     global: &Global,
@@ -31,13 +41,20 @@ pub(crate) async fn run(
     if let TokenVerb::Create(args) = &verb
         && let Some(file) = &args.bundle
     {
-        let (bundle, terms) = read_bundle(file)?;
-        return print(&bundle, terms, args.ttl, &Printer::new(global));
+        return of_bundle(file, args.ttl, global);
     }
     let session = Session::new(global, memory)?;
     let client = session.client();
     let answer = match verb {
-        TokenVerb::Create(args) => create(&args, global, &session, &client).await,
+        TokenVerb::Create(args) => {
+            let wanted = Wanted {
+                nodes: args.member.as_slice(),
+                replaces: args.replace,
+                ttl: args.ttl,
+                new: &args.new,
+            };
+            create(&wanted, global, &session, &client).await
+        }
         TokenVerb::List => list(&client).await,
         TokenVerb::Revoke { node, dry_run } => revoke(node, dry_run, &session, &client).await,
     };
@@ -45,34 +62,49 @@ pub(crate) async fn run(
     answer
 }
 
+/// Prints an existing bundle as a token. It needs no cluster.
+pub(crate) fn of_bundle(file: &Path, ttl: Duration, global: &Global) -> Result<Answer, Fault> {
+    let (bundle, terms) = read_bundle(file)?;
+    print(&bundle, terms, ttl, &Printer::new(global))
+}
+
 fn read_bundle(file: &Path) -> Result<(Bundle, JoinTerms), Fault> {
     Bundle::read_file_with_terms(file).map_err(|error| {
-        match matches!(error, BundleError::Io { .. } | BundleError::Permissions { .. }) {
+        match matches!(
+            error,
+            BundleError::Io { .. } | BundleError::Permissions { .. }
+        ) {
             true => Fault::usage(error),
-            false => Fault::usage(format!("{}: {error}", file.display()))
-                .with_help("take one of kvctl cluster init or kvctl member add; those of kvd restore are too large"),
+            false => Fault::usage(format!("{}: {error}", file.display())).with_help(
+                "take one of kvctl init or kvctl member add; those of kvd restore are too large",
+            ),
         }
     })
 }
 
-async fn create(
-    args: &TokenArgs,
+pub(super) async fn create(
+    args: &Wanted<'_>,
     global: &Global,
     session: &Session,
     client: &Client,
 ) -> Result<Answer, Fault> {
+    if args.nodes.len() > 1 {
+        return Err(Fault::usage("--token adds one node at a time")
+            .with_known("nothing was changed")
+            .with_help("run the command once for each node"));
+    }
     let table = client.member_list().await?;
-    let new = new_node::plan(args.member.as_slice(), &args.new, global, &table).await?;
+    let new = new_node::plan(args.nodes, args.new, global, &table).await?;
     let (name, changes) = (
         &new[0].node.name,
-        vec![new[0].request(args.replace.as_ref())],
+        vec![new[0].request(args.replaces.as_ref())],
     );
     if args.new.dry_run {
         return change(client, changes, true, format!("{name} gets a token")).await;
     }
     // The cluster explains a name or address that is taken better than a bundle does.
     client.change_members(changes.clone(), true).await?;
-    let bundles = new_node::bundles(&new, &args.new, global, client, &table).await?;
+    let bundles = new_node::bundles(&new, args.new, global, client, &table).await?;
     let terms = new_node::terms(session).await?;
     let changed = client
         .change_members(changes, false)
@@ -80,7 +112,7 @@ async fn create(
         .map_err(Fault::from);
     let (_, after) = changed.map_err(|fault| match fault.code == ExitCode::Unknown {
         true => fault.with_help(format!(
-            "if kvctl token list shows {name}, revoke it; then try again"
+            "if kvctl member list shows {name}, remove it; then try again"
         )),
         false => fault,
     })?;
@@ -106,11 +138,11 @@ fn print(
     let expires = humantime::format_rfc3339_seconds(end).to_string();
     if let Err(why) = store_expiry(bundle.node_id, &expires) {
         printer.note(format_args!(
-            "note: token list will not show the expiry: {why}"
+            "note: member list --tokens will not show the expiry: {why}"
         ));
     }
     printer.note(format_args!(
-        "This token is a secret. On the new machine, before {expires}: kvd join --token TOKEN --start"
+        "This token is a secret. On the new machine, before {expires}, run kvd join --token - --start and paste it"
     ));
     let facts = json!({ "ok": true, "node": bundle.node, "token": token, "expires": expires });
     Ok(Answer::done(Sentence { text: token, facts }))
@@ -144,7 +176,7 @@ async fn awaited(client: &Client) -> Result<Vec<MemberLine>, Fault> {
     Ok(members)
 }
 
-async fn list(client: &Client) -> Result<Answer, Fault> {
+pub(super) async fn list(client: &Client) -> Result<Answer, Fault> {
     let row = |member: MemberLine| {
         let end = read_expiry(member.address.id);
         let is_over = end.is_some_and(|end| end <= SystemTime::now());
@@ -173,7 +205,7 @@ async fn revoke(
     {
         return Err(Fault::no(format!("{name} has no unused token"))
             .with_known("nothing was changed")
-            .with_help("kvctl token list shows the tokens; kvctl member remove removes a node that has joined"));
+            .with_help("kvctl member list --tokens shows the tokens; kvctl member remove removes a node that has joined"));
     }
     if !dry_run {
         name_cluster(

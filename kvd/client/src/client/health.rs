@@ -66,7 +66,7 @@ fn contact(node: &NodeReport, told: &Concerns) -> Contact {
             vitals: told.vitals.get(&status.name).cloned(),
         },
         Err(found) => {
-            let why = format!("{found}; journalctl -u kvd on that machine says why");
+            let why = format!("{found}; the log of kvd on that machine says why");
             match is_unasked(node) {
                 true => Contact::Unasked(why),
                 false => Contact::Silent(why),

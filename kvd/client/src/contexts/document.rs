@@ -189,7 +189,7 @@ key = "/o/admin.key"
         assert!(text.contains("# Behind the tunnel."), "{text}");
     }
 
-    /// `cluster init` reuses the name of an earlier cluster. The old members do not belong to the
+    /// `kvctl init` reuses the name of an earlier cluster. The old members do not belong to the
     /// new cluster.
     #[test]
     fn a_changed_context_forgets_what_was_learnt_for_it() {

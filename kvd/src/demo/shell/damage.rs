@@ -26,7 +26,7 @@ impl Shell {
         Ok(())
     }
 
-    /// As `kvctl scrub`, and waits until the damage is repaired.
+    /// As `kvctl check scrub`, and waits until the damage is repaired.
     pub(super) fn scrub(&self, name: &str) -> Result<(), String> {
         let ScrubReport {
             entries, damaged, ..

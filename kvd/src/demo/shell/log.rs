@@ -59,7 +59,7 @@ impl Shell {
         Ok(lines)
     }
 
-    /// As `kvctl log discard`.
+    /// As `kvctl node discard-log`.
     pub(super) fn discard(&self, name: &str) -> Result<(), String> {
         let before = self.status_of(name)?;
         self.ask(name, Request::DiscardLog)?;

@@ -45,7 +45,7 @@ pub(super) async fn page() -> HttpResponse {
     (headers, Html(PAGE.replace("NONCE", &nonce))).into_response()
 }
 
-/// The latest events of this node: records as `kvctl events -o json` prints them, each with a text
+/// The latest events of this node: records as `kvctl timeline --list -o json` prints them, each with a text
 /// for people.
 pub(super) async fn events(endpoint: Endpoint, RawQuery(query): RawQuery) -> HttpResponse {
     let after = match after(query.as_deref()) {
