@@ -73,7 +73,7 @@ pub(crate) use self::paced::answer_bytes;
 pub(crate) use self::requests::refuse_rights;
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
-pub(crate) use self::writes::WriteTimes;
+pub(crate) use self::writes::{WriteTimes, session_of_key};
 pub use crate::snapshots::{SnapshotOrder, WrittenSnapshot};
 
 /// A stream of requests as the shell numbers them: a client connection, or one HTTP request.

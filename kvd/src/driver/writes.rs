@@ -14,6 +14,7 @@
 //! attempt had no effect.
 
 mod check;
+mod keyed;
 mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ use kvd_api::protocol::{Outcome, Refusal, Response};
 use kvd_store::store::Applied;
 use raft_core::{LogIndex, NodeId, Proposal, ProposeError, Term};
 
+pub(crate) use keyed::session_of_key;
 use times::Stopwatch;
 pub(crate) use times::WriteTimes;
 
@@ -147,6 +149,8 @@ pub(super) struct Writes {
     bytes: u64,
     /// Tickets that create a lease. They count against the limit of leases.
     grants: usize,
+    /// Tickets that may register the session of an `Idempotency-Key`.
+    new_keys: usize,
     last: u64,
     /// The last entry that this node proposed as leader.
     last_proposed: Option<(LogIndex, Term)>,
@@ -241,6 +245,9 @@ impl Writes {
         write: ForwardedWrite,
         replica: &mut Replica,
     ) {
+        if let Some(response) = keyed::first_answer(&principal, &write, replica) {
+            return self.conclude(origin, response, replica);
+        }
         match self.check(&write, replica) {
             Ok(command) => {
                 replica.note_compaction(&command);
@@ -274,6 +281,7 @@ impl Writes {
         };
         self.bytes += ticket.bytes();
         self.grants += usize::from(ticket.is_grant);
+        self.new_keys += usize::from(keyed::opens_session(&ticket.write));
         self.deadlines.insert((deadline, id));
         self.waiting.insert(id);
         self.tickets.insert(id, ticket);
@@ -589,6 +597,7 @@ impl Writes {
         };
         self.bytes -= ticket.bytes();
         self.grants -= usize::from(ticket.is_grant);
+        self.new_keys -= usize::from(keyed::opens_session(&ticket.write));
         self.waiting.remove(&id);
         self.deadlines.remove(&(ticket.deadline, id));
         self.conclude(ticket.origin, honest(&ticket, response), replica);
@@ -657,6 +666,7 @@ impl Writes {
             deadlines: BTreeSet::new(),
             bytes: 0,
             grants: 0,
+            new_keys: 0,
             last: boot_counter << TICKETS_PER_START_BITS,
             not_before: 0,
             stopwatch: Stopwatch::default(),
@@ -698,15 +708,23 @@ impl Ticket {
     }
 
     fn envelope(&self, log_time_ms: u64) -> CommandEnvelope<'_> {
-        CommandEnvelope {
-            principal: self.principal.borrowed(),
-            session: self.write.session,
-            sequence: self.write.sequence,
-            done_below: self.write.done_below,
-            log_time_ms,
-            command_crc: self.write.crc,
-            command: &self.write.command,
-        }
+        envelope(&self.principal, &self.write, log_time_ms)
+    }
+}
+
+fn envelope<'a>(
+    principal: &'a Principal,
+    write: &'a ForwardedWrite,
+    log_time_ms: u64,
+) -> CommandEnvelope<'a> {
+    CommandEnvelope {
+        principal: principal.borrowed(),
+        session: write.session,
+        sequence: write.sequence,
+        done_below: write.done_below,
+        log_time_ms,
+        command_crc: write.crc,
+        command: &write.command,
     }
 }
 

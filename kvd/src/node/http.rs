@@ -10,45 +10,47 @@ mod caller;
 mod cluster;
 mod conditions;
 mod connections;
+mod delete;
 mod history;
+mod idempotency;
+mod lease;
 mod list;
 mod live;
 mod page;
 mod secure;
+mod set;
 mod target;
 mod txn;
 mod value;
 mod watch;
 mod write_headers;
+mod writer;
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use axum::extract::{DefaultBodyLimit, Path, RawQuery};
+use axum::extract::{DefaultBodyLimit, RawQuery};
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use kvd_api::auth::Principal;
-use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn, command_crc};
-use kvd_api::envelope::SessionRef;
+use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use self::body::WholeBody;
 use self::caller::{Caller, admit, shield};
-use self::conditions::{Condition, conditions, etag, instead_of_value, number, unknown};
+use self::conditions::{etag, instead_of_value, number, unknown};
 use self::connections::Bounded;
 pub(super) use self::connections::{WatcherPlaces, share_descriptors};
 pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
-use self::value::value_of;
 
 use super::Asker;
 use super::metrics::{Format, Metrics, Peer};
@@ -117,8 +119,13 @@ pub(super) async fn serve(
         .route("/get/{*key}", get(get_key))
         .route("/history/", get(history::history))
         .route("/history/{*key}", get(history::history))
-        .route("/set/{*key}", post(set_key).put(set_key))
-        .route("/del/{*key}", delete(delete_key))
+        .route("/set/", post(set::set).put(set::set))
+        .route("/set/{*key}", post(set::set).put(set::set))
+        .route("/del/", delete(delete::delete))
+        .route("/del/{*key}", delete(delete::delete))
+        .route("/lease", get(lease::list).post(lease::grant))
+        .route("/lease/{id}", get(lease::show).delete(lease::revoke))
+        .route("/lease/{id}/renew", post(lease::renew))
         .route("/txn", post(txn::run))
         .route("/watch/", watch.clone())
         .route("/watch/{*key}", watch)
@@ -236,82 +243,6 @@ async fn get_key(endpoint: Endpoint, uri: Uri, headers: HeaderMap) -> HttpRespon
         Some(code @ StatusCode::NOT_MODIFIED) => (code, tag).into_response(),
         Some(code) => (code, tag, "the key has another ETag\n").into_response(),
     }
-}
-
-async fn set_key(
-    endpoint: Endpoint,
-    Path(key): Path<String>,
-    RawQuery(query): RawQuery,
-    headers: HeaderMap,
-    WholeBody(body): WholeBody,
-) -> HttpResponse {
-    let conditions = match conditions(query.as_deref(), &headers) {
-        Ok(conditions) => conditions,
-        Err(why) => return bad_request(&why),
-    };
-    let Ok(value) = value_of(&headers, body) else {
-        let hint =
-            "send the value itself, as curl --data-binary @FILE does, and not a multipart form\n";
-        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, hint).into_response();
-    };
-    let op = Op::Put {
-        key: key.clone().into(),
-        value,
-        want_previous: false,
-    };
-    let response = endpoint.write(&key, &conditions, op).await;
-    let Response::Written { result, .. } = &response else {
-        return refused(response);
-    };
-    match result.results.first() {
-        Some(OpResult::Put { version, .. }) => {
-            let tag = [(header::ETAG, etag(result.revision))];
-            let body = json!({ "version": version, "revision": result.revision });
-            (tag, Json(body)).into_response()
-        }
-        _ if !result.succeeded => condition_failed(&conditions),
-        _ => refused(response),
-    }
-}
-
-async fn delete_key(
-    endpoint: Endpoint,
-    Path(key): Path<String>,
-    RawQuery(query): RawQuery,
-    headers: HeaderMap,
-) -> HttpResponse {
-    let conditions = match conditions(query.as_deref(), &headers) {
-        Ok(conditions) => conditions,
-        Err(why) => return bad_request(&why),
-    };
-    let op = Op::Delete {
-        range: KeyRange::Key(key.clone().into()),
-        want_previous: false,
-    };
-    let response = endpoint.write(&key, &conditions, op).await;
-    let Response::Written { result, .. } = &response else {
-        return refused(response);
-    };
-    match result.results.first() {
-        Some(OpResult::Deleted { count: 0, .. }) => absent(),
-        Some(OpResult::Deleted { .. }) => {
-            Json(json!({ "revision": result.revision })).into_response()
-        }
-        _ if !result.succeeded => condition_failed(&conditions),
-        _ => refused(response),
-    }
-}
-
-/// The answer if a condition of the request does not hold and nothing was written. Conditions in
-/// headers have a status code of their own.
-fn condition_failed(conditions: &[Condition]) -> HttpResponse {
-    let codes = conditions.iter().map(|condition| condition.otherwise);
-    let code = codes.max().unwrap_or(StatusCode::CONFLICT);
-    (
-        code,
-        "a condition of the request does not hold; nothing was written\n",
-    )
-        .into_response()
 }
 
 async fn status(endpoint: Endpoint) -> HttpResponse {
@@ -442,64 +373,6 @@ impl Endpoint {
             sleep(PAUSE).await;
         }
     }
-
-    /// Writes a key if all conditions on it hold.
-    async fn write(&self, key: &str, conditions: &[Condition], op: Op) -> Response {
-        let mut present = None;
-        if conditions.iter().any(Condition::has_choice) {
-            match self.revision_of(key).await {
-                Ok(revision) => present = revision,
-                Err(refusal) => return refusal,
-            }
-        }
-        let command = match conditions {
-            [] => Command::Op(op),
-            _ => Command::Txn(Txn {
-                compare: conditions
-                    .iter()
-                    .map(|it| it.compare(key, present))
-                    .collect(),
-                then: vec![op],
-                otherwise: Vec::new(),
-            }),
-        };
-        self.run(&command).await
-    }
-
-    /// The revision of the last write to a key, if it exists.
-    async fn revision_of(&self, key: &str) -> Result<Option<u64>, Response> {
-        let request = Request::Read {
-            consistency: Consistency::Linearizable,
-            query: RangeQuery::key(key.to_owned()),
-            timeout_ms: TIMEOUT_MS,
-        };
-        let response = self.ask(request).await;
-        let Response::Range { result, .. } = response else {
-            return Err(response);
-        };
-        Ok(result.items.first().map(|found| found.mod_revision))
-    }
-
-    /// Writes without a session. The node never retries such a write, so the reported outcome is
-    /// exact, and the session table needs no entry per request.
-    async fn run(&self, command: &Command) -> Response {
-        let needs_history = command.needs_history();
-        let command = command.encode();
-        let crc = command_crc(&command);
-        let session = SessionRef::None;
-        let request = Request::Write {
-            session,
-            sequence: 0,
-            done_below: 0,
-            command,
-            crc,
-            timeout_ms: TIMEOUT_MS,
-        };
-        match needs_history {
-            true => self.ask_with_history(request).await,
-            false => self.ask(request).await,
-        }
-    }
 }
 
 /// Closes the connection after this answer.
@@ -511,16 +384,21 @@ fn absent() -> HttpResponse {
     (StatusCode::NOT_FOUND, "no such key\n").into_response()
 }
 
+fn unexpected() -> HttpResponse {
+    let text = "unexpected answer of the node\n";
+    (StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
+}
+
 fn refused(response: Response) -> HttpResponse {
     let Response::Refused(refusal) = response else {
-        return (
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "unexpected answer of the node\n",
-        )
-            .into_response();
+        return unexpected();
     };
-    let code = status_code(&refusal);
-    let text = format!("{refusal}\n");
+    explained(&refusal, format!("{refusal}\n"))
+}
+
+/// The answer to a refusal, with this text.
+fn explained(refusal: &Refusal, text: String) -> HttpResponse {
+    let code = status_code(refusal);
     match code {
         StatusCode::SERVICE_UNAVAILABLE => {
             (code, [(header::RETRY_AFTER, RETRY_AFTER_S)], text).into_response()
@@ -543,7 +421,6 @@ fn status_code(refusal: &Refusal) -> StatusCode {
         Refusal::NoSuchRevision { .. } => StatusCode::GONE,
         Refusal::NoSuchLease { .. } => StatusCode::CONFLICT,
         Refusal::NoSpace => StatusCode::INSUFFICIENT_STORAGE,
-        // The endpoint uses no sessions, so only `OutcomeUnknown` ever occurs.
         Refusal::OutcomeUnknown { .. }
         | Refusal::SessionExpired
         | Refusal::SequenceDone

@@ -175,6 +175,14 @@ impl SessionTable {
         self.kept_bytes
     }
 
+    /// The log time of the last use of the session after which `newer` other sessions were used.
+    /// `None` if there are not that many others.
+    pub fn used_at_ms(&self, newer: usize) -> Option<u64> {
+        let older = self.len().checked_sub(newer)?.checked_sub(1)?;
+        let (_, id) = self.by_use.iter_at(older).next()?;
+        self.by_id.get(id).map(|session| session.used_at_ms)
+    }
+
     /// The sessions whose results take at least this many bytes, the least recently used first.
     pub fn large_results(&self, bytes: u64) -> impl Iterator<Item = KeptResults> + '_ {
         self.by_use.iter().filter_map(move |(_, id)| {

@@ -62,6 +62,7 @@ impl Writes {
         if let Command::Custom(custom) = &command {
             replica.store.check_machine_command(custom)?;
         }
+        self.check_share(write, replica)?;
         Ok(command)
     }
 

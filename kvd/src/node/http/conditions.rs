@@ -4,6 +4,7 @@
 //! overwriting a key in spite of `?cas=0`.
 
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use bytes::Bytes;
 use percent_encoding::percent_decode;
 
 use kvd_api::command::{CmpOp, Compare, Test};
@@ -87,7 +88,7 @@ impl Condition {
 
     /// The same condition in a transaction. That has no "or", so of several revisions it tests the
     /// one that the key had a moment ago: `present`.
-    pub(super) fn compare(&self, key: &str, present: Option<u64>) -> Compare {
+    pub(super) fn compare(&self, key: &Bytes, present: Option<u64>) -> Compare {
         let test = match &self.test {
             Held::Absent => Test::Absent,
             Held::Present => Test::Present,
@@ -103,23 +104,28 @@ impl Condition {
             }
         };
         Compare {
-            key: key.to_owned().into(),
+            key: key.clone(),
             test,
         }
     }
 }
 
 /// All conditions of a write: `?if-absent`, `?if-version=N`, and the standard HTTP headers.
-pub(super) fn conditions(query: Option<&str>, headers: &HeaderMap) -> Parsed<Vec<Condition>> {
+/// `known` names all parameters of the path.
+pub(super) fn conditions(
+    parameters: &[(String, String)],
+    headers: &HeaderMap,
+    known: &str,
+) -> Parsed<Vec<Condition>> {
     let mut conditions = Vec::new();
-    for (name, value) in parameters(query)? {
+    for (name, value) in parameters {
         let test = match name.as_str() {
             "if-absent" => {
-                flag(&name, &value)?;
+                flag(name, value)?;
                 Held::Absent
             }
-            "if-version" => Held::Version(number(&name, &value)?),
-            _ => return Err(unknown(&name, "if-absent, if-version=N")),
+            "if-version" => Held::Version(number(name, value)?),
+            _ => return Err(unknown(name, known)),
         };
         conditions.push(Condition {
             test,
@@ -144,6 +150,11 @@ pub(super) fn conditions(query: Option<&str>, headers: &HeaderMap) -> Parsed<Vec
         otherwise: StatusCode::PRECONDITION_FAILED,
     }));
     Ok(conditions)
+}
+
+/// Whether a request has conditions in its headers.
+pub(super) fn has_conditions(headers: &HeaderMap) -> bool {
+    headers.contains_key(header::IF_MATCH) || headers.contains_key(header::IF_NONE_MATCH)
 }
 
 /// The status code that takes the place of a value with this `ETag`, if a condition of the read
@@ -190,7 +201,7 @@ mod tests {
             .iter()
             .map(|(name, value)| (name.clone(), value.parse().expect("a header")))
             .collect();
-        let conditions = conditions(Some(query), &headers)?;
+        let conditions = conditions(&parameters(Some(query))?, &headers, "")?;
         Ok(conditions.into_iter().map(|it| it.test).collect())
     }
 

@@ -1,10 +1,10 @@
-//! The key of a read, and links to further pages. Keys are bytes, not always UTF-8.
+//! The key of a request, and links to further pages. Keys are bytes, not always UTF-8.
 
 use axum::http::Uri;
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
-use super::conditions::{Parsed, parameters};
+use super::conditions::{Parsed, flag, parameters, unknown};
 
 /// What a link escapes of a key.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
@@ -42,6 +42,31 @@ impl Target {
             }
         }
         Ok(target)
+    }
+
+    /// As [`parse`](Target::parse), for a path without pages. `known` names its parameters.
+    pub(super) fn parse_write(uri: &Uri, known: &str) -> Parsed<Target> {
+        let target = Target::parse(uri)?;
+        match target.after {
+            Some(_) => Err(unknown("after", known)),
+            None => Ok(target),
+        }
+    }
+
+    /// Removes a parameter, and returns its value.
+    pub(super) fn take(&mut self, name: &str) -> Parsed<Option<String>> {
+        let named = self.parameters.extract_if(.., |(given, _)| given == name);
+        let mut values: Vec<String> = named.map(|(_, value)| value).collect();
+        match values.len() {
+            0 | 1 => Ok(values.pop()),
+            _ => Err(format!("give {name} once")),
+        }
+    }
+
+    /// Removes a parameter that takes no value, and returns whether it was given.
+    pub(super) fn take_flag(&mut self, name: &str) -> Parsed<bool> {
+        let value = self.take(name)?;
+        value.map_or(Ok(false), |value| flag(name, &value))
     }
 
     pub(super) fn has(&self, name: &str) -> bool {

@@ -5,45 +5,41 @@ use axum::extract::RawQuery;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use kvd_api::command::Command;
-use kvd_api::protocol::Response;
+use kvd_api::protocol::Refusal;
 use kvd_client::text::transaction::{from_json, result_json};
 
 use super::body::WholeBody;
-use super::conditions::conditions;
-use super::{Endpoint, bad_request, refused};
+use super::conditions::{has_conditions, parameters};
+use super::writer::{WriteError, Writer};
 
+/// The command needs no mark for an `Idempotency-Key`: it says all that the request says.
 pub(super) async fn run(
-    endpoint: Endpoint,
+    mut writer: Writer,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     WholeBody(body): WholeBody,
-) -> HttpResponse {
-    if !conditions(query.as_deref(), &headers).is_ok_and(|found| found.is_empty()) {
-        return bad_request(
-            "a transaction takes no parameters, If-Match or If-None-Match: put conditions into its \
-             \"if\"",
-        );
+) -> Result<HttpResponse, WriteError> {
+    if !parameters(query.as_deref())?.is_empty() || has_conditions(&headers) {
+        let why = "a transaction takes no parameters, If-Match or If-None-Match: put conditions \
+                   into its \"if\"";
+        return Err(why.to_owned().into());
     }
-    let transaction = match from_json(&body) {
-        Ok(transaction) => transaction,
-        Err(why) => return bad_request(&format!("not a transaction: {why}")),
-    };
+    let transaction = from_json(&body).map_err(|why| format!("not a transaction: {why}"))?;
     let command = Command::strict(transaction);
-    let mut response = endpoint.run(&command).await;
-    if matches!(&response, Response::Refused(refusal) if refusal.is_for_version())
+    let mut outcome = writer.run(&command).await;
+    if let Err(error) = &outcome
+        && error.refusal().is_some_and(Refusal::is_for_version)
         && let Some(lenient) = command.lenient()
     {
-        response = endpoint.run(&lenient).await;
+        outcome = writer.run(&lenient).await;
     }
-    let Response::Written { result, .. } = &response else {
-        return refused(response);
-    };
+    let result = outcome?;
     if let Some(refusal) = result.refusal() {
-        return refused(Response::Refused(refusal));
+        return Err(WriteError::Refused(refusal));
     }
     let code = match result.succeeded {
         true => StatusCode::OK,
         false => StatusCode::CONFLICT,
     };
-    (code, Json(result_json(result))).into_response()
+    Ok((code, Json(result_json(&result))).into_response())
 }

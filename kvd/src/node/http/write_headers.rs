@@ -12,13 +12,12 @@ const BY_REVISION: &str = "use If-Match with the ETag of the key";
 const BY_METHOD: &str = "use the method itself";
 
 /// Each with what to do instead.
-const UNSUPPORTED: [(&str, &str); 9] = [
+const UNSUPPORTED: [(&str, &str); 8] = [
     ("Content-Range", WHOLE),
     ("Range", WHOLE),
     ("If-Range", WHOLE),
     ("If-Unmodified-Since", BY_REVISION),
     ("If", BY_REVISION),
-    ("Idempotency-Key", BY_REVISION),
     ("X-HTTP-Method-Override", BY_METHOD),
     ("X-HTTP-Method", BY_METHOD),
     ("X-Method-Override", BY_METHOD),

@@ -98,7 +98,7 @@ fn unknown_parameters_are_refused() {
         ("POST", "/set/http-known?cas=0"),
         ("PUT", "/set/http-known?if-version=x"),
         ("GET", "/get/http-known?revision=1"),
-        ("DELETE", "/del/http-known?prefix"),
+        ("DELETE", "/del/http-known?recurse"),
     ] {
         let refused = ask(&cluster, 0, method, path, &[], b"new");
         assert_eq!(refused.code, 400, "{method} {path}");
@@ -144,7 +144,7 @@ fn refusals_have_a_line_of_text() {
         ("PUT", "/get/k", 405),
         ("GET", "/no/such/path", 404),
         ("GET", "/get/%FF", 404),
-        ("POST", "/set/%FF", 400),
+        ("POST", "/set/", 400),
         ("GET", "/get/http-absent", 404),
     ] {
         let refused = ask(&cluster, 0, method, path, &[], b"");
@@ -392,7 +392,6 @@ fn headers_that_a_write_cannot_obey_are_refused() {
             ("If-Unmodified-Since", "Sat, 29 Oct 1994 19:43:31 GMT"),
             400,
         ),
-        (("Idempotency-Key", "7"), 400),
         (("Content-Encoding", "gzip"), 415),
     ] {
         for (method, path) in writes {
