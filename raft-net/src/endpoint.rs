@@ -353,7 +353,33 @@ impl Endpoint {
         stream: S,
         alpn: &[u8],
     ) -> io::Result<SecureStream<S>> {
-        let secured = SecureStream::accept(stream, &self.credentials(), alpn).await?;
+        let config = tls::rustls_server(&self.credentials()).map_err(io::Error::other)?;
+        self.secure_with(stream, config, alpn).await
+    }
+
+    /// As [`Endpoint::secure`], but a client may show no certificate at all. Its
+    /// [`chain`](SecureStream::chain) is then empty, and it can be anybody.
+    ///
+    /// # Errors
+    ///
+    /// If the handshake fails: the client shows a certificate that is not valid, for example.
+    pub async fn secure_or_anonymous<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        alpn: &[u8],
+    ) -> io::Result<SecureStream<S>> {
+        let config = tls::rustls_server_for_anonymous(&self.credentials());
+        let config = config.map_err(io::Error::other)?;
+        self.secure_with(stream, config, alpn).await
+    }
+
+    async fn secure_with<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        config: rustls::ServerConfig,
+        alpn: &[u8],
+    ) -> io::Result<SecureStream<S>> {
+        let secured = SecureStream::accept(stream, config, alpn).await?;
         if let Some(certificate) = secured.chain().first() {
             self.shared.seen.note(certificate);
         }

@@ -11,14 +11,11 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::credentials::Credentials;
-use crate::tls;
-
 /// How long the other side may take to read why it was refused.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// An encrypted stream whose client has proved that it owns a certificate of the cluster's
-/// authorities.
+/// An encrypted stream whose client has proved that it owns its [`chain`](SecureStream::chain), a
+/// certificate of the cluster's authorities.
 #[derive(Debug)]
 pub struct SecureStream<S> {
     stream: TlsStream<S>,
@@ -28,10 +25,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
     /// Takes the handshake of a client that speaks the protocol `alpn` or names none.
     pub(crate) async fn accept(
         stream: S,
-        credentials: &Credentials,
+        mut config: rustls::ServerConfig,
         alpn: &[u8],
     ) -> io::Result<SecureStream<S>> {
-        let mut config = tls::rustls_server(credentials).map_err(io::Error::other)?;
         config.alpn_protocols = vec![alpn.to_vec()];
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let stream = match acceptor.accept(stream).into_fallible().await {
@@ -44,11 +40,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
         Ok(SecureStream { stream })
     }
 
-    /// The certificate of the client, followed by the intermediate ones that it sent.
+    /// The certificate of the client, followed by the intermediate ones that it sent. It is empty
+    /// only for an anonymous client of [`secure_or_anonymous`](crate::Endpoint::secure_or_anonymous).
     #[must_use]
     pub fn chain(&self) -> &[CertificateDer<'static>] {
         let chain = self.stream.get_ref().1.peer_certificates();
-        chain.expect("the verifier requires a certificate")
+        chain.unwrap_or_default()
     }
 
     /// The stream below the encryption.

@@ -12,7 +12,7 @@ use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{IdleTimeout, TransportConfig, VarInt};
 use ring::{hkdf, hmac};
 use rustls::client::Resumption;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{ClientCertVerifierBuilder, NoServerSessionStorage, WebPkiClientVerifier};
 use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 
 use crate::credentials::{Credentials, provider, verify_at};
@@ -165,7 +165,27 @@ pub(crate) fn negotiated_alpn(connection: &quinn::Connection) -> Option<Vec<u8>>
 
 /// The rustls configuration of an endpoint: all protocols, and client certificates are required.
 pub(crate) fn rustls_server(credentials: &Credentials) -> Result<rustls::ServerConfig, String> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(credentials.roots(), provider());
+    server_with(credentials, client_verifier(credentials))
+}
+
+/// The same for clients that may show no certificate. One that they show must be valid.
+pub(crate) fn rustls_server_for_anonymous(
+    credentials: &Credentials,
+) -> Result<rustls::ServerConfig, String> {
+    server_with(
+        credentials,
+        client_verifier(credentials).allow_unauthenticated(),
+    )
+}
+
+fn client_verifier(credentials: &Credentials) -> ClientCertVerifierBuilder {
+    WebPkiClientVerifier::builder_with_provider(credentials.roots(), provider())
+}
+
+fn server_with(
+    credentials: &Credentials,
+    verifier: ClientCertVerifierBuilder,
+) -> Result<rustls::ServerConfig, String> {
     let verifier = verifier.build().map_err(|error| error.to_string())?;
     let mut config = rustls::ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])

@@ -94,6 +94,16 @@ impl Https {
         Ok(text.lines().next().unwrap_or_default().to_owned())
     }
 
+    /// Finishes the handshake, and sends this text.
+    ///
+    /// # Errors
+    /// The node has closed the connection.
+    pub fn send(&mut self, text: &str) -> io::Result<()> {
+        use std::io::Write as _;
+        self.0.write_all(text.as_bytes())?;
+        self.0.flush()
+    }
+
     /// Reads until the answers contain this text, and returns what was read.
     ///
     /// # Errors

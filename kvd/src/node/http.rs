@@ -2,8 +2,9 @@
 //!
 //! On a loopback address it is plain HTTP and gives everybody who can connect the rights of the
 //! client `http`. On any other address it requires TLS and a client certificate, which has the same
-//! rights as over QUIC. Web pages of others must not use it through a browser: a request with an
-//! `Origin` or from another site is refused, and on loopback one with a foreign `Host`.
+//! rights as over QUIC; only `/livez` and `/readyz` need none. Web pages of others must not use it
+//! through a browser: a request with an `Origin` or from another site is refused, and on loopback
+//! one with a foreign `Host`.
 
 mod body;
 mod caller;
@@ -16,7 +17,9 @@ mod idempotency;
 mod lease;
 mod list;
 mod live;
+mod lobby;
 mod page;
+mod probe;
 mod secure;
 mod set;
 mod target;
@@ -143,14 +146,16 @@ pub(super) async fn serve(
         .layer(axum::middleware::from_fn(write_headers::check))
         .layer(axum::middleware::from_fn_with_state(site.clone(), admit))
         .layer(axum::middleware::map_response(shield))
-        .with_state(site.clone())
-        .into_make_service_with_connect_info::<Caller>();
-    let listener = Bounded::new(listener, connections_max);
+        .with_state(site.clone());
     if address.ip().is_loopback() {
+        let listener = Bounded::new(listener, connections_max);
+        let router = router.into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async { report(axum::serve(listener, router).await) });
     } else {
-        let listener = Secured::new(listener, site.endpoint.clone())
+        let listener = Secured::new(listener, connections_max, site.endpoint.clone())
             .map_err(|error| Failure::start(&what, &error))?;
+        let router = probe::in_front_of(router, site);
+        let router = router.into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async { report(axum::serve(listener, router).await) });
     }
     Ok(address)

@@ -1,6 +1,8 @@
 //! Tests the HTTP endpoint beyond loopback: TLS, and the certificates that it accepts.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+mod probes;
+
+use std::net::{Ipv4Addr, SocketAddr};
 
 use kvd::durable_file;
 use kvd_tests::{Cluster, Https, Presented, eventually, free_port, http_request};
@@ -11,7 +13,12 @@ const CLIENTS: usize = 2;
 
 /// One node whose endpoint listens on all addresses.
 fn node() -> (Cluster, SocketAddr) {
-    let mut cluster = Cluster::builder().nodes(1).build();
+    first_node_of(1)
+}
+
+/// A cluster whose first node has such an endpoint.
+fn first_node_of(nodes: usize) -> (Cluster, SocketAddr) {
+    let mut cluster = Cluster::builder().nodes(nodes).build();
     let port = free_port();
     let listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)).to_string();
     let node = &mut cluster.nodes[0];
@@ -81,10 +88,6 @@ fn only_client_certificates_of_the_cluster_are_served() {
     let foreign = Authority::create(cluster.id, "foreign", 1).expect("an authority");
     let foreign = Client::new(&cluster, to, &foreign, "prometheus");
     assert_eq!(foreign.ask("GET", "/version", &[]), None);
-    let nothing = Https::connect(to, &good.ca, Presented::Nothing).expect("a connection");
-    let refused = nothing.last_request("GET", "/version", &[], b"");
-    let refused = refused.expect_err("a certificate is required").to_string();
-    assert!(refused.contains("CertificateRequired"), "{refused}");
     assert!(http_request(to, "GET", "/version", &[], b"").is_err());
     let tls = cluster.nodes[0].dir.join("tls");
     let read = |name: &str| std::fs::read_to_string(tls.join(name)).expect("a node has it");
@@ -151,16 +154,4 @@ fn open_watch_ends_when_its_certificate_is_revoked() {
         read.contains("event: end") && !read.contains("hunter2"),
         "{read}"
     );
-}
-
-#[test]
-fn silent_connections_do_not_keep_others_out() {
-    let (cluster, to) = node();
-    let client = Client::new(&cluster, to, &cluster.authority(), "client");
-    let is_served = || client.ask("GET", "/version", &[]).is_some();
-    eventually("the node to serve", is_served);
-    let connect = |_| TcpStream::connect(to).expect("it listens");
-    let silent: Vec<TcpStream> = (0..2 * CLIENTS).map(connect).collect();
-    eventually("a client beside silent ones", is_served);
-    drop(silent);
 }

@@ -19,11 +19,14 @@ use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
 use crate::node::shell::principal_of;
 
+/// The refusal of a caller without a certificate.
+pub(super) const NO_CERTIFICATE: &str = "a client certificate is required\n";
+
 /// What a connection tells about its client.
 #[derive(Clone)]
 pub(super) struct Caller {
-    /// The client owns the first certificate in this chain, which a handshake has verified. `None`
-    /// for somebody on this machine.
+    /// The client owns the first certificate in this chain, which a handshake has verified. It is
+    /// empty if the client has shown none, and `None` for somebody on this machine.
     chain: Option<Arc<[CertificateDer<'static>]>>,
     pub(super) place: Place,
 }
@@ -48,18 +51,37 @@ impl Caller {
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
     pub(super) fn principal(&self, site: &Site) -> Result<Principal, String> {
-        let Some(chain) = &self.chain else {
-            return Ok(Principal::new(Role::Http, "http"));
-        };
-        if site.endpoint.is_retired(chain) {
-            return Err("certificate refused: its authority was retired\n".to_owned());
+        match &self.chain {
+            Some(chain) => certified(&site.endpoint, chain),
+            None => Ok(http_principal()),
         }
-        let identity = site.endpoint.owner(&chain[0]);
-        let identity = identity.map_err(|error| format!("certificate refused: {error}\n"))?;
-        principal_of(&identity).ok_or_else(|| {
-            "certificate refused: it is that of a node; use one of a client\n".to_owned()
-        })
     }
+
+    /// Whether the client has connected with TLS and shown no certificate.
+    pub(super) fn is_anonymous(&self) -> bool {
+        self.chain.as_ref().is_some_and(|chain| chain.is_empty())
+    }
+}
+
+/// The client `http`.
+pub(super) fn http_principal() -> Principal {
+    Principal::new(Role::Http, "http")
+}
+
+/// The client that owns a verified chain, or why it is refused.
+pub(super) fn certified(
+    endpoint: &raft_net::Endpoint,
+    chain: &[CertificateDer<'static>],
+) -> Result<Principal, String> {
+    let certificate = chain.first().ok_or(NO_CERTIFICATE)?;
+    if endpoint.is_retired(chain) {
+        return Err("certificate refused: its authority was retired\n".to_owned());
+    }
+    let identity = endpoint.owner(certificate);
+    let identity = identity.map_err(|error| format!("certificate refused: {error}\n"))?;
+    principal_of(&identity).ok_or_else(|| {
+        "certificate refused: it is that of a node; use one of a client\n".to_owned()
+    })
 }
 
 /// Passes requests of known clients on, with their principal.
@@ -103,7 +125,7 @@ impl FromRequestParts<Arc<Site>> for Endpoint {
 }
 
 /// Refuses web pages. A browser would send their requests with the rights of its user.
-fn check_headers(headers: &HeaderMap, is_local: bool) -> Result<(), String> {
+pub(super) fn check_headers(headers: &HeaderMap, is_local: bool) -> Result<(), String> {
     // Elements such as `<script>` and `<img>` send no `Origin`. The site `none` is the address bar.
     let mut sites = headers.get_all("sec-fetch-site").iter();
     let is_foreign = sites.any(|site| site != "same-origin" && site != "none");

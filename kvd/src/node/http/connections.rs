@@ -7,8 +7,10 @@
 //!
 //! A watch may last for months. Its connection changes to a place among the watchers, so that
 //! watches never take what other requests need.
+//!
+//! With TLS, a connection has a seat in the [lobby](super::lobby) until it has shown a certificate.
 
-use std::future::Future as _;
+use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -23,6 +25,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::lobby::Seat;
+
 /// How long a connection may be idle.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// How long a connection may be idle while all places are taken.
@@ -34,8 +38,8 @@ const EXTRA_PLACES: usize = 16;
 /// How often an idle connection checks the time.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// File descriptors that connections never take: segments of the log, snapshots in transfer,
-/// sockets, and what the runtime needs.
+/// File descriptors that these places never take: segments of the log, snapshots in transfer,
+/// sockets, the TLS connections that have no place yet, and what the runtime needs.
 const DESCRIPTORS_KEPT: u64 = 512;
 
 /// Lowers the numbers of connections for requests and for watchers to what this many file
@@ -75,12 +79,14 @@ impl WatcherPlaces {
 pub(super) struct Place(Arc<Mutex<Taken>>);
 
 struct Taken {
-    _permit: OwnedSemaphorePermit,
+    permit: Option<OwnedSemaphorePermit>,
     kind: Kind,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
+    /// No place yet.
+    Lobby,
     Usual,
     Watcher,
     /// Beyond this limit.
@@ -88,6 +94,10 @@ enum Kind {
 }
 
 impl Place {
+    fn new(permit: Option<OwnedSemaphorePermit>, kind: Kind) -> Place {
+        Place(Arc::new(Mutex::new(Taken { permit, kind })))
+    }
+
     /// The refusal of requests on a connection beyond the limit.
     pub(super) fn refusal(&self) -> Option<Refusal> {
         let Kind::Extra(limit) = self.taken().kind else {
@@ -108,7 +118,7 @@ impl Place {
             limit: watchers.count.into(),
         })?;
         *self.taken() = Taken {
-            _permit: permit,
+            permit: Some(permit),
             kind: Kind::Watcher,
         };
         Ok(())
@@ -120,28 +130,27 @@ impl Place {
     }
 }
 
-/// A listener that serves a limited number of connections at a time.
-pub(super) struct Bounded {
-    listener: TcpListener,
-    places: Arc<Semaphore>,
+/// The places of the connections for requests.
+pub(super) struct Places {
+    usual: Arc<Semaphore>,
     connections_max: usize,
     extra: Arc<Semaphore>,
     /// The last connection has waited in vain, so the next one need not.
     is_stuck: bool,
 }
 
-impl Bounded {
-    pub(super) fn new(listener: TcpListener, connections_max: usize) -> Bounded {
-        Bounded {
-            listener,
-            places: Arc::new(Semaphore::new(connections_max.max(1))),
+impl Places {
+    pub(super) fn new(connections_max: usize) -> Places {
+        Places {
+            usual: Arc::new(Semaphore::new(connections_max.max(1))),
             connections_max,
             extra: Arc::new(Semaphore::new(EXTRA_PLACES)),
             is_stuck: false,
         }
     }
 
-    async fn find_place(&mut self) -> Taken {
+    /// Waits for a place.
+    pub(super) async fn find(&mut self) -> Place {
         let patience = if self.is_stuck {
             Duration::ZERO
         } else {
@@ -153,12 +162,24 @@ impl Bounded {
         };
         let (permit, kind) = tokio::select! {
             biased;
-            permit = self.places.clone().acquire_owned() => (permit, Kind::Usual),
+            permit = self.usual.clone().acquire_owned() => (permit, Kind::Usual),
             permit = extra => (permit, Kind::Extra(self.connections_max)),
         };
         self.is_stuck = kind != Kind::Usual;
-        let _permit = permit.expect("nobody closes the semaphores");
-        Taken { _permit, kind }
+        Place::new(Some(permit.expect("nobody closes the semaphores")), kind)
+    }
+}
+
+/// A listener that serves a limited number of connections at a time.
+pub(super) struct Bounded {
+    listener: TcpListener,
+    places: Places,
+}
+
+impl Bounded {
+    pub(super) fn new(listener: TcpListener, connections_max: usize) -> Bounded {
+        let places = Places::new(connections_max);
+        Bounded { listener, places }
     }
 }
 
@@ -168,16 +189,7 @@ impl Listener for Bounded {
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         let (stream, remote) = Listener::accept(&mut self.listener).await;
-        let taken = self.find_place().await;
-        let connection = Connection {
-            stream,
-            places: self.places.clone(),
-            place: Place(Arc::new(Mutex::new(taken))),
-            is_asked: false,
-            active: Instant::now(),
-            check: Box::pin(sleep(CHECK_EVERY)),
-        };
-        (connection, remote)
+        (Connection::new(stream, self.places.find().await), remote)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -188,8 +200,8 @@ impl Listener for Bounded {
 /// One connection, with its place.
 pub(super) struct Connection {
     stream: TcpStream,
-    places: Arc<Semaphore>,
     pub(super) place: Place,
+    seat: Option<Seat>,
     /// Something was read and nothing written since: a request is being handled.
     is_asked: bool,
     /// When something was last read or written.
@@ -198,9 +210,53 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// A new client has not asked for anything yet, whatever was said before.
-    pub(super) fn begin(&mut self) {
+    fn new(stream: TcpStream, place: Place) -> Connection {
+        Connection {
+            stream,
+            place,
+            seat: None,
+            is_asked: false,
+            active: Instant::now(),
+            check: Box::pin(sleep(CHECK_EVERY)),
+        }
+    }
+
+    /// A connection whose reads and writes fail when it loses this seat.
+    pub(super) fn in_lobby(stream: TcpStream, seat: Seat) -> Connection {
+        Connection {
+            seat: Some(seat),
+            ..Connection::new(stream, Place::new(None, Kind::Lobby))
+        }
+    }
+
+    /// Frees the seat of a client that has shown its certificate.
+    pub(super) fn leave_lobby(&mut self) {
+        if let Some(seat) = self.seat.take() {
+            seat.leave_as_client();
+        }
+    }
+
+    /// Waits until the connection loses its seat.
+    pub(super) async fn seat_lost(&mut self) {
+        poll_fn(|context| match self.check_seat(context) {
+            Ok(()) => Poll::Pending,
+            Err(_) => Poll::Ready(()),
+        })
+        .await;
+    }
+
+    /// Takes a place after the handshake, which does not count as a request.
+    pub(super) fn take(&mut self, place: Place) {
+        self.place = place;
         self.note(false);
+    }
+
+    fn check_seat(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        if self.seat.as_mut().is_some_and(|it| it.is_lost(context)) {
+            let why = "the client did not show a certificate in time";
+            return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+        }
+        Ok(())
     }
 
     fn note(&mut self, is_asked: bool) {
@@ -209,10 +265,12 @@ impl Connection {
     }
 
     fn has_idled(&self) -> bool {
-        let is_crowded = self.places.available_permits() == 0 && !self.is_asked;
-        let limit = match self.place.taken().kind {
+        let taken = self.place.taken();
+        let places = taken.permit.as_ref().map(OwnedSemaphorePermit::semaphore);
+        let is_crowded = places.is_some_and(|it| it.available_permits() == 0) && !self.is_asked;
+        let limit = match taken.kind {
             Kind::Usual if is_crowded => CROWDED_IDLE_MAX,
-            Kind::Usual | Kind::Watcher => IDLE_MAX,
+            Kind::Lobby | Kind::Usual | Kind::Watcher => IDLE_MAX,
             Kind::Extra(_) => WAIT_MAX,
         };
         self.active.elapsed() >= limit
@@ -226,6 +284,7 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.check_seat(context)?;
         if let Poll::Ready(read) = Pin::new(&mut self.stream).poll_read(context, buffer) {
             self.note(true);
             return Poll::Ready(read);
@@ -246,6 +305,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.check_seat(context)?;
         let written = ready!(Pin::new(&mut self.stream).poll_write(context, bytes));
         self.note(false);
         Poll::Ready(written)
@@ -256,6 +316,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.check_seat(context)?;
         let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(context, parts));
         self.note(false);
         Poll::Ready(written)

@@ -1,35 +1,105 @@
-//! Accepts connections from other machines: TLS with client certificates of the cluster.
+//! Accepts connections from other machines, with TLS.
+//!
+//! Each connection begins in the [lobby](super::lobby). Only a valid certificate of a client gets
+//! it one of the places that `limits.http_clients` counts.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::serve::Listener;
 use raft_net::{Endpoint, SecureStream};
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
-use super::connections::{Bounded, Connection};
+use super::caller::certified;
+use super::connections::{Connection, Places};
+use super::lobby::Lobby;
 use crate::node::known_problems::KnownProblems;
 
-/// How long a handshake may take. Until then it takes one of the places for connections.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-
 const PROTOCOL: &[u8] = b"http/1.1";
+
+/// Clients that wait for a place outside of the lobby, and so leave its seats to probes.
+const WAITING_MAX: usize = 64;
+
+type Accepted = (SecureStream<Connection>, SocketAddr);
 
 /// A listener that hands over connections after their handshake. A slow handshake delays no other.
 pub(super) struct Secured {
     address: SocketAddr,
-    accepted: mpsc::Receiver<(SecureStream<Connection>, SocketAddr)>,
+    accepted: mpsc::Receiver<Accepted>,
+}
+
+/// Takes handshakes, and passes each connection on.
+#[derive(Clone)]
+struct Reception {
+    endpoint: Arc<Endpoint>,
+    problems: KnownProblems,
+    waiting: mpsc::Sender<Accepted>,
+    served: mpsc::Sender<Accepted>,
 }
 
 impl Secured {
-    pub(super) fn new(listener: Bounded, endpoint: Arc<Endpoint>) -> io::Result<Secured> {
+    pub(super) fn new(
+        listener: TcpListener,
+        connections_max: usize,
+        endpoint: Arc<Endpoint>,
+    ) -> io::Result<Secured> {
         let address = listener.local_addr()?;
-        let (hand_over, accepted) = mpsc::channel(1);
-        tokio::spawn(accept_all(listener, endpoint, hand_over));
+        let (served, accepted) = mpsc::channel(1);
+        let (waiting, clients) = mpsc::channel(WAITING_MAX);
+        let places = Places::new(connections_max);
+        tokio::spawn(place_all(clients, places, served.clone()));
+        let reception = Reception {
+            endpoint,
+            problems: KnownProblems::default(),
+            waiting,
+            served,
+        };
+        tokio::spawn(reception.accept_all(listener));
         Ok(Secured { address, accepted })
+    }
+}
+
+impl Reception {
+    async fn accept_all(self, mut listener: TcpListener) {
+        let lobby = Lobby::new();
+        loop {
+            let (stream, remote) = Listener::accept(&mut listener).await;
+            let seat = lobby.enter(remote.ip()).await;
+            let connection = Connection::in_lobby(stream, seat);
+            tokio::spawn(self.clone().receive(connection, remote));
+        }
+    }
+
+    async fn receive(self, connection: Connection, remote: SocketAddr) {
+        let handshake = self.endpoint.secure_or_anonymous(connection, PROTOCOL);
+        let mut stream = match handshake.await {
+            Ok(stream) => stream,
+            Err(error) => return self.log_refusal(remote, &error.to_string()),
+        };
+        if certified(&self.endpoint, stream.chain()).is_err() {
+            // The send fails if the node is ending.
+            let _ = self.served.send((stream, remote)).await;
+            return;
+        }
+        tokio::select! {
+            biased;
+            Ok(room) = self.waiting.reserve() => {
+                stream.get_mut().leave_lobby();
+                room.send((stream, remote));
+            }
+            () = stream.get_mut().seat_lost() => {
+                self.log_refusal(remote, "too many clients wait for a place (limits.http_clients)");
+            }
+        }
+    }
+
+    fn log_refusal(&self, remote: SocketAddr, error: &str) {
+        // A client with a wrong certificate tries again and again.
+        if self.problems.is_new(&remote.ip().to_string(), error) {
+            tracing::warn!(%remote, error, "HTTP connection refused");
+        }
     }
 }
 
@@ -37,10 +107,10 @@ impl Listener for Secured {
     type Io = SecureStream<Connection>;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Self::Io, SocketAddr) {
+    async fn accept(&mut self) -> Accepted {
         match self.accepted.recv().await {
             Some(accepted) => accepted,
-            // The task ends only with the runtime.
+            // The tasks end only with the runtime.
             None => std::future::pending().await,
         }
     }
@@ -50,31 +120,16 @@ impl Listener for Secured {
     }
 }
 
-async fn accept_all(
-    mut listener: Bounded,
-    endpoint: Arc<Endpoint>,
-    hand_over: mpsc::Sender<(SecureStream<Connection>, SocketAddr)>,
+/// Gives the waiting clients their places, in the order of their arrival.
+async fn place_all(
+    mut clients: mpsc::Receiver<Accepted>,
+    mut places: Places,
+    served: mpsc::Sender<Accepted>,
 ) {
-    let problems = KnownProblems::default();
-    loop {
-        let (connection, remote) = listener.accept().await;
-        let (endpoint, problems) = (endpoint.clone(), problems.clone());
-        let hand_over = hand_over.clone();
-        tokio::spawn(async move {
-            let error = match timeout(HANDSHAKE_MAX, endpoint.secure(connection, PROTOCOL)).await {
-                Ok(Ok(mut stream)) => {
-                    stream.get_mut().begin();
-                    // The send fails if the node is ending.
-                    let _ = hand_over.send((stream, remote)).await;
-                    return;
-                }
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "the TLS handshake took too long".to_owned(),
-            };
-            // A client with a wrong certificate tries again and again.
-            if problems.is_new(&remote.ip().to_string(), &error) {
-                tracing::warn!(%remote, error, "HTTP connection refused");
-            }
-        });
+    while let Some((mut stream, remote)) = clients.recv().await {
+        stream.get_mut().take(places.find().await);
+        if served.send((stream, remote)).await.is_err() {
+            return;
+        }
     }
 }
