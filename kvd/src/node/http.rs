@@ -18,6 +18,7 @@ mod lease;
 mod list;
 mod live;
 mod lobby;
+mod openapi;
 mod page;
 mod probe;
 mod secure;
@@ -137,6 +138,7 @@ pub(super) async fn serve(
             "/version",
             get(|| async { Json(json!({ "version": env!("KVD_VERSION") })) }),
         )
+        .route("/openapi.json", get(openapi::describe))
         .route("/metrics", get(metrics_text))
         .route("/livez", get(alive))
         .route("/readyz", get(ready))

@@ -43,6 +43,7 @@ mod member;
 mod metrics;
 mod moves;
 mod notify;
+mod openapi;
 mod pages;
 mod prompt;
 mod quorum;

@@ -17,6 +17,7 @@ mod locks;
 mod machines;
 mod model;
 mod namespaces;
+mod openapi;
 mod package_scripts;
 mod packages;
 mod prometheus;

@@ -35,10 +35,10 @@ fn decode(text: &str) -> Parsed<String> {
     Ok(decoded.into_owned())
 }
 
-/// A parameter that takes no value.
+/// A parameter that takes no value. Generated clients cannot leave it out, and send `true`.
 pub(super) fn flag(name: &str, value: &str) -> Parsed<bool> {
     match value {
-        "" => Ok(true),
+        "" | "true" => Ok(true),
         _ => Err(format!("{name} takes no value, found {value:?}")),
     }
 }

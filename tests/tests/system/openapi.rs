@@ -1,0 +1,34 @@
+//! Lets `schemathesis` compare the answers of a node with `/openapi.json`.
+
+use std::process::Command;
+
+use kvd_tests::{Cluster, eventually, long, target_dir};
+use test_tier::{need_programs, skip};
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/openapi.py");
+
+#[test]
+fn no_answer_contradicts_the_description() {
+    let packages = target_dir().join("tools/python");
+    let tool = packages.join("bin/schemathesis");
+    if let Err(missing) = need_programs(&["python3", &tool.to_string_lossy()]) {
+        return skip(&missing);
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    let node = &cluster.nodes[0];
+    eventually("the node to keep its history", || {
+        node.get("/lease").is_some_and(|answer| answer.code == 200)
+    });
+    let seed = std::env::var("KVD_OPENAPI_SEED").unwrap_or_else(|_| "1".to_owned());
+    let examples = if long() { "300" } else { "10" };
+    let output = Command::new("python3")
+        .args([SCRIPT, &format!("http://{}", node.http), &seed, examples])
+        .env("PYTHONPATH", packages)
+        .env("no_proxy", "*")
+        .current_dir(cluster.home())
+        .output()
+        .expect("python3 is installed");
+    println!("{}", String::from_utf8_lossy(&output.stdout));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "seed {seed}: {errors}");
+}
