@@ -14,15 +14,14 @@ pub const DEFAULT_CONFIG: &str = "/etc/kvd/kvd.toml";
 #[command(
     name = "kvd",
     version = env!("KVD_VERSION"),
-    disable_help_subcommand = true,
-    after_help = "First steps:\n  kvd demo                      three nodes in this process, and a shell on them\n  kvctl init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400 n3=10.0.0.3:7400\n  kvd join n1.kvd --start       on each node, with its own bundle"
+    disable_help_subcommand = true
 )]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]
     pub command: Verb,
-    /// What to log: error, warn, info, debug, trace, or a filter like raft_net=debug. Default:
-    /// info; for a demo: warn.
+    /// What to log: error, warn, info, debug, trace, or a filter like raft_net=debug [default:
+    /// info; in a demo: warn].
     #[arg(long, global = true, env = "KVD_LOG", value_name = "FILTER")]
     pub log: Option<String>,
     /// Format of log lines.
@@ -45,19 +44,19 @@ pub enum LogFormat {
 /// here would break programs that match on this enum.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Run a node: kvd run --config /etc/kvd/kvd.toml
+    /// Run a node.
     Run(RunArgs),
-    /// Run a whole cluster in this process, with a shell: kvd demo --nodes 3
+    /// Run a whole cluster in this process, with a shell.
     Demo(DemoArgs),
-    /// Run one node without a shell, to develop against: kvd dev
+    /// Run one node without a shell, to develop against.
     Dev(DevArgs),
-    /// Make this machine a member: kvd join n1.kvd --start
+    /// Make this machine a member.
     Join(JoinArgs),
-    /// Check or print the configuration: kvd config check
+    /// Check or print the configuration.
     Config(ConfigArgs),
-    /// Read a log, also while the node runs: kvd wal verify /var/lib/kvd
+    /// Read a log, also while the node runs.
     Wal(WalArgs),
-    /// Print the version: kvd version
+    /// Print the version.
     Version,
 }
 
@@ -67,10 +66,10 @@ pub enum Verb {
 #[non_exhaustive]
 pub enum RecoverCommand {
     /// Ask the members, compare the surviving directories, and report what may be missing; changes
-    /// nothing: kvd recover plan /var/lib/kvd
+    /// nothing.
     #[non_exhaustive]
     Plan {
-        /// Data directories of nodes that are stopped.
+        /// Directories or data directories of nodes that are stopped.
         #[arg(value_name = "DIR", required = true)]
         dirs: Vec<PathBuf>,
         /// Format of the plan.
@@ -80,11 +79,10 @@ pub enum RecoverCommand {
         #[command(flatten)]
         key: AskingKey,
     },
-    /// Continue with the newest directory alone, and exclude all other members: kvd recover apply
-    /// /var/lib/kvd
+    /// Continue with the newest directory alone, and exclude all other members.
     #[non_exhaustive]
     Apply {
-        /// Data directories of nodes that are stopped.
+        /// Directories or data directories of nodes that are stopped.
         #[arg(value_name = "DIR", required = true)]
         dirs: Vec<PathBuf>,
         /// Name of the cluster, for scripts; without it the program asks.
@@ -98,11 +96,10 @@ pub enum RecoverCommand {
         #[command(flatten)]
         key: AskingKey,
     },
-    /// Let a node start again that a mistaken recovery has excluded: kvd recover readmit
-    /// /var/lib/kvd
+    /// Let a node start again that a mistaken recovery has excluded.
     #[non_exhaustive]
     Readmit {
-        /// The data directory of the node.
+        /// The node's directory, or its data directory.
         #[arg(value_name = "DIR")]
         dir: PathBuf,
         /// Go on although these members could not be asked.
@@ -137,7 +134,7 @@ pub struct RecoverArgs {
 pub enum RecoverVerb {
     /// Compare the surviving directories.
     Plan {
-        /// Data directories of nodes that are stopped.
+        /// Directories or data directories of nodes that are stopped.
         #[arg(value_name = "DIR", required = true)]
         dirs: Vec<PathBuf>,
         /// Format of the plan.
@@ -146,7 +143,7 @@ pub enum RecoverVerb {
     },
     /// Continue with the newest directory alone.
     Apply {
-        /// Data directories of nodes that are stopped.
+        /// Directories or data directories of nodes that are stopped.
         #[arg(value_name = "DIR", required = true)]
         dirs: Vec<PathBuf>,
         /// Name of the cluster, for scripts; without it the program asks.
@@ -190,12 +187,11 @@ pub struct WalArgs {
 /// The commands of `kvd wal`. The output is JSON lines; nothing is written to the directory.
 #[derive(Debug, Subcommand)]
 pub enum WalVerb {
-    /// Print segments, floor, watermark, term and vote: kvd wal inspect /var/lib/kvd
+    /// Print segments, floor, watermark, term and vote.
     Inspect(WalDir),
-    /// Do the same and read every record; exit code 65 if anything is damaged: kvd wal verify
-    /// /var/lib/kvd
+    /// Do the same and read every record; exit code 65 if anything is damaged.
     Verify(WalDir),
-    /// Print entries: kvd wal dump /var/lib/kvd --from 100 --to 120
+    /// Print entries.
     Dump {
         /// The directory.
         #[command(flatten)]
@@ -212,7 +208,7 @@ pub enum WalVerb {
 /// The directory of a log.
 #[derive(Debug, clap::Args)]
 pub struct WalDir {
-    /// Data directory of a node, or the directory of its log.
+    /// A node's directory, its data directory, or the directory of its log.
     #[arg(value_name = "DIR")]
     pub dir: PathBuf,
 }
@@ -220,7 +216,7 @@ pub struct WalDir {
 /// `kvd run`
 #[derive(Debug, clap::Args)]
 pub struct RunArgs {
-    /// Configuration file.
+    /// Configuration file, or a node's directory.
     #[arg(long, env = "KVD_CONFIG", default_value = DEFAULT_CONFIG, value_name = "FILE")]
     pub config: PathBuf,
     /// Settings that override the file.
@@ -305,11 +301,11 @@ pub struct ConfigArgs {
 /// The commands of `kvd config`.
 #[derive(Debug, Subcommand)]
 pub enum ConfigVerb {
-    /// Report all problems at once: kvd config check
+    /// Report all problems at once.
     Check(RunArgs),
-    /// Print every value and its origin: kvd config show
+    /// Print every value and its origin.
     Show(RunArgs),
-    /// Print a file with every key at its default: kvd config default
+    /// Print a file with every key at its default.
     Default,
 }
 

@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kvd_client::node_dir;
 use raft_net::{Access, ClusterId};
 
 pub use problem::{ConfigError, Invalid, Origin, Problem};
@@ -196,7 +197,7 @@ impl Places {
         Places {
             config: PathBuf::from("/etc/kvd/kvd.toml"),
             tls: PathBuf::from("/etc/kvd/tls"),
-            data: PathBuf::from("/var/lib/kvd"),
+            data: PathBuf::from(node_dir::DEFAULT_DATA),
             socket: PathBuf::from("/run/kvd/kvd.sock"),
         }
     }
@@ -205,9 +206,9 @@ impl Places {
     #[must_use]
     pub fn below(dir: &Path) -> Places {
         Places {
-            config: dir.join("kvd.toml"),
+            config: dir.join(node_dir::CONFIG),
             tls: dir.join("tls"),
-            data: dir.join("data"),
+            data: dir.join(node_dir::DATA),
             socket: dir.join("kvd.sock"),
         }
     }
@@ -225,7 +226,7 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// A file and the environment of this process.
+    /// A file, or the one in a node's directory, and the environment of this process.
     #[must_use]
     pub fn from_process(file: &Path, flags: Vec<(&'static Key, String)>) -> Sources {
         let environment = std::env::vars_os()
@@ -234,7 +235,7 @@ impl Sources {
             .map(|(name, value)| (name, value.to_string_lossy().into_owned()))
             .collect();
         Sources {
-            file: Some(file.to_owned()),
+            file: Some(node_dir::config_file(file)),
             environment,
             flags,
         }

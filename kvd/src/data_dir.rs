@@ -14,7 +14,7 @@
 use std::path::{Path, PathBuf};
 
 /// The identity: a directory that has one is complete.
-pub(crate) const IDENTITY: &str = "identity";
+pub(crate) const IDENTITY: &str = kvd_client::node_dir::IDENTITY;
 /// The file whose lock keeps a second process out.
 pub(crate) const LOCK: &str = "lock";
 /// The directory of the log.

@@ -35,6 +35,7 @@ pub(crate) struct Logging {
     reported: AtomicUsize,
     filter: reload::Handle<EnvFilter, Registry>,
     has_colour: bool,
+    is_for_person: bool,
     _worker: WorkerGuard,
 }
 
@@ -58,6 +59,7 @@ impl Logging {
             reported: AtomicUsize::new(0),
             filter: handle,
             has_colour: format == LogFormat::Auto && terminal_takes_colour(),
+            is_for_person: !style.is_json && io::stderr().is_terminal(),
             _worker: worker,
         };
         if let Err(error) = check_first_filter(filter).and_then(|()| logging.set_filter(filter)) {
@@ -83,6 +85,11 @@ impl Logging {
     /// Whether messages may have colours.
     pub(crate) fn has_colour(&self) -> bool {
         self.has_colour
+    }
+
+    /// Whether a person reads the log as text on a terminal.
+    pub(crate) fn is_for_person(&self) -> bool {
+        self.is_for_person
     }
 
     /// Changes what is logged, and returns the filter that was in use.

@@ -19,6 +19,7 @@ mod answers;
 mod apply;
 mod ask;
 mod command;
+mod directory;
 mod examine;
 mod plan;
 mod print;
@@ -36,7 +37,8 @@ use raft_core::Term;
 
 use self::answers::{Answers, Obstacle};
 use self::ask::Inquiry;
-use self::examine::{Examined, data_dir, examine};
+use self::directory::Directory;
+use self::examine::{Examined, examine};
 use crate::exit::{ExitCode, Failure};
 
 /// The surviving directories after they were read. Their nodes cannot start as long as this is
@@ -46,6 +48,8 @@ pub struct Survivors {
     plan: Plan,
     /// The newest directory.
     newest: Examined,
+    /// All directories, in the order in which they were given.
+    dirs: Vec<Directory>,
     /// The highest term that any of the nodes has seen.
     term: Term,
     inquiry: Inquiry,
@@ -102,6 +106,13 @@ impl Survivors {
         self.obstacle_in_plan().filter(|_| !is_overridden)
     }
 
+    /// The command that starts the node of the newest directory.
+    fn start_command(&self) -> String {
+        let newest = &self.plan.newest().dir;
+        let dir = self.dirs.iter().find(|dir| dir.data == *newest);
+        dir.expect("the plan was made from them").start_command()
+    }
+
     fn refusal(&self, obstacle: Obstacle) -> Failure {
         let what = format!("{}; nothing was changed", self.explain(obstacle));
         let help = format!(
@@ -138,19 +149,19 @@ pub fn plan_with(
     machines: &Machines,
     config: Option<&Path>,
 ) -> Result<Survivors, Failure> {
-    let mut found: Vec<PathBuf> = Vec::new();
+    let mut found: Vec<Directory> = Vec::new();
     for dir in dirs {
-        let data = data_dir(dir)?;
-        if found.contains(&data) {
+        let dir = Directory::find(dir)?;
+        if found.iter().any(|earlier| earlier.data == dir.data) {
             let what = "this directory is given twice";
-            return Err(Failure::new(ExitCode::Usage, what).in_file(data));
+            return Err(Failure::new(ExitCode::Usage, what).in_file(dir.data));
         }
-        found.push(data);
+        found.push(dir);
     }
     let (mut survivors, mut newest, mut locks) = (Vec::new(), None::<Examined>, Vec::new());
     let (mut term, mut members) = (Term(0), Vec::new());
-    for data in &found {
-        let mut next = examine(data, machines)?;
+    for dir in &found {
+        let mut next = examine(&dir.data, machines)?;
         for earlier in &survivors {
             check_same_cluster(earlier, &next.survivor)?;
             check_comparable(earlier, &next.survivor)?;
@@ -173,6 +184,7 @@ pub fn plan_with(
         plan: Plan::of(survivors),
         inquiry: Inquiry::prepare(newest.owner.cluster, &members, &found, config)?,
         newest,
+        dirs: found,
         term,
         answers: Answers::default(),
         abandoned: Vec::new(),
@@ -235,13 +247,4 @@ pub fn recover(survivors: Survivors) -> Result<PathBuf, Failure> {
         return Err(survivors.refusal(obstacle));
     }
     apply::apply(survivors.newest, Term(survivors.term.0 + 1))
-}
-
-/// The command that starts the node of a data directory, for messages.
-fn start_command(data: &Path) -> String {
-    let config = data.parent().map(|dir| dir.join("kvd.toml"));
-    match config.filter(|config| config.is_file()) {
-        Some(config) => format!("kvd run --config {}", config.display()),
-        None => "systemctl start kvd".to_owned(),
-    }
 }

@@ -6,18 +6,22 @@ mod install;
 mod logging;
 mod manual;
 mod program;
+mod report;
 mod service;
 mod wal;
 
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
 
 use kvd::cli::{ConfigVerb, DemoArgs, RunArgs, Verb};
 use kvd::config::{Config, ConfigError, Loaded, Sources};
 use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
+use kvd_api::wording::counted;
+use kvd_client::node_dir::config_file;
 use tracing::Level;
 
 use crate::logging::Logging;
 use crate::program::{AnyVerb, LaterVerb, Program};
+use crate::report::{Report, Task};
 use crate::service::Ended;
 
 /// Exit code of a node that was removed from its cluster. It has stopped cleanly and must not be
@@ -29,6 +33,7 @@ fn main() -> std::process::ExitCode {
     let filter = program.log.as_deref().filter(|it| !it.is_empty());
     let filter = filter.unwrap_or(default_filter(&program.command));
     let logging = Logging::start(filter, program.log_format);
+    let task = Task::of(&program);
     match run(program, &logging) {
         Ok(Ended::Stopped) => std::process::ExitCode::SUCCESS,
         Ok(Ended::Removed) => {
@@ -42,8 +47,12 @@ fn main() -> std::process::ExitCode {
             REMOVED.into()
         }
         Err(failure) => {
-            // Always the last line, independent of the log filter.
-            logging.say(Level::ERROR, &failure.to_string());
+            let message = match logging.is_for_person() {
+                true => Report::of(&failure, &task).render(logging.has_colour()),
+                false => failure.to_string(),
+            };
+            // Always at the end, independent of the log filter.
+            logging.say(Level::ERROR, &message);
             failure.code.into()
         }
     }
@@ -95,6 +104,15 @@ fn run_later(verb: LaterVerb) -> Result<(), Failure> {
         LaterVerb::Install => print(&install::run()?),
         LaterVerb::Completions { shell } => print(&manual::completions(shell)),
         LaterVerb::Man { dir } => print(&manual::man(&dir)?),
+        LaterVerb::Help { words } => print_help(&words),
+    }
+}
+
+fn print_help(words: &[String]) -> Result<(), Failure> {
+    let help = Program::help(words);
+    match std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
+        true => print(&help.ansi().to_string()),
+        false => print(&help.to_string()),
     }
 }
 
@@ -125,16 +143,29 @@ fn load(sources: &Sources, logging: &Logging) -> Result<Loaded, Failure> {
     Ok(loaded)
 }
 
-/// Shows all problems with file, line and caret. The failure is the single line after them.
+/// Shows all problems with file, line and caret. The failure sums them up.
 fn explain(error: &ConfigError, logging: &Logging) -> Failure {
-    logging.say(Level::ERROR, &error.render(logging.has_colour()));
-    Failure::from(error)
+    let problems = error.render(logging.has_colour());
+    let failure = Failure::from(error);
+    if !logging.is_for_person() {
+        logging.say(Level::ERROR, &problems);
+        return failure;
+    }
+    let ConfigError::Invalid(invalid) = error else {
+        return failure;
+    };
+    logging.say(Level::ERROR, &format!("{problems}\n"));
+    let count = counted(invalid.problems.len(), "problem");
+    Failure {
+        what: format!("the configuration has {count}"),
+        ..failure
+    }
 }
 
 fn config(verb: ConfigVerb, logging: &Logging) -> Result<(), Failure> {
     match verb {
         ConfigVerb::Check(args) => {
-            let file = args.config.clone();
+            let file = config_file(&args.config);
             load(&sources(args), logging)?;
             print(&format!("{}: ok\n", file.display()))
         }

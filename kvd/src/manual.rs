@@ -8,6 +8,7 @@ use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
 use kvd::exit::{ExitCode, Failure};
+use kvd_api::wording::counted;
 
 use crate::program::Program;
 
@@ -31,7 +32,8 @@ pub(crate) fn man(dir: &Path) -> Result<String, Failure> {
     })?;
     let first = dir.join("kvd.8");
     Ok(format!(
-        "wrote {count} pages; man {} shows the first\n",
+        "wrote {}; man {} shows the first\n",
+        counted(count, "page"),
         first.display()
     ))
 }

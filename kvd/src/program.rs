@@ -3,12 +3,24 @@
 //! [`Verb`] is public, and a new variant would break programs that match on it. So later commands
 //! have an enum of their own.
 
+mod help;
+mod kvctl;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand};
-use kvd::cli::{Cli, LogFormat, RecoverCommand, RestoreArgs, Verb};
+use clap::builder::StyledStr;
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{
+    Arg, ArgMatches, Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand,
+};
+use kvd::cli::{Cli, ConfigArgs, ConfigVerb, LogFormat, RecoverCommand, RestoreArgs, Verb};
+use kvd::config::unit::parse_duration;
 use kvd::demo::DemoConditions;
+
+/// The id of the argument that stands for `--config`.
+const FILE: &str = "file";
 
 /// The parsed command line.
 #[derive(Debug)]
@@ -54,24 +66,44 @@ pub(crate) enum AnyVerb {
 // description of the program.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LaterVerb {
-    /// Make a new cluster from a backup: kvd restore prod.kvdbackup --dir restored --member
-    /// n1=10.0.0.1:7400
+    /// Make a new cluster from a backup.
     Restore(RestoreArgs),
-    /// Continue after a majority of the nodes was lost for good: kvd recover plan /var/lib/kvd
+    /// Continue after a majority of the nodes was lost for good.
     #[command(subcommand)]
     Recover(RecoverCommand),
-    /// Copy the programs to /usr/local/bin and set up the systemd service: kvd install
+    /// Copy the programs to /usr/local/bin, and set up the service.
     Install,
-    /// Print a script that completes commands in a shell: kvd completions bash
+    /// Print a script that completes commands in a shell.
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages into a directory: kvd man /usr/local/share/man/man8
+    /// Write the manual pages into a directory.
     Man {
         /// The directory, which is created if needed.
         dir: PathBuf,
     },
+    /// Print the help of a command.
+    Help {
+        /// The command, such as `wal dump`.
+        #[arg(value_name = "COMMAND")]
+        words: Vec<String>,
+    },
+}
+
+impl AnyVerb {
+    /// The value of `--config`, if the command reads the settings of a node.
+    fn config_mut(&mut self) -> Option<&mut PathBuf> {
+        match self {
+            AnyVerb::First(
+                Verb::Run(args)
+                | Verb::Config(ConfigArgs {
+                    verb: ConfigVerb::Check(args) | ConfigVerb::Show(args),
+                }),
+            ) => Some(&mut args.config),
+            AnyVerb::First(_) | AnyVerb::Later(_) => None,
+        }
+    }
 }
 
 impl Program {
@@ -81,7 +113,7 @@ impl Program {
         let wait = Arg::new("wait_for_data")
             .long("wait-for-data")
             .value_name("DURATION")
-            .value_parser(humantime::parse_duration)
+            .value_parser(parse_duration)
             .help("Wait this long for a disk, if the data directory is empty or missing");
         let token = Arg::new("token")
             .long("token")
@@ -94,22 +126,66 @@ impl Program {
             .value_parser(clap::value_parser!(DumpFormat))
             .default_value("json")
             .help("Format of the entries");
+        let file = Arg::new(FILE)
+            .value_name("FILE")
+            .value_parser(clap::value_parser!(PathBuf))
+            .help("Configuration file, or a node's directory; the same as --config");
         let command = command
             .mut_subcommand("wal", |wal| {
                 wal.mut_subcommand("dump", |dump| dump.arg(output))
             })
-            .mut_subcommand("run", |run| run.arg(wait))
-            .mut_subcommand("join", |join| join.arg(token));
-        command.mut_subcommand("demo", |demo| {
-            let about = demo.get_about().cloned().unwrap_or_default();
-            DemoConditions::augment_args(demo).about(about)
-        })
+            .mut_subcommand("config", |config| {
+                config
+                    .mut_subcommand("check", |check| check.arg(&file))
+                    .mut_subcommand("show", |show| show.arg(&file))
+            })
+            .mut_subcommand("run", |run| run.arg(wait).arg(&file))
+            .mut_subcommand("join", |join| join.arg(token))
+            .mut_subcommand("demo", |demo| {
+                let about = demo.get_about().cloned().unwrap_or_default();
+                DemoConditions::augment_args(demo).about(about)
+            });
+        help::arrange(command)
+    }
+
+    /// The help of the command that these words name. Ends this process with a message if there is
+    /// no such command.
+    pub(crate) fn help(words: &[String]) -> StyledStr {
+        let mut root = Program::command();
+        root.build();
+        let mut command = &mut root;
+        for word in words {
+            if command.find_subcommand(word).is_none() {
+                kvctl::refer(words.first());
+                let message = format!("{} has no command {word:?}", help::name_of(command));
+                command.error(ErrorKind::InvalidSubcommand, message).exit();
+            }
+            command = command.find_subcommand_mut(word).expect("it was found");
+        }
+        match words.is_empty() {
+            true => command.render_help(),
+            false => command.render_long_help(),
+        }
     }
 
     /// Parses the arguments of this process. Ends it with a message if they are invalid or ask for
     /// help.
     pub(crate) fn parse() -> Program {
-        let matches = Program::command().get_matches();
+        let matches = Program::command()
+            .try_get_matches()
+            .unwrap_or_else(|error| {
+                if error.kind() == ErrorKind::InvalidSubcommand {
+                    let first = std::env::args_os().nth(1);
+                    kvctl::refer(first.and_then(|word| word.into_string().ok()).as_ref());
+                }
+                error.exit()
+            });
+        let mut command = AnyVerb::from_arg_matches(&matches).unwrap_or_else(fail);
+        if let Some(config) = command.config_mut()
+            && let Some(file) = file_of(&matches).unwrap_or_else(fail)
+        {
+            *config = file;
+        }
         let conditions = match matches.subcommand_matches("demo") {
             Some(demo) => DemoConditions::from_arg_matches(demo).unwrap_or_else(fail),
             None => DemoConditions::default(),
@@ -123,7 +199,7 @@ impl Program {
         let dump_format = dump.and_then(|dump| dump.get_one("output").copied());
         Program {
             dump_format: dump_format.unwrap_or_default(),
-            command: AnyVerb::from_arg_matches(&matches).unwrap_or_else(fail),
+            command,
             conditions,
             wait_for_data: wait_for_data.unwrap_or_default(),
             is_token: join.is_some_and(|join| join.get_flag("token")),
@@ -131,6 +207,19 @@ impl Program {
             log_format: format.expect("it has a default"),
         }
     }
+}
+
+/// The argument `FILE` of a command that has one. It overrides `KVD_CONFIG`, as `--config` does.
+fn file_of(mut matches: &ArgMatches) -> Result<Option<PathBuf>, clap::Error> {
+    while let Some((_, below)) = matches.subcommand() {
+        matches = below;
+    }
+    let file = matches.get_one::<PathBuf>(FILE).cloned();
+    if file.is_some() && matches.value_source("config") == Some(ValueSource::CommandLine) {
+        let message = "the configuration is named twice: give either FILE or --config";
+        return Err(clap::Error::raw(ErrorKind::ArgumentConflict, message));
+    }
+    Ok(file)
 }
 
 /// Ends this process with a message about its arguments.
@@ -148,14 +237,5 @@ mod tests {
         let about = Program::command().get_about().map(ToString::to_string);
         let of_cli = Cli::command().get_about().map(ToString::to_string);
         assert_eq!(about, of_cli);
-    }
-
-    #[test]
-    fn every_verb_begins_its_help_with_an_example_or_a_sentence() {
-        for verb in Program::command().get_subcommands() {
-            let about = verb.get_about().map(ToString::to_string);
-            let has_example = about.is_some_and(|about| about.contains(": kvd "));
-            assert!(has_example, "{} has no example", verb.get_name());
-        }
     }
 }

@@ -127,10 +127,8 @@ impl fmt::Display for Findings {
         } = &self.log.tail
         {
             let segment = segment.display();
-            write!(
-                f,
-                ", {bytes} unsynced bytes dropped at {offset} of {segment}"
-            )?;
+            let bytes = counted(bytes, "unsynced byte");
+            write!(f, ", {bytes} dropped at {offset} of {segment}")?;
         }
         for report in &self.log.reports {
             write!(f, ", {report}")?;

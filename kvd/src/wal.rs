@@ -13,6 +13,7 @@ use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd::recover::RecoverError;
 use kvd::snapshots::{SnapshotDir, SnapshotOptions};
 use kvd_api::limits::StoreLimits;
+use kvd_client::node_dir;
 use kvd_store::store::Store;
 use raft_log::fs::ReadOnlyFs;
 use raft_log::print::{PrintError, What, print_with};
@@ -32,6 +33,7 @@ pub(crate) fn run(verb: WalVerb, format: DumpFormat) -> Result<(), Failure> {
         WalVerb::Verify(dir) => (dir, What::Verify),
         WalVerb::Dump { dir, from, to } => (dir, What::Dump { from, to }),
     };
+    let dir = node_dir::data_dir(&dir)?;
     let (data, log) = match log_dir(&dir) {
         log if log.is_dir() => (dir, log),
         _ => (dir.join(".."), dir),

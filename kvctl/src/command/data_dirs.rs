@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use kvd_client::events;
+use kvd_client::{events, node_dir};
 use kvd_timeline::NodeRecords;
 use raft_log::{MirroredFile, OsFs};
 
@@ -10,7 +10,7 @@ use crate::fault::Fault;
 use crate::output::Printer;
 
 /// The name and the first bytes of the file that binds a data directory to its cluster.
-const IDENTITY: (&str, [u8; 8]) = ("identity", *b"kvdident");
+const IDENTITY: (&str, [u8; 8]) = (node_dir::IDENTITY, *b"kvdident");
 
 /// What was read in the data directory of a node.
 pub(super) struct DataDir {
@@ -33,9 +33,11 @@ pub(super) fn read_all(paths: &[PathBuf], printer: &Printer) -> Result<Vec<DataD
 
 impl DataDir {
     fn read(path: &Path, printer: &Printer) -> Result<DataDir, Fault> {
-        let records = read_records(path)?;
+        let data = node_dir::data_dir(path)
+            .map_err(|error| Fault::usage(error).with_help("give the data directory itself"))?;
+        let records = read_records(&data)?;
         let (file, magic) = IDENTITY;
-        let binding = MirroredFile::binding_of(&OsFs, &path.join(file), magic);
+        let binding = MirroredFile::binding_of(&OsFs, &data.join(file), magic);
         if let Err(error) = &binding {
             let path = path.display();
             printer.trace(format_args!("the cluster of {path} is not known: {error}"));
@@ -80,7 +82,7 @@ fn read_records(dir: &Path) -> Result<NodeRecords, Fault> {
     if !folder.is_dir() {
         return Err(
             Fault::usage(format!("{} does not exist", folder.display())).with_help(
-                "--data-dir takes the data directory of a node: node.data in its kvd.toml",
+                "--data-dir takes a node's directory, or its data directory: node.data in kvd.toml",
             ),
         );
     }

@@ -4,6 +4,8 @@
 use serde::de::Deserialize;
 use serde::ser::Serialize;
 
+use crate::wording::counted;
+
 /// Why bytes cannot be decoded.
 ///
 /// Decoding is total: any input gives a value or one of these errors.
@@ -25,7 +27,7 @@ pub enum DecodeError {
     #[error("malformed input")]
     Malformed,
     /// Bytes follow the value.
-    #[error("{bytes} bytes after the end")]
+    #[error("{} after the end", counted(.bytes, "byte"))]
     TrailingBytes {
         /// The number of these bytes.
         bytes: usize,

@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use self::links::MissingLinks;
 pub use self::survey::{Contact, Packets, Survey, Vitals, grouped};
-use crate::wording::counted;
+use crate::wording::{agreeing, counted};
 
 /// The state of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -289,5 +289,5 @@ fn line((name, why): (&String, &String)) -> String {
 
 /// The form of "to be" for a subject of this number.
 fn is(count: usize) -> &'static str {
-    if count == 1 { "is" } else { "are" }
+    agreeing(count, "is", "are")
 }

@@ -16,6 +16,12 @@ pub fn counted(count: impl Display, noun: &str) -> String {
     }
 }
 
+/// The form of a word that agrees with a number: `agreeing(voters, "is", "are")`.
+#[must_use]
+pub fn agreeing<'a>(count: usize, of_one: &'a str, of_several: &'a str) -> &'a str {
+    if count == 1 { of_one } else { of_several }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -27,6 +33,8 @@ mod tests {
         assert_eq!(counted(0, "damaged entry"), "0 damaged entries");
         assert_eq!(counted(11, "key"), "11 keys");
         assert_eq!(counted(2, "voter"), "2 voters");
+        let verbs = [0, 1, 2].map(|count| agreeing(count, "is", "are"));
+        assert_eq!(verbs, ["are", "is", "are"]);
         let repair = RepairProgress {
             damaged: 1,
             ..RepairProgress::default()

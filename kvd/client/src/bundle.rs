@@ -411,19 +411,22 @@ impl Bundle {
         let handle = File::open(file).map_err(io_error)?;
         let metadata = handle.metadata().map_err(io_error)?;
         let mode = metadata.mode() & 0o7777;
-        if metadata.is_file() && mode & 0o077 != 0 {
-            return Err(BundleError::Permissions {
-                file: file.to_owned(),
-                mode,
-            });
-        }
         let mut bytes = Vec::new();
         handle
             .take(BUNDLE_BYTES_MAX)
             .read_to_end(&mut bytes)
             .map_err(io_error)?;
         let text = String::from_utf8(bytes).map_err(|_| BundleError::NotABundle)?;
-        Bundle::decode_with_terms(&text)
+        let decoded = Bundle::decode_with_terms(&text);
+        // Another kind of file may well be public.
+        let is_bundle = !matches!(decoded, Err(BundleError::NotABundle));
+        if is_bundle && metadata.is_file() && mode & 0o077 != 0 {
+            return Err(BundleError::Permissions {
+                file: file.to_owned(),
+                mode,
+            });
+        }
+        decoded
     }
 }
 

@@ -18,6 +18,7 @@ pub mod contexts;
 pub mod durable_file;
 pub mod events;
 pub mod machine;
+pub mod node_dir;
 pub mod text;
 
 mod sealed;

@@ -149,7 +149,7 @@ pub static KEYS: [Key; 33] = [
         "node",
         "data",
         Kind::Path,
-        "/var/lib/kvd",
+        kvd_client::node_dir::DEFAULT_DATA,
         "data directory, mode 0700; made by `kvd join`",
     ),
     key(

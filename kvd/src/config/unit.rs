@@ -1,23 +1,7 @@
 //! Parses and formats sizes like `64MiB` and durations like `50ms`.
 
-use std::time::Duration;
-
+pub use kvd_client::text::duration::{format_duration, parse_duration};
 pub use kvd_client::text::size::{format_bytes, parse_bytes};
-
-/// Parses a duration such as `50ms`, `1s 500ms` or `2m`.
-///
-/// # Errors
-/// A sentence without a subject, such as "is not a duration like \"50ms\"".
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text.trim())
-        .map_err(|_| "is not a duration like \"50ms\" or \"2s\"".to_owned())
-}
-
-/// Formats a duration as [`parse_duration`] reads it.
-#[must_use]
-pub fn format_duration(duration: Duration) -> String {
-    humantime::format_duration(duration).to_string()
-}
 
 #[cfg(test)]
 mod tests {
@@ -54,13 +38,5 @@ mod tests {
         }
         assert_eq!(format_bytes(1536 << 10), "1536KiB");
         assert_eq!(format_bytes(1 << 30), "1GiB");
-    }
-
-    #[test]
-    fn durations_are_read_and_written() {
-        assert_eq!(parse_duration("50ms"), Ok(Duration::from_millis(50)));
-        assert_eq!(format_duration(Duration::from_millis(300)), "300ms");
-        assert!(parse_duration("50").is_err());
-        assert!(parse_duration("fast").is_err());
     }
 }

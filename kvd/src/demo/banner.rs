@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvd_api::wording::counted;
+use kvd_api::wording::{agreeing, counted};
 
 use super::cluster::Cluster;
 use super::output;
@@ -65,7 +65,7 @@ pub(super) fn print_page(http: SocketAddr) {
 
 fn nodes_up(cluster: &Cluster) -> String {
     let count = cluster.nodes().iter().filter(|it| it.is_running()).count();
-    let verb = if count == 1 { "is" } else { "are" };
+    let verb = agreeing(count, "is", "are");
     format!("{} {verb} up", counted(count, "node"))
 }
 

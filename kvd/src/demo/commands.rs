@@ -66,9 +66,11 @@ const GROUPS: [Group; 7] = [
                 "play an incident and explain it; Tab lists them",
             ),
             usage("why", "[slow]", "explain who leads, or why writes are slow"),
-            usage("status", "", "the health of the cluster, and its nodes"),
-            usage("leader", "", "who leads"),
-            usage("nodes", "", "one short line per node"),
+            usage(
+                "status",
+                "",
+                "the health of the cluster, its leader and nodes",
+            ),
             usage(
                 "timeline",
                 "[5m]",
@@ -100,14 +102,9 @@ const GROUPS: [Group; 7] = [
         title: "Break the network",
         commands: &[
             usage(
-                "disconnect",
-                "n3 [n1]",
-                "cut a node off from all others, or from one",
-            ),
-            usage(
                 "partition",
                 "n1 n2 | n3...",
-                "cut two groups off from each other",
+                "separate two groups; partition n1 cuts off one node",
             ),
             usage("delay", "n1 n2 50ms", "delay a link; 0ms ends it"),
             usage("loss", "n1 n2 10%", "drop datagrams on a link; 0% ends it"),
@@ -162,6 +159,17 @@ const GROUPS: [Group; 7] = [
             usage("quit", "", "leave; also: q"),
         ],
     },
+];
+
+/// Commands that `status` and `partition` cover. Only `help COMMAND` tells of them.
+static UNLISTED: [Usage; 3] = [
+    usage("leader", "", "who leads"),
+    usage("nodes", "", "one short line per node"),
+    usage(
+        "disconnect",
+        "n3 [n1]",
+        "cut a node off from all others, or from one",
+    ),
 ];
 
 /// Other words for commands. Scripts use the numbers.
@@ -262,7 +270,8 @@ fn commands() -> impl Iterator<Item = &'static Usage> {
 }
 
 fn find(verb: &str) -> Option<&'static Usage> {
-    commands().find(|it| it.word == word_of(verb))
+    let mut all = commands().chain(&UNLISTED);
+    all.find(|it| it.word == word_of(verb))
 }
 
 impl Usage {
@@ -324,7 +333,8 @@ mod tests {
     #[test]
     fn commands_nodes_and_new_names_are_completed() {
         for (line, start, candidates) in [
-            ("dis", 0, &["disconnect", "discard"][..]),
+            ("re", 0, &["restart", "resume", "reconnect", "remove"][..]),
+            ("dis", 0, &["discard"]),
             ("crash ", 6, &["n1", "n2", "n3", "leader", "follower"]),
             ("6 n3", 2, &["n3"]),
             ("put k v @n", 8, &["@n1", "@n2", "@n3"]),
@@ -362,8 +372,8 @@ mod tests {
     fn hints_say_what_is_missing() {
         for (line, expected) in [
             ("", None),
-            ("disc", None),
-            ("disco", Some(("nnect", true))),
+            ("pa", None),
+            ("par", Some(("tition", true))),
             ("heal", None),
             ("set ", Some(("KEY VALUE [@n2]", false))),
             ("2 k ", Some(("VALUE [@n2]", false))),

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kvd_client::text::duration::parse_duration;
+
 use super::line::parse_share;
 
 /// Options of `kvd demo` for a bad network, slow disks, and a drawing at the end.
@@ -10,7 +12,7 @@ use super::line::parse_share;
 #[non_exhaustive]
 pub struct DemoConditions {
     /// Delay everything that nodes send to each other: 2ms.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub latency: Option<Duration>,
     /// Drop a share of the datagrams between nodes: 1%.
     #[arg(long, value_name = "PERCENT", value_parser = parse_share)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvd_client::text::duration;
 use kvd_client::text::words::split;
 
 use super::commands::{misuse, word_of};
@@ -256,7 +257,7 @@ fn parse_data(verb: &str, rest: &[&str]) -> Parsed {
 
 fn parse_faults(verb: &str, rest: &[&str]) -> Parsed {
     let line = match (verb, rest) {
-        ("disconnect", [node]) => Line::Disconnect {
+        ("disconnect" | "partition", [node]) if *node != "|" => Line::Disconnect {
             node: owned(node),
             other: None,
         },
@@ -393,7 +394,7 @@ fn parse_via(word: &str) -> Result<String, String> {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|error| format!("{text}: {error}"))
+    duration::parse_duration(text).map_err(|why| format!("{text} {why}"))
 }
 
 pub(super) fn parse_share(text: &str) -> Result<f64, String> {
@@ -412,7 +413,7 @@ fn parse_partition(words: &[&str]) -> Result<Line, String> {
         (Some(one @ [_, ..]), Some(other @ [_, ..]), None) => {
             Ok(Line::Partition(all(one), all(other)))
         }
-        _ => Err("say partition n1 n2 | n3 for two groups".into()),
+        _ => Err("say partition n1 n2 | n3 for two groups, or partition n3 for one node".into()),
     }
 }
 
@@ -427,6 +428,7 @@ mod tests {
             ("2 k v", "set k v"),
             ("3 k", "get k"),
             ("4 n3", "disconnect n3"),
+            ("partition n3", "disconnect n3"),
             ("5 n3", "reconnect n3"),
             ("6 n1", "crash n1"),
             ("7 n1", "restart n1"),

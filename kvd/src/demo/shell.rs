@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeStatus;
-use kvd_api::wording::counted;
+use kvd_api::wording::{agreeing, counted};
 use kvd_client::client::{Client, ClientOptions};
 use tokio::runtime::Runtime;
 
@@ -211,7 +211,7 @@ impl Shell {
         self.client = client_of(&self.runtime, &self.cluster, None, TIMEOUT)
             .map_err(|failure| failure.to_string())?;
         self.struck.clear();
-        let verb = if count == 1 { "is" } else { "are" };
+        let verb = agreeing(count, "is", "are");
         say!(Good: "{} {verb} running", counted(count, "new node"));
         if self.is_greeted {
             self.page().into_iter().for_each(banner::print_page);

@@ -9,7 +9,7 @@ use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::lease::LEASES_MAX;
 use kvd_api::protocol::{MemberAddress, Refusal, Response, ResponseFrame};
 use kvd_api::status::RepairProgress;
-use kvd_api::wording::counted;
+use kvd_api::wording::{agreeing, counted};
 use kvd_store::store::Store;
 use raft_core::{
     EntryId, LogIndex, Node, NodeId, Proposal, ProposeError, Role, Storage as _, Term, quorum_size,
@@ -266,7 +266,7 @@ impl Replica {
         let voters = &self.node.configuration().voters;
         let linked = voters.iter().filter(|id| self.reaches(**id)).count();
         let (voters, quorum) = (voters.len(), quorum_size(voters.len()));
-        let verb = if linked == 1 { "has" } else { "have" };
+        let verb = agreeing(linked, "has", "have");
         Refusal::NoLeader {
             detail: format!(
                 "{linked} of {} {verb} a link here, quorum is {quorum}",

@@ -2,6 +2,7 @@
 
 use kvd_api::DecodeError;
 use kvd_client::bundle::BundleError;
+use kvd_client::node_dir::NodeDirError;
 use raft_log::{
     Corruption, CreateError, IoFault, MirroredFileError, OpenError, ReadError, WalError,
 };
@@ -150,6 +151,12 @@ impl From<BundleError> for Failure {
             _ => ExitCode::Configuration,
         };
         Failure::new(code, &error)
+    }
+}
+
+impl From<NodeDirError> for Failure {
+    fn from(error: NodeDirError) -> Self {
+        Failure::new(ExitCode::Configuration, error).with_help("give the data directory itself")
     }
 }
 

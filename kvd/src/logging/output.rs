@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::time::SystemTime;
 
 use kvd::node::{name_ids, name_ids_in_json};
+use kvd_api::wording::counted;
 use tracing::Level;
 
 use super::style::Style;
@@ -35,7 +36,7 @@ impl<W: Write> Output<W> {
             self.write_whole(b"\n")?;
         }
         if let Some((lines, error)) = &self.lost {
-            let text = format!("{lines} log lines lost: {error}");
+            let text = format!("{} lost: {error}", counted(lines, "log line"));
             self.write_whole(&self.style.message(Level::WARN, &text, SystemTime::now()))?;
             self.lost = None;
         }

@@ -12,6 +12,7 @@ use raft_net::{Access, Answer, ClusterId, ConnectError, Credentials, Identity, i
 use tokio::task::JoinSet;
 
 use super::answers::{Answers, Reply};
+use super::directory::Directory;
 use crate::addresses::AddressBook;
 use crate::config::{Config, Places, Sources};
 use crate::data_dir::ADDRESSES;
@@ -48,7 +49,7 @@ impl Inquiry {
     pub(super) fn prepare(
         cluster: ClusterId,
         members: &[MemberAddress],
-        dirs: &[PathBuf],
+        dirs: &[Directory],
         config: Option<&Path>,
     ) -> Result<Inquiry, Failure> {
         let setups = match config {
@@ -65,7 +66,7 @@ impl Inquiry {
             places.push(Place { member, is_hint });
         };
         members.iter().for_each(|it| add(it, &it.address, false));
-        let books: Result<Vec<_>, _> = dirs.iter().map(|data| read_book(data)).collect();
+        let books: Result<Vec<_>, _> = dirs.iter().map(|dir| read_book(&dir.data)).collect();
         let books = books?;
         for member in members {
             let learnt = books.iter().flat_map(|book| book.of(member.id));
@@ -189,10 +190,10 @@ fn read_config(file: &Path) -> Result<Config, Failure> {
     Ok(Config::load(&Sources::from_process(file, Vec::new()))?.config)
 }
 
-/// The setups beside the data directories, and that of the service. Where no configuration of the
+/// The setups in the nodes' directories, and that of the service. Where no configuration of the
 /// cluster can be read, the keys may still lie in their usual place.
-fn usual_setups(cluster: ClusterId, dirs: &[PathBuf]) -> Vec<Setup> {
-    let beside = dirs.iter().filter_map(|data| data.parent());
+fn usual_setups(cluster: ClusterId, dirs: &[Directory]) -> Vec<Setup> {
+    let beside = dirs.iter().map(|dir| dir.home.as_path());
     let setup = |places: Places| match read_config(&places.config) {
         Ok(config) if config.cluster.id == cluster => Setup::of(&config),
         Ok(_) | Err(_) => Setup {

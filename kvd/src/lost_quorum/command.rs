@@ -7,7 +7,7 @@ use kvd_store::machine::Machines;
 use super::answers::Reply;
 use super::print::list;
 use super::readmit::readmit;
-use super::{Survivors, plan_with, recover, start_command};
+use super::{Survivors, plan_with, recover};
 use crate::cli::{PlanFormat, RecoverArgs, RecoverCommand};
 use crate::exit::{ExitCode, Failure};
 
@@ -99,7 +99,7 @@ fn ask(node: &str) -> Result<String, Failure> {
 fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> Result<(), Failure> {
     let (newest, lost) = (survivors.plan().newest(), survivors.plan().others());
     let (name, cluster) = (newest.name.clone(), newest.cluster_name.clone());
-    let start = start_command(&newest.dir);
+    let start = survivors.start_command();
     let running = match &survivors.answers.names(Reply::is_running)[..] {
         [] => String::new(),
         names => format!("  stop kvd on {}\n", list(names)),

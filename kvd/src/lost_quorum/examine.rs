@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::ErrorKind;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use kvd_api::limits::StoreLimits;
@@ -17,8 +17,6 @@ use raft_log::fs::{Fs as _, OsLock, ReadOnlyFs};
 use raft_log::{Corruption, Depth, Inspection, inspect};
 
 use super::plan::{Fault, Survivor};
-use super::switch;
-use crate::config::Places;
 use crate::data_dir::{FRESHNESS, LOCK, log_dir, snapshot_dir};
 use crate::exit::{ExitCode, Failure};
 use crate::freshness::{self, Freshness};
@@ -58,34 +56,6 @@ impl Examined {
         });
         self.owner.members.iter().cloned().chain(table).collect()
     }
-}
-
-/// Finds the data directory: `dir` itself, or the one in a directory made by `kvd join --dir`.
-pub(super) fn data_dir(dir: &Path) -> Result<PathBuf, Failure> {
-    let below = Places::below(dir).data;
-    for data in [dir, &below] {
-        if switch::is_interrupted(data) {
-            let what = "a recovery was interrupted here after it had taken effect";
-            return Err(Failure::new(ExitCode::NoIdentity, what)
-                .in_file(data)
-                .with_help("start the node: it completes that first"));
-        }
-        if identity::exists(&ReadOnlyFs, data)? {
-            let whole = data.canonicalize();
-            return whole.map_err(|error| Failure::storage(data, &error));
-        }
-    }
-    std::fs::read_dir(dir).map_err(|error| {
-        if error.kind() == ErrorKind::NotFound {
-            Failure::new(ExitCode::Usage, &error).in_file(dir)
-        } else {
-            Failure::storage(dir, &error)
-        }
-    })?;
-    Err(Failure::from(IdentityError::Missing {
-        dir: dir.to_owned(),
-    })
-    .with_help("give the data directory of a node, as the key `data` in its kvd.toml names it"))
 }
 
 /// Reads a whole data directory. Its node must be stopped.

@@ -9,9 +9,8 @@ use raft_net::Access;
 
 use super::answers::Reply;
 use super::ask::Inquiry;
-use super::examine::data_dir;
+use super::directory::Directory;
 use super::print::list;
-use super::start_command;
 use crate::exit::{ExitCode, Failure};
 use crate::identity::{self, NodeIdentity};
 use crate::lineage::{Incarnation, Lacks, Line, Lineage};
@@ -23,16 +22,17 @@ pub(super) fn readmit(
     abandoned: &[String],
     config: Option<&Path>,
 ) -> Result<String, Failure> {
-    let data = data_dir(dir)?;
+    let dir = Directory::find(dir)?;
+    let data = dir.data.clone();
     let refusal = |what: String| Failure::new(ExitCode::Usage, what).in_file(&data);
     let owner = identity::look(&OsFs, &data)?;
-    let (name, start) = (&owner.name, start_command(&data));
+    let (name, start) = (&owner.name, dir.start_command());
     let lacks = owner.lineage.refused.map(|refused| refused.why);
     if let Some(why) = lacks.filter(|why| *why != Lacks::Start(Incarnation::LEFT_BEHIND)) {
         let what = format!("no recovery has left {name} behind: {why}");
         return Err(refusal(what).with_help("it may have forgotten writes, and stays refused"));
     }
-    let dirs = [data.clone()];
+    let dirs = [dir];
     let mut answers = Inquiry::prepare(owner.cluster, &owner.members, &dirs, config)?.ask()?;
     answers.leave_out(&[owner.node].into());
     let own = Line::of(&owner.lineage.known);

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use kvd_api::wording::counted;
 use raft_net::Credentials;
 use raft_net::pki::Validity;
 
@@ -55,10 +56,10 @@ fn end(validity: Validity, now: SystemTime) -> Option<String> {
 
 /// The time in the largest unit of which there are at least two.
 fn span(time: Duration) -> String {
-    let units = [(DAY, "days"), (HOUR, "hours"), (MINUTE, "minutes")];
+    let units = [(DAY, "day"), (HOUR, "hour"), (MINUTE, "minute")];
     let mut fitting = units.into_iter().filter(|(unit, _)| time >= *unit * 2);
-    let (unit, name) = fitting.next().unwrap_or((SECOND, "seconds"));
-    format!("{} {name}", time.as_secs() / unit.as_secs())
+    let (unit, name) = fitting.next().unwrap_or((SECOND, "second"));
+    counted(time.as_secs() / unit.as_secs(), name)
 }
 
 #[cfg(test)]

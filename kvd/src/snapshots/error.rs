@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use kvd_api::wording::counted;
 use kvd_store::snapshot::SnapshotError;
 use raft_core::{ConfigurationError, EntryId};
 use raft_log::IoFault;
@@ -92,8 +93,8 @@ pub enum Damage {
     Format(#[from] SnapshotError),
     /// The bytes have changed since they were last good.
     #[error(
-        "{found_bytes} bytes with checksum {found:08x}, \
-         expected {expected_bytes} with {expected:08x}"
+        "{} with checksum {found:08x}, expected {expected_bytes} with {expected:08x}",
+        counted(.found_bytes, "byte")
     )]
     Changed {
         /// Length of the file when it was last good.

@@ -29,6 +29,7 @@ use kvd_api::command::KeyValue;
 use kvd_api::history::HistoryLimits;
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
+use kvd_api::wording::counted;
 use serde::{Deserialize, Serialize};
 
 use self::blocks::Block;
@@ -361,7 +362,7 @@ pub enum SnapshotError {
         offset: u64,
     },
     /// The snapshot is incomplete.
-    #[error("truncated after {offset} bytes")]
+    #[error("truncated after {}", counted(.offset, "byte"))]
     Truncated {
         /// The number of bytes.
         offset: u64,

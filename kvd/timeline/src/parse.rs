@@ -1,7 +1,8 @@
 //! Reading the event file of a node.
 
+use kvd_api::wording::counted;
+
 use crate::record::Record;
-use crate::words::count;
 
 /// What one node recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,7 +60,7 @@ impl NodeRecords {
             node: node.to_owned(),
             records,
             gaps: gaps
-                .map(|(number, what, how)| format!("{node}: {}{how}", count(number, what)))
+                .map(|(number, what, how)| format!("{node}: {}{how}", counted(number, what)))
                 .collect(),
         }
     }

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
+use kvd_api::wording::counted;
 use serde::{Deserialize, Serialize};
 
 use crate::window::Presence;
-use crate::words::{count, list};
+use crate::words::list;
 
 /// One thing that happened in a node: a line of its event file.
 ///
@@ -515,7 +516,7 @@ impl fmt::Display for Event {
                 ..
             } => {
                 let ms = slowest.total() / 1_000;
-                write!(f, "{}, the slowest {ms} ms", count(*writes, "write"))
+                write!(f, "{}, the slowest {ms} ms", counted(*writes, "write"))
             }
             Event::Note { text } | Event::Sent { text, .. } => f.write_str(text),
             Event::Unknown => f.write_str("an event of a newer release"),

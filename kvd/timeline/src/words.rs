@@ -2,6 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use kvd_api::wording::{agreeing, counted};
+
 use crate::clocks::TIME_MAX_US;
 
 /// The time of day in UTC, such as `18:49:45`.
@@ -31,7 +33,7 @@ pub(crate) fn length(us: i64) -> String {
         1..60 => format!("{seconds}.{} s", ms % 1_000 / 100),
         60..3_600 if seconds.is_multiple_of(60) => format!("{} min", seconds / 60),
         60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        172_800.. => format!("{} days", seconds / 86_400),
+        172_800.. => counted(seconds / 86_400, "day"),
         _ if seconds % 3_600 < 60 => format!("{} h", seconds / 3_600),
         _ => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
     }
@@ -49,14 +51,8 @@ pub(crate) fn list(items: &[impl AsRef<str>], last_joint: &str) -> String {
 
 /// Names with the form of a verb that fits their number; `None` without names.
 pub(crate) fn clause(names: &[&str], of_one: &str, of_several: &str) -> Option<String> {
-    let verb = if names.len() == 1 { of_one } else { of_several };
+    let verb = agreeing(names.len(), of_one, of_several);
     (!names.is_empty()).then(|| format!("{} {verb}", list(names, "and")))
-}
-
-/// A number with its noun: `1 write`, `2 writes`.
-pub(crate) fn count(number: u64, noun: &str) -> String {
-    let ending = if number == 1 { "" } else { "s" };
-    format!("{number} {noun}{ending}")
 }
 
 #[cfg(test)]

@@ -4,16 +4,22 @@
 #![forbid(unsafe_code)]
 
 use std::io::{self, BufWriter};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use raft_log::print::{self, What};
+use raft_log::OpenError;
+use raft_log::print::{self, PrintError, What};
 
 const USAGE: &str = "usage: waldump inspect|verify|dump DIR [FROM [TO]]
 
   inspect   files, segments, floor, watermark, term and vote
   verify    the same, with every record read; exit code 65 if anything is damaged
-  dump      every entry from index FROM to TO";
+  dump      every entry from index FROM to TO
+
+DIR is the directory of a log, or has one in log or data/log.";
+
+/// Where a log is looked for in a directory that is not one itself.
+const PLACES: [&str; 2] = ["log", "data/log"];
 
 /// Exit codes as in sysexits.h.
 const EXIT_USAGE: u8 = 64;
@@ -24,12 +30,25 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return EXIT_USAGE.into();
     };
-    match print::print(&dir, what, &mut BufWriter::new(io::stdout().lock())) {
+    match print_log_in(&dir, what) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("waldump: {error}");
             error.exit_code().into()
         }
+    }
+}
+
+fn print_log_in(dir: &Path, what: What) -> Result<(), PrintError> {
+    let out = &mut BufWriter::new(io::stdout().lock());
+    let printed = print::print(dir, what, out);
+    if !matches!(printed, Err(PrintError::Open(OpenError::NotCreated { .. }))) {
+        return printed;
+    }
+    let mut below = PLACES.iter().map(|place| dir.join(place));
+    match below.find(|log| log.is_dir()) {
+        Some(log) => print::print(&log, what, out),
+        None => printed,
     }
 }
 

@@ -124,6 +124,18 @@ fn verify_finds_what_an_open_does_not_look_at() {
 }
 
 #[test]
+fn a_log_is_found_in_the_usual_places_below_a_directory() {
+    let (temporary, dir, wal) = with_open_log();
+    drop(wal);
+    let home = temporary.path();
+    let entries = waldump(&["dump"], &dir, &[]);
+    assert_eq!(waldump(&["dump"], home, &[]), entries);
+    std::fs::create_dir(home.join("data")).unwrap();
+    std::fs::rename(&dir, home.join("data/log")).unwrap();
+    assert_eq!(waldump(&["dump"], home, &[]), entries);
+}
+
+#[test]
 fn what_is_no_log_is_said_to_be_none() {
     let temporary = tempfile::tempdir().unwrap();
     let (code, lines) = waldump(&["inspect"], temporary.path(), &[]);

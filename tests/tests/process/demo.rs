@@ -176,7 +176,7 @@ fn bad_conditions_damage_and_a_drawing() {
     for (option, value, why) in [
         ("--loss", "1", "10%"),
         ("--slow", "10", "10x"),
-        ("--latency", "2", "time unit"),
+        ("--latency", "2", "is not a duration like"),
         ("--timeline-out", "out.png", ".svg"),
     ] {
         let ran = demo(&home, &[option, value], "").expect_code(2);

@@ -1,5 +1,6 @@
 //! The format of backup files.
 
+use kvd_api::wording::counted;
 use serde::{Deserialize, Serialize};
 
 use kvd_store::snapshot::{SnapshotError, SnapshotHeader, SnapshotScan, SnapshotSummary};
@@ -72,7 +73,7 @@ pub enum BackupError {
     #[error("its header is damaged")]
     Header,
     /// The file ends within the header.
-    #[error("truncated after {bytes} bytes")]
+    #[error("truncated after {}", counted(.bytes, "byte"))]
     Truncated {
         /// The length of the file.
         bytes: u64,

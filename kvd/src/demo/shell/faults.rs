@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use kvd_api::wording::agreeing;
+use kvd_client::text::duration::format_duration;
+
 use super::{Shell, stories};
 use crate::demo::cluster::Torn;
 
@@ -81,7 +84,7 @@ impl Shell {
         self.cluster.change_faults(|faults| {
             pairs(one, other).for_each(|(a, b)| faults.cut(a, b));
         });
-        let verb = if one.len() == 1 { "is" } else { "are" };
+        let verb = agreeing(one.len(), "is", "are");
         say!(
             Warning: "{} {verb} cut off from {}",
             one.join(" and "),
@@ -102,7 +105,7 @@ impl Shell {
         self.cluster
             .change_faults(|faults| faults.delay(node, other, delay));
         let link = format!("messages between {node} and {other}");
-        let time = humantime::format_duration(delay);
+        let time = format_duration(delay);
         match delay.is_zero() {
             true => say!(Good: "{link} have no added delay"),
             false => say!(Warning: "{link} are delayed by {time} in each direction"),
@@ -123,7 +126,7 @@ impl Shell {
         self.cluster.node(node)?;
         self.cluster
             .change_faults(|faults| faults.slow_disk(node, delay));
-        let time = humantime::format_duration(delay);
+        let time = format_duration(delay);
         match delay.is_zero() {
             true => say!(Good: "the disk of {node} runs at full speed"),
             false => say!(Warning: "the log of {node} waits {time} before each sync"),

@@ -1,5 +1,6 @@
 //! The encoding of commands, answers and values of the users' state machines.
 
+use kvd_api::wording::counted;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -14,7 +15,7 @@ pub enum CodecError {
     #[error("it cannot be decoded: {0}")]
     Decode(String),
     /// Bytes follow the value.
-    #[error("it cannot be decoded: {0} bytes after its end")]
+    #[error("it cannot be decoded: {} after its end", counted(.0, "byte"))]
     Trailing(usize),
 }
 

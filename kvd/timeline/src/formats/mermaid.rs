@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use kvd_api::wording::{agreeing, counted};
+
 use crate::course::Course;
 use crate::order::Story;
 use crate::phrases::{mark_time, outage_words, precise_clock, printable, trouble_words};
@@ -34,7 +36,8 @@ pub fn draw_mermaid(story: &Story) -> String {
     shorten(&mut lines, BYTES_MAX.saturating_sub(text.len()));
     if lines.len() < count {
         let left_out = count - lines.len();
-        let words = format!("Too long for Mermaid: {left_out} of {count} rows are left out");
+        let (rows, verb) = (counted(count, "row"), agreeing(left_out, "is", "are"));
+        let words = format!("Too long for Mermaid: {left_out} of {rows} {verb} left out");
         text.push_str(&note_over_all(story, &words));
     }
     text.extend(lines.into_iter().map(|(_, line)| line));

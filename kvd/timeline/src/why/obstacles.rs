@@ -1,5 +1,7 @@
 //! What kept the other nodes from electing a leader.
 
+use kvd_api::wording::agreeing;
+
 use super::cause::{Cause, Finding};
 use crate::course::absence::LINK_TIMEOUT_US;
 use crate::course::outage::{Gap, MOMENT_US};
@@ -85,7 +87,7 @@ impl Facts<'_> {
             let later = lanes.iter().copied().filter(|peer| *peer > lane);
             let lost = later.filter(|peer| self.is_link_lost(lane, *peer, at_us));
             let names: Vec<&str> = lost.map(|peer| self.index.name(peer)).collect();
-            let links = if names.len() == 1 { "link" } else { "links" };
+            let links = agreeing(names.len(), "link", "links");
             let (name, peers) = (self.index.name(lane), list(&names, "and"));
             (!names.is_empty()).then(|| format!("{name} had lost the {links} to {peers}"))
         };

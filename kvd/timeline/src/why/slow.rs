@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kvd_api::wording::counted;
+
 use super::blame::Signs;
 use super::stall::Stall;
 use super::{Cause, Explanation, outage_in_words};
@@ -9,7 +11,7 @@ use crate::course::outage::{Accuracy, Gap};
 use crate::course::{Facts, Trouble};
 use crate::order::{Entry, Story};
 use crate::record::{Event, Stages};
-use crate::words::{count, length, moment};
+use crate::words::{length, moment};
 
 /// A write that takes longer is called slow, in microseconds.
 const SLOW_US: i64 = 100_000;
@@ -150,7 +152,7 @@ impl Facts<'_> {
         let others = delays.len().saturating_sub(1) as u64;
         let mut worst = delays.into_iter().max_by_key(|delay| delay.us)?;
         if others > 0 {
-            worst.text += &format!("; {}", count(others, "other outage"));
+            worst.text += &format!("; {}", counted(others, "other outage"));
         }
         worst.text += "; see why leader";
         Some(worst)
@@ -192,7 +194,7 @@ impl Facts<'_> {
             mut text, evidence, ..
         } = worst;
         if others > 0 {
-            text += &format!("; {}", count(others, "shorter stall"));
+            text += &format!("; {}", counted(others, "shorter stall"));
         }
         Some(Delay { us, text, evidence })
     }
@@ -215,7 +217,7 @@ impl Facts<'_> {
             "{}. In {} with slow writes, a write took {} ms on average: {} ms waiting to be proposed, \
              {} ms in the leader's log, {} ms for a majority, {} ms to be applied. The slowest took {}",
             signs.blame(),
-            count(slow.len() as u64, "second"),
+            counted(slow.len(), "second"),
             ms(stages.total()),
             ms(stages.queue),
             ms(stages.log),

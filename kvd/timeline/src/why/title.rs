@@ -1,5 +1,7 @@
 //! The story in one sentence.
 
+use kvd_api::wording::agreeing;
+
 use super::{Cause, Change};
 use crate::course::outage::MOMENT_US;
 use crate::course::{Course, Facts, Mark, Reign, Trouble};
@@ -117,7 +119,7 @@ fn trouble(names: &[&str], mark: &Mark, now_us: i64) -> String {
         true => ("was", "were"),
         false => ("has been", "have been"),
     };
-    let be = if names.len() == 1 { one } else { several };
+    let be = agreeing(names.len(), one, several);
     match mark.trouble {
         Trouble::Crash => format!("{all} crashed and {be} down {when}"),
         Trouble::Stop => format!("{all} {be} stopped {when}"),

@@ -1,6 +1,7 @@
 //! All nodes are restarted one after the other, as for an upgrade, while a client writes.
 
 use kvd_api::status::NodeStatus;
+use kvd_api::wording::counted;
 
 use super::{PATIENCE, Shell};
 
@@ -19,9 +20,9 @@ impl Shell {
             return Err(format!("a write failed: {error}"));
         }
         self.explain(&format!(
-            "All nodes were restarted. Meanwhile the client wrote {} times. No write failed, and the \
+            "All nodes were restarted. Meanwhile the client wrote {}. No write failed, and the \
              slowest took {} ms.",
-            streamed.written,
+            counted(streamed.written, "time"),
             streamed.longest.as_millis()
         ));
         self.play("get story")?;

@@ -1,0 +1,163 @@
+//! Finds the files of a node from the path that a user gives.
+//!
+//! `kvd join --dir n1` makes a node's directory: `n1/kvd.toml`, `n1/tls` and `n1/data`. Every
+//! command that asks for a configuration file or a data directory also takes that directory.
+
+use std::path::{Path, PathBuf};
+
+/// The name of the configuration file in a node's directory.
+pub const CONFIG: &str = "kvd.toml";
+/// The name of the data directory that `kvd join` makes in a node's directory.
+pub const DATA: &str = "data";
+/// The default of `node.data`.
+pub const DEFAULT_DATA: &str = "/var/lib/kvd";
+/// The file that a complete data directory has.
+pub const IDENTITY: &str = "identity";
+
+/// Why a node's directory does not lead to one data directory.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum NodeDirError {
+    /// The configuration file cannot be read, or is not valid.
+    #[error("cannot read node.data in {}: {why}", .file.display())]
+    Unreadable {
+        /// The configuration file.
+        file: PathBuf,
+        /// The reason.
+        why: String,
+    },
+    /// The directory holds data, but its configuration names another place. One of the two is
+    /// probably an old copy.
+    #[error("{} holds the data of a node, but node.data is {}", .inside.display(), .configured.display())]
+    Ambiguous {
+        /// The data directory in the node's directory.
+        inside: PathBuf,
+        /// The value of `node.data`.
+        configured: PathBuf,
+    },
+}
+
+/// The configuration file that `path` stands for: the one in it if it is a directory, or else
+/// itself.
+#[must_use]
+pub fn config_file(path: &Path) -> PathBuf {
+    match path.is_dir() {
+        true => path.join(CONFIG),
+        false => path.to_owned(),
+    }
+}
+
+/// The data directory that `path` stands for: that of the node if it is a node's directory, or else
+/// itself. The result need not exist.
+///
+/// A node's directory that was copied or moved stands for the data in it, although its
+/// configuration still names the former place.
+///
+/// # Errors
+/// Any [`NodeDirError`]. The path of the data directory itself never fails.
+pub fn data_dir(path: &Path) -> Result<PathBuf, NodeDirError> {
+    if has_identity(path) {
+        return Ok(path.to_owned());
+    }
+    let (file, inside) = (path.join(CONFIG), path.join(DATA));
+    let configured = file.is_file().then(|| configured_data(&file));
+    match (configured, inside.is_dir()) {
+        (None, false) => Ok(path.to_owned()),
+        (Some(configured), false) => configured,
+        // The data must be within reach after the configuration was lost or damaged.
+        (None | Some(Err(_)), true) => Ok(inside),
+        (Some(Ok(configured)), true) => choose(inside, configured),
+    }
+}
+
+fn choose(inside: PathBuf, configured: PathBuf) -> Result<PathBuf, NodeDirError> {
+    let resolved = |dir: &Path| dir.canonicalize().ok();
+    if resolved(&inside) == resolved(&configured) || is_former_place(&configured) {
+        return Ok(inside);
+    }
+    match has_identity(&inside) {
+        true => Err(NodeDirError::Ambiguous { inside, configured }),
+        false => Ok(configured),
+    }
+}
+
+/// Whether `node.data` points into another node's directory, or to where one has been.
+fn is_former_place(configured: &Path) -> bool {
+    configured.ends_with(DATA)
+        && (configured.with_file_name(CONFIG).is_file() || !configured.exists())
+}
+
+fn has_identity(dir: &Path) -> bool {
+    dir.join(IDENTITY).exists()
+}
+
+/// Reads `node.data`. A relative path is relative to the directory of the file.
+fn configured_data(file: &Path) -> Result<PathBuf, NodeDirError> {
+    let unreadable = |why: &str| NodeDirError::Unreadable {
+        file: file.to_owned(),
+        why: why.to_owned(),
+    };
+    let text = std::fs::read_to_string(file).map_err(|error| unreadable(&error.to_string()))?;
+    let settings = text.parse::<toml::Table>();
+    let settings = settings.map_err(|error| unreadable(error.message()))?;
+    let Some(data) = settings.get("node").and_then(|node| node.get("data")) else {
+        return Ok(PathBuf::from(DEFAULT_DATA));
+    };
+    let data = data.as_str().filter(|data| !data.is_empty());
+    let data = data.ok_or_else(|| unreadable("it is not a path in quotes"))?;
+    Ok(file.parent().unwrap_or(file).join(data))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn make_data(dir: &Path) -> PathBuf {
+        fs::create_dir_all(dir).unwrap();
+        fs::write(dir.join(IDENTITY), "").unwrap();
+        dir.to_owned()
+    }
+
+    fn configure(dir: &Path, data: &Path) {
+        fs::create_dir_all(dir).unwrap();
+        fs::write(dir.join(CONFIG), format!("[node]\ndata = {data:?}\n")).unwrap();
+    }
+
+    #[test]
+    fn a_directory_of_a_node_leads_to_what_its_configuration_names() {
+        let home = tempfile::tempdir().unwrap();
+        let (node, disk) = (home.path().join("n1"), home.path().join("disk"));
+        assert_eq!(data_dir(&node).unwrap(), node);
+        configure(&node, &make_data(&disk));
+        assert_eq!(data_dir(&node).unwrap(), disk);
+        configure(&node, Path::new("../disk"));
+        assert_eq!(data_dir(&node).unwrap(), node.join("../disk"));
+        fs::write(node.join(CONFIG), "[node]").unwrap();
+        assert_eq!(data_dir(&node).unwrap(), Path::new(DEFAULT_DATA));
+        fs::write(node.join(CONFIG), "[node").unwrap();
+        assert!(matches!(
+            data_dir(&node),
+            Err(NodeDirError::Unreadable { .. })
+        ));
+        let inside = make_data(&node.join(DATA));
+        assert_eq!(data_dir(&node).unwrap(), inside);
+    }
+
+    #[test]
+    fn a_copy_never_leads_to_its_original() {
+        let home = tempfile::tempdir().unwrap();
+        let (node, copy) = (home.path().join("n1"), home.path().join("copy"));
+        let original = make_data(&node.join(DATA));
+        configure(&node, &original);
+        configure(&copy, &original);
+        let copied = make_data(&copy.join(DATA));
+        assert_eq!(data_dir(&copy).unwrap(), copied);
+        fs::remove_dir_all(&node).unwrap();
+        assert_eq!(data_dir(&copy).unwrap(), copied);
+        // A data directory stands for itself, whatever else was put into it.
+        configure(&copied, &original);
+        assert_eq!(data_dir(&copied).unwrap(), copied);
+    }
+}
