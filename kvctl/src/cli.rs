@@ -624,7 +624,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().ok().map(Duration::try_from_secs_f64);
     let duration = match seconds {
         Some(seconds) => seconds.ok(),
-        None => humantime::parse_duration(text).ok(),
+        None => kvd_client::text::duration::parse_duration(text).ok(),
     };
     let duration = duration.ok_or("expected a duration like 500ms or 5s")?;
     if duration.is_zero() {

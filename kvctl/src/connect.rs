@@ -8,6 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::Consistency as WireConsistency;
+use kvd_api::wording::agreeing;
 use kvd_client::client::{CertificateFiles, Client, ClientOptions, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
 use raft_net::{CredentialError, Credentials};
@@ -114,8 +115,13 @@ impl Session {
         let member = greeting.members.iter().find(|member| member.name == name);
         let Some(member) = member else {
             let names: Vec<&str> = greeting.members.iter().map(|m| m.name.as_str()).collect();
-            return Err(Fault::usage(format!("there is no node {name}"))
-                .with_known(format!("the members are {}", names.join(", "))));
+            return Err(
+                Fault::usage(format!("there is no node {name}")).with_known(format!(
+                    "the {} {}",
+                    agreeing(names.len(), "only member is", "members are"),
+                    names.join(", ")
+                )),
+            );
         };
         Ok(self.client_without_seeds(ClientOptions {
             endpoints: vec![member.address.clone()],
@@ -240,6 +246,7 @@ fn context_of<'a>(contexts: &'a KnownContexts, name: &str) -> Result<&'a KnownCo
         let names: Vec<&str> = contexts.contexts.keys().map(String::as_str).collect();
         let known = match names.as_slice() {
             [] => "there are none".to_owned(),
+            [only] => format!("there is only {only}"),
             names => format!("there are {}", names.join(", ")),
         };
         Fault::usage(format!("there is no context {name}")).with_known(known)

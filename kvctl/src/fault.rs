@@ -4,6 +4,7 @@ use std::fmt::{self, Write as _};
 use std::time::Duration;
 
 use kvd_api::protocol::Refusal;
+use kvd_api::wording::agreeing;
 use kvd_client::client::{ClientError, Evidence};
 
 use crate::exit::ExitCode;
@@ -144,7 +145,7 @@ fn asked(evidence: &Evidence) -> Option<String> {
 fn arithmetic(evidence: &Evidence) -> Option<String> {
     let (voters, quorum) = (evidence.voters?, evidence.quorum()?);
     let reachable = evidence.answered();
-    let verb = if reachable == 1 { "is" } else { "are" };
+    let verb = agreeing(reachable, "is", "are");
     Some(format!(
         "quorum is {quorum} of {voters}; {reachable} {verb} reachable"
     ))

@@ -25,7 +25,7 @@ pub struct Cli {
     #[arg(long, global = true, env = "KVD_LOG", value_name = "FILTER")]
     pub log: Option<String>,
     /// Format of log lines.
-    #[arg(long, global = true, env = "KVD_LOG_FORMAT", value_enum, default_value_t = LogFormat::Auto)]
+    #[arg(long, global = true, env = "KVD_LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t = LogFormat::Auto)]
     pub log_format: LogFormat,
 }
 
@@ -44,13 +44,13 @@ pub enum LogFormat {
 /// here would break programs that match on this enum.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Run a node.
+    /// Run a node that has joined, in the foreground.
     Run(RunArgs),
     /// Run a whole cluster in this process, with a shell.
     Demo(DemoArgs),
     /// Run one node without a shell, to develop against.
     Dev(DevArgs),
-    /// Make this machine a member.
+    /// Make this machine a member, from its bundle.
     Join(JoinArgs),
     /// Check or print the configuration.
     Config(ConfigArgs),
@@ -189,7 +189,7 @@ pub struct WalArgs {
 pub enum WalVerb {
     /// Print segments, floor, watermark, term and vote.
     Inspect(WalDir),
-    /// Do the same and read every record; exit code 65 if anything is damaged.
+    /// Read every record; exit code 65 if anything is damaged.
     Verify(WalDir),
     /// Print entries.
     Dump {

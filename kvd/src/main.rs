@@ -13,7 +13,7 @@ mod wal;
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 
 use kvd::cli::{ConfigVerb, DemoArgs, RunArgs, Verb};
-use kvd::config::{Config, ConfigError, Loaded, Sources};
+use kvd::config::{Config, ConfigError, Loaded, Origin, Problem, Sources};
 use kvd::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd_api::wording::counted;
 use kvd_client::node_dir::config_file;
@@ -21,7 +21,7 @@ use tracing::Level;
 
 use crate::logging::Logging;
 use crate::program::{AnyVerb, LaterVerb, Program};
-use crate::report::{Report, Task};
+use crate::report::{CORRECT_SETTINGS, Report, Task};
 use crate::service::Ended;
 
 /// Exit code of a node that was removed from its cluster. It has stopped cleanly and must not be
@@ -156,9 +156,11 @@ fn explain(error: &ConfigError, logging: &Logging) -> Failure {
     };
     logging.say(Level::ERROR, &format!("{problems}\n"));
     let count = counted(invalid.problems.len(), "problem");
-    Failure {
-        what: format!("the configuration has {count}"),
-        ..failure
+    let what = format!("the configuration has {count}");
+    let is_elsewhere = |it: &Problem| matches!(it.origin, Origin::Flag(_) | Origin::Environment(_));
+    match invalid.problems.iter().any(is_elsewhere) {
+        true => Failure::new(failure.code, what).with_help(CORRECT_SETTINGS),
+        false => Failure { what, ..failure },
     }
 }
 

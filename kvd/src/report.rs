@@ -11,17 +11,18 @@ use std::path::Path;
 
 use kvd::exit::Failure;
 
+pub(crate) use self::advice::CORRECT_SETTINGS;
 pub(crate) use self::task::Task;
 
 /// An error message in three parts.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Report {
     /// What happened.
-    pub(crate) what: String,
+    what: String,
     /// What is known, one line each.
-    pub(crate) known: Vec<String>,
+    known: Vec<String>,
     /// What to do next.
-    pub(crate) help: Option<String>,
+    help: Option<String>,
 }
 
 /// The error of a system call at the end of a message.
@@ -93,6 +94,15 @@ impl SystemError<'_> {
             Some(file) if task.reads(file) => format!("cannot read {}", task.describe_input()),
             Some(file) if self.context.is_empty() || Path::new(self.context) == file => {
                 format!("cannot use {}", file.display())
+            }
+            // The log names the call and the file: "sync log/segment-1".
+            Some(file)
+                if self
+                    .context
+                    .split_once(' ')
+                    .is_some_and(|(_, it)| Path::new(it) == file) =>
+            {
+                format!("{} failed", self.context)
             }
             None if self.context.is_empty() => "a call of the system failed".to_owned(),
             Some(_) | None => self.context.to_owned(),

@@ -8,6 +8,7 @@ use std::path::Path;
 use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
+use kvd_api::wording::counted;
 use serde_json::json;
 
 use super::Answer;
@@ -30,7 +31,8 @@ pub(super) fn man(dir: &Path, printer: &Printer) -> Result<Answer, Fault> {
     })?;
     let first = dir.join("kvctl.1");
     let text = format!(
-        "wrote {count} pages; man {} shows the first",
+        "wrote {}; man {} shows the first",
+        counted(count, "page"),
         first.display()
     );
     let facts = json!({ "ok": true, "pages": count, "dir": dir });

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use kvd_api::protocol::{MemberLine, MemberPlace, MemberRequest, Quorum};
+use kvd_api::wording::agreeing;
 use kvd_client::client::{Client, MemberList};
 use raft_net::ClusterId;
 use serde_json::{Value, json};
@@ -141,7 +142,8 @@ async fn update(client: &Client, nodes: &[String], dry_run: bool) -> Result<Answ
         let (name, address) = new_node::address_of(text).await?;
         changes.push(MemberRequest::Update { name, address });
     }
-    let done = format!("the new addresses are {}", nodes.join(", "));
+    let subject = agreeing(nodes.len(), "address is", "addresses are");
+    let done = format!("the new {subject} {}", nodes.join(", "));
     change(client, changes, dry_run, done).await
 }
 

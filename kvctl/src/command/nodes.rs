@@ -1,6 +1,7 @@
 //! Selects the nodes that a command is for.
 
 use kvd_api::protocol::Refusal;
+use kvd_api::wording::agreeing;
 use kvd_client::client::{ClientError, ClusterStatus, NodeError, NodeReport};
 
 use crate::escape::printable;
@@ -17,8 +18,13 @@ pub(super) fn chosen<'a>(
     let is_member = |name: &String| members.iter().any(|(member, _)| member == name);
     if let Some(unknown) = names.iter().find(|name| !is_member(name)) {
         let known: Vec<&str> = members.iter().map(|(member, _)| *member).collect();
-        return Err(Fault::usage(format!("there is no node {unknown}"))
-            .with_known(format!("the members are {}", known.join(", "))));
+        return Err(
+            Fault::usage(format!("there is no node {unknown}")).with_known(format!(
+                "the {} {}",
+                agreeing(known.len(), "only member is", "members are"),
+                known.join(", ")
+            )),
+        );
     }
     members.retain(|(member, _)| names.is_empty() || names.iter().any(|name| name == member));
     Ok(members)

@@ -8,6 +8,7 @@ use std::path::Path;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::limits::StoreLimits;
 use kvd_api::transaction::Transaction;
+use kvd_api::wording::counted;
 use kvd_client::text::size::format_bytes;
 use kvd_client::text::transaction;
 use serde_json::{Value, json};
@@ -67,7 +68,8 @@ fn cut(step: usize) -> Fault {
         format!("the keys that step {step} has read are incomplete"),
     )
     .with_known(format!(
-        "all reads of a transaction return at most {answer_items} keys or {size}"
+        "all reads of a transaction return at most {} or {size}",
+        counted(answer_items, "key")
     ))
     .with_known("the transaction has run, and its writes took effect")
     .with_help("kvctl get --prefix --rev REV reads keys as they were at an earlier revision")

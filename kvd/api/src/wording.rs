@@ -6,20 +6,21 @@ use std::fmt::Display;
 /// plural must end with `s`, or with `ies` in place of a `y` that follows a consonant.
 #[must_use]
 pub fn counted(count: impl Display, noun: &str) -> String {
-    let count = count.to_string();
-    if count == "1" {
-        return format!("1 {noun}");
-    }
-    match noun.strip_suffix('y') {
-        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{count} {stem}ies"),
-        Some(_) | None => format!("{count} {noun}s"),
-    }
+    let plural = match noun.strip_suffix('y') {
+        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{stem}ies"),
+        Some(_) | None => format!("{noun}s"),
+    };
+    format!("{count} {}", agreeing(&count, noun, &plural))
 }
 
 /// The form of a word that agrees with a number: `agreeing(voters, "is", "are")`.
 #[must_use]
-pub fn agreeing<'a>(count: usize, of_one: &'a str, of_several: &'a str) -> &'a str {
-    if count == 1 { of_one } else { of_several }
+pub fn agreeing<'a>(count: impl Display, of_one: &'a str, of_several: &'a str) -> &'a str {
+    if count.to_string() == "1" {
+        of_one
+    } else {
+        of_several
+    }
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ struct Reports {
 impl Checkpoints {
     pub(super) fn new(every: u64) -> Checkpoints {
         // Each checkpoint adds an entry: with one after every entry there would be no end.
-        assert!(every > 1, "a checkpoint every {every} entries");
+        assert!(every > 1, "the distance of checkpoints is {every}");
         Checkpoints {
             every,
             own: VecDeque::new(),

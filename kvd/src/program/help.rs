@@ -16,10 +16,11 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Other", &["help", "version", "completions", "man"]),
 ];
 
-const FIRST_STEPS: [&str; 3] = [
+const FIRST_STEPS: [&str; 4] = [
     "kvd demo                  three nodes in this process, and a shell on them",
     "kvctl init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400 n3=10.0.0.3:7400",
     "kvd join n1.kvd --start   on each machine, with its own bundle",
+    "kvctl set color red       kvctl reads and writes keys, and manages the cluster",
 ];
 
 /// The help of a command shows the examples that begin with its name.
@@ -61,13 +62,9 @@ pub(super) fn arrange(root: Command) -> Command {
     let globals = root.get_arguments().filter(|it| it.is_global_set());
     let hidden: Vec<Arg> = globals.map(|it| it.clone().hide(true)).collect();
     let template = template(&root);
-    let last = format!(
-        "{}\nkvctl reads and writes keys, and manages a cluster.",
-        section("First steps", FIRST_STEPS)
-    );
     root.max_term_width(COLUMNS_MAX)
         .help_template(template)
-        .after_help(last)
+        .after_help(section("First steps", FIRST_STEPS))
         .mut_arg("log_format", |format| {
             format
                 .help("Format of log lines: auto, text or json")

@@ -7,6 +7,10 @@ use kvd::exit::{ExitCode, Failure};
 
 use super::Task;
 
+/// The next step after the problems of a configuration were shown.
+pub(crate) const CORRECT_SETTINGS: &str =
+    "correct what is shown above; kvd config default explains every setting";
+
 const NODE_DIRECTORY: &str = "give a node's directory, as kvd join --dir makes it, or its data \
     directory: node.data in kvd.toml, by default /var/lib/kvd";
 
@@ -95,9 +99,7 @@ fn for_input(file: &Path, code: ExitCode, cause: Option<ErrorKind>, task: &Task)
             "give this node's bundle, NODE.kvd: kvctl init writes one for each node of a new \
              cluster, and kvctl member add for a further node"
         }
-        (Task::Node { .. }, _) if cause.is_none() => {
-            "correct what is shown above; kvd config default explains every setting"
-        }
+        (Task::Node { .. }, _) if cause.is_none() => CORRECT_SETTINGS,
         (Task::Node { .. }, _) => {
             "name the configuration or a node's directory with --config; kvd join BUNDLE makes a \
              node, and kvd dev runs one without a configuration"

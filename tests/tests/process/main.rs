@@ -13,6 +13,7 @@ mod control;
 mod coordination;
 mod coordination_pages;
 mod copies;
+mod daemon;
 mod damage;
 mod demo;
 mod deny;

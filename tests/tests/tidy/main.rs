@@ -3,6 +3,7 @@
 mod layers;
 mod mutants;
 mod operating;
+mod plurals;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvd_api::health::{Contact, Survey};
+use kvd_api::wording::{agreeing, counted};
 use kvd_client::client::Client;
 
 use super::Checking;
@@ -102,6 +103,7 @@ fn heavy_loss(from: &str, to: &str, before: &Survey, after: &Survey) -> Option<S
     let lost = after.lost.checked_sub(before.lost)?;
     let is_heavy = lost >= LOST_MIN && lost.saturating_mul(100) / LOSS_PERCENT_MAX > sent;
     is_heavy.then(|| {
-        format!("{lost} of {sent} packets from {from} were lost, the limit is {LOSS_PERCENT_MAX} %")
+        let (sent, were) = (counted(sent, "packet"), agreeing(lost, "was", "were"));
+        format!("{lost} of {sent} from {from} {were} lost, the limit is {LOSS_PERCENT_MAX} %")
     })
 }

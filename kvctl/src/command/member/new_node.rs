@@ -8,7 +8,7 @@ use std::time::Duration;
 use kvd_api::members::MemberState;
 use kvd_api::names::check_address;
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest};
-use kvd_api::wording::counted;
+use kvd_api::wording::{agreeing, counted};
 use kvd_client::bootstrap;
 use kvd_client::bundle::{Bundle, JoinTerms};
 use kvd_client::client::{Client, ClientOptions, MemberList, NodeError};
@@ -129,7 +129,7 @@ pub(super) fn identify(nodes: &mut [NewNode], args: &IdentityArgs) -> Result<(),
             "{}, but {} or {}",
             counted(nodes.len(), "new node"),
             counted(given, "bundle"),
-            if given == 1 { "id" } else { "ids" }
+            agreeing(given, "id", "ids")
         ))
         .with_help("give each new node a --bundle FILE, or the --id of a certificate it has"));
     }

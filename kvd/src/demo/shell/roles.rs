@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use kvd_api::wording::counted;
+
 use super::Shell;
 use crate::demo::cluster::DemoNode;
 use crate::demo::line::{Line, Role};
@@ -166,8 +168,9 @@ impl Shell {
             Some(_) => "no node leads: the election has no winner yet".to_owned(),
             None if count == 1 => "no node leads: the only node does not answer".to_owned(),
             None => format!(
-                "no node leads: that takes {} of {count} nodes that reach each other",
-                count / 2 + 1
+                "no node leads: that takes {} of {} that reach each other",
+                count / 2 + 1,
+                counted(count, "node")
             ),
         }
     }

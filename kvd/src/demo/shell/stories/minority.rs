@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::Consistency;
 use kvd_api::status::NodeStatus;
+use kvd_api::wording::counted;
 
 use super::{KEY, Shell, ms_since};
 
@@ -17,8 +18,9 @@ impl Shell {
         let count = self.cluster.len();
         let quorum = count / 2 + 1;
         self.explain(&format!(
-            "{name} leads term {}. A write needs {quorum} of {count} nodes.",
-            leader.term
+            "{name} leads term {}. A write needs {quorum} of {}.",
+            leader.term,
+            counted(count, "node")
         ));
         self.play("set story old")?;
         let mut failing = self.others(name);

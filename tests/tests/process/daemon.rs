@@ -1,0 +1,14 @@
+//! Tests the command line of `kvd` as a newcomer meets it.
+
+mod errors;
+mod help;
+mod node_dirs;
+
+use kvd_tests::Cluster;
+
+/// A cluster of one node that has joined and does not run, with the path of the node's directory.
+fn joined() -> (Cluster, String) {
+    let cluster = Cluster::builder().nodes(1).not_started().build();
+    let dir = cluster.nodes[0].dir.display().to_string();
+    (cluster, dir)
+}
