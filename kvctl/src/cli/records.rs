@@ -17,7 +17,7 @@ pub(crate) struct SourceArgs {
     /// Only this node; may be repeated.
     #[arg(long = "node", value_name = "NAME")]
     pub(crate) nodes: Vec<String>,
-    /// Read the records of a node that does not run from its data directory; may be repeated.
+    /// Read the records of a node that does not run from its directory or data directory; may be repeated.
     #[arg(long = "data-dir", value_name = "DIR", value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) dirs: Vec<PathBuf>,
 }
