@@ -22,7 +22,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 pub(crate) use cert::{CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
-pub(crate) use files::{ExportArgs, FileFormat, ImportArgs, ImportFormat};
+pub(crate) use files::{
+    ExportArgs, FileFormat, ImportArgs, ImportFormat, ReadingArgs, TextEncoding, Treatment,
+};
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
 pub(crate) use records::{DebugArgs, SourceArgs, TimelineArgs, WhyVerb};

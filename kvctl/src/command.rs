@@ -119,7 +119,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Lease(verb) => lease::run(verb, &session()?).await,
         Verb::Lock(args) => lock::lock(args, global.has_timeout, &session()?).await,
         Verb::Elect(args) => lock::elect(args, &session()?).await,
-        Verb::Import(args) if args.dry_run => import::dry_run(&args, &Printer::new(global)),
+        Verb::Import(args) if args.dry_run => import::dry_run(&args),
         Verb::Import(args) => import::run(args, &session()?).await,
         Verb::Export(args) => export::run(args, &session()?).await,
         Verb::Backup(BackupVerb::Save { file, force, node }) => {

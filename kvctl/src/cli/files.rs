@@ -6,55 +6,17 @@ use std::path::PathBuf;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
-/// File formats of `export`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum FileFormat {
-    /// KEY, tab, VALUE, with \t \n \\ \xNN.
-    Tsv,
-    /// One JSON object per line with "key" and "value".
-    Jsonl,
-}
-
-/// File formats of `import`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ImportFormat {
-    /// KEY, tab, VALUE, with \t \n \\ \xNN.
-    Tsv,
-    /// One JSON object per line with "key" and "value".
-    Jsonl,
-    /// Two columns, as spreadsheets write them.
-    Csv,
-}
-
-impl ImportFormat {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            ImportFormat::Tsv => "tsv",
-            ImportFormat::Jsonl => "jsonl",
-            ImportFormat::Csv => "csv",
-        }
-    }
-}
-
 /// `import`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "In tsv a backslash begins an escape: write C:\\temp as C:\\\\temp, or use --raw or --format csv, which have no escapes.\nA file is checked to its end before the first key is written; input from a pipe is written as it arrives."
+    after_help = "A file is checked to its end before the first key is written. If it can be read
+in two ways, the error names the option that decides. Input from a pipe is
+written as it arrives."
 )]
 pub(crate) struct ImportArgs {
     /// The file; `-` reads standard input.
     #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) file: PathBuf,
-    /// Format of the file; by default it follows from the file's extension, and is tsv for unknown
-    /// ones.
-    #[arg(long, value_enum)]
-    pub(crate) format: Option<ImportFormat>,
-    /// Read tsv without escapes; a carriage return at the end of a line is then part of the value.
-    #[arg(long)]
-    pub(crate) raw: bool,
-    /// Field separator of csv, if it cannot be detected.
-    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
-    pub(crate) delimiter: Option<u8>,
     /// Write nothing; print the first pairs and how the file was read.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -67,22 +29,134 @@ pub(crate) struct ImportArgs {
     /// Skip what an interrupted import of the same file has written.
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) resume: bool,
+    #[command(flatten)]
+    pub(crate) reading: ReadingArgs,
+}
+
+/// The options that decide how a file is read.
+#[derive(Clone, Debug, Default, Args)]
+#[command(next_help_heading = "Reading the file")]
+pub(crate) struct ReadingArgs {
+    /// Format of the file; by default its name decides, else it is tsv.
+    #[arg(long, value_enum)]
+    pub(crate) format: Option<ImportFormat>,
+    /// Read the file as csv with this separator: one character, or tab.
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
+    pub(crate) delimiter: Option<u8>,
+    /// The column or JSON field with the keys; by default "key".
+    #[arg(long, value_name = "NAME")]
+    pub(crate) key_column: Option<String>,
+    /// The column or JSON field with the values; by default "value".
+    #[arg(long, value_name = "NAME")]
+    pub(crate) value_column: Option<String>,
+    /// The first row is a header, and no other row is.
+    #[arg(long)]
+    pub(crate) header: bool,
+    /// Every row is a key and a value.
+    #[arg(long, conflicts_with_all = ["header", "key_column", "value_column"])]
+    pub(crate) no_header: bool,
+    /// Ignore the first N lines, such as a title.
+    #[arg(long, value_name = "N")]
+    pub(crate) skip_lines: Option<u32>,
+    /// Backslashes are text in tsv and env, and so are $ and # in a value of env.
+    #[arg(long)]
+    pub(crate) raw: bool,
+    /// Spaces around a cell of csv or tsv.
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub(crate) spaces: Option<Treatment>,
+    /// Carriage returns at the end of lines of tsv.
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub(crate) carriage_returns: Option<Treatment>,
+    /// The ' that marks a cell of csv such as '=1+1 as text.
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub(crate) apostrophes: Option<Treatment>,
+    /// Encoding of a file without a byte order mark; by default utf-8.
+    #[arg(long, value_enum, ignore_case = true)]
+    pub(crate) encoding: Option<TextEncoding>,
+}
+
+/// File formats of `import`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ImportFormat {
+    /// KEY, tab, VALUE, with \t \n \\ \xNN.
+    Tsv,
+    /// A table, as spreadsheets write it.
+    Csv,
+    /// An array of objects with "key" and "value", or one object.
+    Json,
+    /// One JSON object per line with "key" and "value".
+    #[value(alias = "ndjson")]
+    Jsonl,
+    /// One JSON object; each of its names is a key.
+    JsonObject,
+    /// NAME=VALUE, as in a .env file.
+    #[value(alias = "dotenv")]
+    Env,
+}
+
+impl ImportFormat {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            ImportFormat::Tsv => "tsv",
+            ImportFormat::Csv => "csv",
+            ImportFormat::Json => "json",
+            ImportFormat::Jsonl => "jsonl",
+            ImportFormat::JsonObject => "json-object",
+            ImportFormat::Env => "env",
+        }
+    }
+}
+
+/// Whether characters that may belong to the layout of a file are part of its keys and values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Treatment {
+    Keep,
+    #[value(aliases = ["trim", "strip"])]
+    Drop,
+}
+
+/// Encodings that a file does not declare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum TextEncoding {
+    #[value(name = "utf-8", alias = "utf8")]
+    Utf8,
+    #[value(name = "windows-1252", aliases = ["cp1252", "latin1", "iso-8859-1"])]
+    Windows1252,
+    Bytes,
 }
 
 /// `export`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The keys of locks and elections are left out. Other keys are printed without their leases."
+    after_help = "--format chooses the kind of file, and import reads each kind. Without it, -o
+applies as for other commands.
+
+The keys of locks and elections are left out. Other keys are printed without
+their leases."
 )]
 pub(crate) struct ExportArgs {
     /// Only keys with this prefix.
     pub(crate) prefix: Option<OsString>,
-    /// Format of the output.
-    #[arg(long, value_enum, default_value_t = FileFormat::Tsv)]
-    pub(crate) format: FileFormat,
+    /// Format of the file; by default tsv.
+    #[arg(long, value_enum)]
+    pub(crate) format: Option<FileFormat>,
     /// Send the request to this node; with --consistency local, read the node's own state.
     #[arg(long, value_name = "NAME")]
     pub(crate) node: Option<String>,
+}
+
+/// File formats of `export`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum FileFormat {
+    /// KEY, tab, VALUE, with \t \n \\ \xNN.
+    Tsv,
+    /// A table for spreadsheets, with a header; text only.
+    Csv,
+    /// One JSON object with all keys and their versions.
+    Json,
+    /// One JSON object per line with "key" and "value".
+    #[value(alias = "ndjson")]
+    Jsonl,
 }
 
 fn parse_delimiter(text: &str) -> Result<u8, String> {

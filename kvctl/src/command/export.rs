@@ -1,5 +1,6 @@
 //! `kvctl export`: prints many keys, page by page as they arrive.
 
+pub(super) mod csv;
 mod leased;
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};
@@ -13,6 +14,7 @@ use self::leased::Leased;
 use super::{Answer, argument, trace_local_read, warn_mixed_pages};
 use crate::cli::{ExportArgs, FileFormat, Format};
 use crate::connect::Session;
+use crate::escape::{escape, printable};
 use crate::fault::Fault;
 use crate::json::{self, bytes_value, key_value};
 use crate::output::{output_fault, record};
@@ -21,6 +23,7 @@ use crate::output::{output_fault, record};
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Layout {
     Tsv,
+    Csv,
     Jsonl,
     /// One JSON object with all records.
     Json,
@@ -30,14 +33,32 @@ enum Layout {
     Raw,
 }
 
+impl Layout {
+    /// Scripts rely on `-o` winning over `--format tsv` and `jsonl`.
+    fn chosen(output: Format, format: Option<FileFormat>) -> Result<Layout, Fault> {
+        let by_output = match output {
+            Format::Json => Some(Layout::Json),
+            Format::Jsonl => Some(Layout::Jsonl),
+            Format::Raw => Some(Layout::Raw),
+            Format::Fields => Some(Layout::Fields),
+            Format::Auto | Format::Table | Format::Plain => None,
+        };
+        match (by_output, format) {
+            (Some(_), Some(FileFormat::Csv)) => Err(Fault::usage(
+                "--format csv and -o ask for different formats",
+            )
+            .with_help("leave out -o, or write -o plain if KVCTL_OUTPUT is set")),
+            (Some(layout), _) => Ok(layout),
+            (None, None | Some(FileFormat::Tsv)) => Ok(Layout::Tsv),
+            (None, Some(FileFormat::Csv)) => Ok(Layout::Csv),
+            (None, Some(FileFormat::Json)) => Ok(Layout::Json),
+            (None, Some(FileFormat::Jsonl)) => Ok(Layout::Jsonl),
+        }
+    }
+}
+
 pub(super) async fn run(args: ExportArgs, session: &Session) -> Result<Answer, Fault> {
-    let layout = match (session.printer.format, args.format) {
-        (Format::Json, _) => Layout::Json,
-        (Format::Raw, _) => Layout::Raw,
-        (Format::Fields, _) => Layout::Fields,
-        (Format::Jsonl, _) | (_, FileFormat::Jsonl) => Layout::Jsonl,
-        (Format::Auto | Format::Table | Format::Plain, FileFormat::Tsv) => Layout::Tsv,
-    };
+    let layout = Layout::chosen(session.printer.format, args.format)?;
     let range = args
         .prefix
         .map_or(KeyRange::All, |prefix| KeyRange::Prefix(argument(prefix)));
@@ -73,6 +94,9 @@ async fn export(
             trace_local_read(&page, &session.printer);
             // The leases of all keys of this state were granted by now.
             leased = Leased::read(client, session.consistency).await?;
+            if layout == Layout::Csv {
+                put(&mut out, csv::HEADER.as_bytes())?;
+            }
         }
         for item in &page.result.items {
             if leased.is_left_out(client, &item.key).await? {
@@ -81,7 +105,7 @@ async fn export(
             if layout == Layout::Json && count > 0 {
                 put(&mut out, b",")?;
             }
-            put(&mut out, &encode(item, count, layout))?;
+            put(&mut out, &encode(item, count, layout)?)?;
             count += 1;
         }
     }
@@ -94,8 +118,9 @@ async fn export(
 }
 
 /// The record of an item, which is preceded by `before` others.
-fn encode(item: &KeyValue, before: u64, layout: Layout) -> Vec<u8> {
-    match layout {
+fn encode(item: &KeyValue, before: u64, layout: Layout) -> Result<Vec<u8>, Fault> {
+    Ok(match layout {
+        Layout::Csv => csv_row(item)?,
         Layout::Tsv => record([item.key.as_ref(), &item.value]),
         Layout::Jsonl => {
             let line = json!({ "key": bytes_value(&item.key), "value": bytes_value(&item.value) });
@@ -110,7 +135,25 @@ fn encode(item: &KeyValue, before: u64, layout: Layout) -> Vec<u8> {
                 .collect()
         }
         Layout::Raw => [item.key.as_ref(), b"\t", &item.value, b"\n"].concat(),
-    }
+    })
+}
+
+fn csv_row(item: &KeyValue) -> Result<Vec<u8>, Fault> {
+    let (Ok(key), Ok(value)) = (str::from_utf8(&item.key), str::from_utf8(&item.value)) else {
+        let key = escape(&item.key);
+        return Err(Fault::usage(format!(
+            "csv holds only text, and the key {key} or its value is not UTF-8"
+        ))
+        .with_known("the output is incomplete")
+        .with_help("--format tsv and --format jsonl hold any bytes"));
+    };
+    let row = csv::row(key, value);
+    // CSV has no escapes for the characters that control a terminal.
+    let has_control = row.contains(|c: char| c.is_control() && c != '\n');
+    Ok(match has_control && io::stdout().is_terminal() {
+        true => printable(row.as_bytes()).into_bytes(),
+        false => row.into_bytes(),
+    })
 }
 
 fn put(out: &mut impl Write, bytes: &[u8]) -> Result<(), Fault> {

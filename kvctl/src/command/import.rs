@@ -3,17 +3,26 @@
 //! Every batch is one write of the client's session. So a batch that is retried after a change of
 //! leader takes effect once, and batches take effect in the order of the file.
 
+mod csv;
+mod dotenv;
 mod encoding;
+mod error;
+mod header;
+mod json;
 mod layout;
+mod lines;
+mod options;
 mod pairs;
 mod progress;
+mod repeats;
 mod report;
+mod row;
+mod source;
+mod table;
+mod tsv;
 
 use std::collections::VecDeque;
-use std::fs::File;
-use std::io::{self, IsTerminal as _, Seek as _, SeekFrom};
-use std::os::fd::AsFd as _;
-use std::path::Path;
+use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -25,16 +34,18 @@ use kvd_client::client::{Client, ClientError, ClientOptions, PendingWrite};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use self::pairs::{InputError, Pair, Pairs, ReadOptions};
+use self::error::InputError;
+use self::pairs::{Pair, Pairs};
 use self::progress::Progress;
 use self::report::FileReport;
+use self::source::{Source, refusal};
 use super::Answer;
-use crate::cli::{ImportArgs, ImportFormat};
+use crate::cli::ImportArgs;
 use crate::connect::Session;
 use crate::duration::format_elapsed;
 use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::json::bytes_value;
-use crate::output::{Printer, Sentence, View, record};
+use crate::output::{Sentence, View, record, write_stderr};
 
 /// Batches in flight.
 const BATCHES_IN_FLIGHT_MAX: usize = 128;
@@ -51,7 +62,7 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(30);
 const READ_AHEAD: usize = 16;
 
 pub(super) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, Fault> {
-    let mut source = Source::open(&args)?;
+    let source = Source::open(&args)?;
     let checked = match source.length {
         Some(_) => Some(source.check()?),
         None if args.resume => {
@@ -62,9 +73,9 @@ pub(super) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
         None => None,
     };
     if let Some(report) = &checked {
-        warn(report, &session.printer);
+        warn(report);
     }
-    let mut pairs = source.pairs().map_err(|error| source.fault(error))?;
+    let mut pairs = source.pairs().map_err(refusal)?;
     let client = session.client_with(ClientOptions {
         timeout: session.options.timeout.max(TIMEOUT_MIN),
         prefer_leader: true,
@@ -84,7 +95,7 @@ pub(super) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
         progress.resume()?;
     }
     let bar = progress_bar(source.length, session.printer.quiet);
-    bar.inc(skip(&mut pairs, progress.skipped).map_err(|error| source.fault(error))?);
+    bar.set_position(skip(&mut pairs, progress.skipped)?);
     let (batches, mut read) = mpsc::channel(READ_AHEAD);
     let size = usize::from(args.batch);
     // Reading a pipe may block for ever, so it has its own thread.
@@ -93,19 +104,19 @@ pub(super) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
     let result = import.run(&mut read).await;
     client.close().await;
     bar.finish_and_clear();
-    result.map_err(|stop| import.give_up(stop.fault(&source)))?;
+    result.map_err(|fault| import.give_up(fault))?;
     import.progress.remove();
     let report = reader.join().expect("reading does not panic");
     if checked.is_none() {
-        warn(&report, &session.printer);
+        warn(&report);
     }
     Ok(Answer::confirmed(import.summary(&report), &session.printer))
 }
 
 /// Reads the file as `import` would, and shows what would be written.
-pub(super) fn dry_run(args: &ImportArgs, printer: &Printer) -> Result<Answer, Fault> {
+pub(super) fn dry_run(args: &ImportArgs) -> Result<Answer, Fault> {
     let report = Source::open(args)?.check()?;
-    warn(&report, printer);
+    warn(&report);
     Ok(Answer::done(Preview(report)))
 }
 
@@ -139,113 +150,21 @@ async fn check_limits(client: &Client, report: &FileReport) -> Result<(), Fault>
     Err(fault)
 }
 
-fn warn(report: &FileReport, printer: &Printer) {
+/// `--quiet` does not hide these warnings: each is about keys that may not be as they were meant.
+fn warn(report: &FileReport) {
     for warning in report.warnings() {
-        printer.note(format_args!("warning: {warning}"));
+        write_stderr(&format!("warning: {warning}\n"));
     }
-}
-
-/// The input file and the options for reading it.
-struct Source {
-    handle: File,
-    /// Offset of the first byte to read: standard input may be a file that was partly read.
-    start: u64,
-    /// Bytes from there to the end; `None` for a pipe, which can be read only once.
-    length: Option<u64>,
-    options: ReadOptions,
-}
-
-impl Source {
-    fn open(args: &ImportArgs) -> Result<Source, Fault> {
-        let name = args.file.display();
-        let fault = |error: io::Error| Fault::usage(format!("{name}: {error}"));
-        if args.raw
-            && args
-                .format
-                .is_some_and(|format| format != ImportFormat::Tsv)
-        {
-            return Err(Fault::usage(
-                "--raw is for tsv; the other formats have no escapes",
-            ));
-        }
-        let mut handle = if args.file == Path::new("-") {
-            File::from(io::stdin().as_fd().try_clone_to_owned().map_err(fault)?)
-        } else {
-            File::open(&args.file).map_err(fault)?
-        };
-        let metadata = handle.metadata().map_err(fault)?;
-        if metadata.is_dir() {
-            return Err(Fault::usage(format!("{name} is a directory")));
-        }
-        let start = match metadata.is_file() {
-            true => handle.stream_position().map_err(fault)?,
-            false => 0,
-        };
-        let length = metadata.len().saturating_sub(start);
-        Ok(Source {
-            handle,
-            start,
-            length: metadata.is_file().then_some(length),
-            options: ReadOptions {
-                format: args.format,
-                format_by_name: layout::format_by_name(&args.file),
-                delimiter: args.delimiter,
-                raw: args.raw,
-                keep_returns: false,
-            },
-        })
-    }
-
-    /// Starts reading the pairs, from the beginning.
-    fn pairs(&self) -> Result<Pairs, InputError> {
-        let open = || {
-            let mut handle = self.handle.try_clone()?;
-            if self.length.is_some() {
-                handle.seek(SeekFrom::Start(self.start))?;
-            }
-            Ok::<File, io::Error>(handle)
-        };
-        Pairs::begin(Box::new(open().map_err(InputError::new)?), &self.options)
-    }
-
-    /// Reads the whole file, so that an error near its end is found before anything is written.
-    fn check(&mut self) -> Result<FileReport, Fault> {
-        loop {
-            match self.pairs().and_then(read_through) {
-                Ok(report) => return Ok(report),
-                Err(error) if error.mixed_ends && self.length.is_some() => {
-                    self.options.keep_returns = true;
-                }
-                Err(error) => return Err(self.fault(error).with_known(NOTHING_WRITTEN)),
-            }
-        }
-    }
-
-    fn fault(&self, error: InputError) -> Fault {
-        let fault = Fault::usage(match error.line {
-            Some(line) => format!("line {line}: {}", error.why),
-            None => error.why,
-        });
-        match error.help {
-            Some(help) => fault.with_help(help),
-            None => fault,
-        }
-    }
-}
-
-fn read_through(mut pairs: Pairs) -> Result<FileReport, InputError> {
-    while pairs.next()?.is_some() {}
-    Ok(pairs.report)
 }
 
 /// Reads past some pairs, and returns their bytes in the file.
 fn skip(pairs: &mut Pairs, count: u64) -> Result<u64, InputError> {
-    let mut bytes = 0;
     for _ in 0..count {
-        let Some(pair) = pairs.next()? else { break };
-        bytes += pair.file_bytes as u64;
+        if pairs.next()?.is_none() {
+            break;
+        }
     }
-    Ok(bytes)
+    Ok(pairs.position() as u64)
 }
 
 fn progress_bar(length: Option<u64>, quiet: bool) -> ProgressBar {
@@ -274,14 +193,14 @@ struct Batch {
     pairs: Vec<(Bytes, Bytes)>,
     /// Bytes of the keys and values.
     bytes: usize,
-    /// Bytes in the file.
+    /// Bytes of the file up to the last pair.
     file_bytes: usize,
 }
 
 impl Batch {
-    fn push(&mut self, pair: Pair) {
+    fn push(&mut self, pair: Pair, file_bytes: usize) {
         self.bytes += pair.key.len() + pair.value.len();
-        self.file_bytes += pair.file_bytes;
+        self.file_bytes = file_bytes;
         self.pairs.push((pair.key.into(), pair.value.into()));
     }
 }
@@ -295,7 +214,7 @@ fn read_batches(
     let mut batch = Batch::default();
     let end = loop {
         match pairs.next() {
-            Ok(Some(pair)) => batch.push(pair),
+            Ok(Some(pair)) => batch.push(pair, pairs.position()),
             Ok(None) => break None,
             Err(error) => break Some(error),
         }
@@ -316,23 +235,6 @@ fn read_batches(
         }
     }
     pairs.report
-}
-
-/// Why an import ends early.
-enum Stop {
-    /// The cluster refused a batch or did not answer.
-    Cluster(Fault),
-    /// The input cannot be read further.
-    Input(InputError),
-}
-
-impl Stop {
-    fn fault(self, source: &Source) -> Fault {
-        match self {
-            Stop::Cluster(fault) => fault,
-            Stop::Input(error) => source.fault(error),
-        }
-    }
 }
 
 /// A batch in flight.
@@ -382,18 +284,18 @@ impl<'a> Import<'a> {
     async fn run(
         &mut self,
         batches: &mut mpsc::Receiver<Result<Batch, InputError>>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), Fault> {
         let mut error = None;
         while let Some(batch) = batches.recv().await {
             match batch {
-                Ok(batch) => self.send(batch).await.map_err(Stop::Cluster)?,
+                Ok(batch) => self.send(batch).await?,
                 Err(in_file) => error = Some(in_file),
             }
         }
         while !self.in_flight.is_empty() {
-            self.wait_for_oldest().await.map_err(Stop::Cluster)?;
+            self.wait_for_oldest().await?;
         }
-        error.map_or(Ok(()), |error| Err(Stop::Input(error)))
+        error.map_or(Ok(()), |error| Err(error.into()))
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), Fault> {
@@ -435,7 +337,7 @@ impl<'a> Import<'a> {
         self.keys_written += sent.keys as u64;
         self.bytes_written += sent.bytes as u64;
         self.progress.maybe_store(self.keys_written);
-        self.bar.inc(sent.file_bytes as u64);
+        self.bar.set_position(sent.file_bytes as u64);
         self.bar.set_message(counted(self.keys_written, "key"));
         Ok(())
     }
@@ -546,7 +448,7 @@ mod tests {
     fn batches(input: &[u8], size: usize) -> Vec<Result<Batch, InputError>> {
         let (sender, mut receiver) = mpsc::channel(100);
         let input = io::Cursor::new(input.to_vec());
-        let pairs = Pairs::begin(Box::new(input), &ReadOptions::default()).unwrap();
+        let pairs = Pairs::begin(Box::new(input), &options::ReadOptions::default()).unwrap();
         std::thread::spawn(move || read_batches(pairs, size, &sender));
         std::iter::from_fn(|| receiver.blocking_recv()).collect()
     }

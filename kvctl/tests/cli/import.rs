@@ -1,6 +1,10 @@
 //! Tests `kvctl import` with files from other systems and spreadsheets. `--dry-run` needs no
 //! cluster and prints what would be written.
 
+mod dotenv;
+mod json;
+mod tables;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -19,6 +23,36 @@ fn assert_pairs(preview: &Value, expected: &[(&str, &str)]) {
     let pair = |(key, value): &(&str, &str)| json!({ "key": key, "value": value });
     let expected: Value = expected.iter().map(pair).collect();
     assert_eq!(preview["first"], expected);
+}
+
+/// Checks the pairs of a file, and that the summary or a warning has the text `said`.
+#[track_caller]
+fn assert_read(
+    name: &str,
+    content: impl AsRef<[u8]>,
+    options: &[&str],
+    pairs: &[(&str, &str)],
+    said: &str,
+) {
+    let preview = preview(name, content.as_ref(), options);
+    assert_pairs(&preview, pairs);
+    let told = format!("{} {}", preview["understood"], preview["warnings"]);
+    assert!(told.contains(said), "{told}");
+}
+
+/// Checks that a file is refused before any request, with a message that has all these parts.
+#[track_caller]
+fn assert_refused(name: &str, content: impl AsRef<[u8]>, options: &[&str], parts: &[&str]) {
+    let dir = tempdir();
+    fs::write(dir.path().join(name), content).unwrap();
+    let message = stderr(
+        dir.path(),
+        &[&["import", name, "--dry-run"], options].concat(),
+        2,
+    );
+    for part in parts.iter().chain(&["nothing was written"]) {
+        assert!(message.contains(part), "no {part} in {message}");
+    }
 }
 
 const TWO: [(&str, &str); 2] = [("color", "red"), ("size", "10")];
@@ -49,36 +83,72 @@ fn files_of_other_systems_give_the_same_pairs() {
 }
 
 #[test]
-fn ambiguous_content_is_reported_and_an_option_changes_how_it_is_read() {
-    let quotes = b"\"color\"\t\"red, dark\"\n\"size\"\t\"10\"\n";
-    let taken = preview("quotes.tsv", quotes, &[]);
-    assert_pairs(
-        &taken,
-        &[("\"color\"", "\"red, dark\""), ("\"size\"", "\"10\"")],
-    );
-    assert!(
-        taken["warnings"][0]
-            .as_str()
-            .unwrap()
-            .contains("--format csv")
-    );
-    let taken = preview("quotes.tsv", quotes, &["--format", "csv"]);
-    assert_pairs(&taken, &[("color", "red, dark"), ("size", "10")]);
+fn an_encoding_without_a_mark_is_not_guessed() {
+    let files: [(&str, &[u8]); 4] = [
+        ("a.tsv", b"color\tgr\xfcn \x80\n"),
+        ("a.csv", b"color,gr\xfcn \x80\n"),
+        ("a.json", b"{\"color\": \"gr\xfcn \x80\"}"),
+        ("a.env", b"color=gr\xfcn \x80\n"),
+    ];
+    for (name, content) in files {
+        assert_refused(
+            name,
+            content,
+            &[],
+            &["line 1", "is not UTF-8", "--encoding"],
+        );
+        let options = ["--encoding", "windows-1252"];
+        assert_read(
+            name,
+            content,
+            &options,
+            &[("color", "grün €")],
+            "Windows-1252",
+        );
+    }
+    let kept = preview("a.tsv", b"color\tgr\xfcn\n", &["--encoding", "bytes"]);
+    assert_eq!(kept["first"][0]["value"], json!({ "b64": "Z3L8bg==" }));
+    assert_refused("a.xlsx", b"PK\x03\x04", &[], &["workbook"]);
+}
 
-    let path = b"path\tC:\\temp\\new\n";
-    let taken = preview("path.tsv", path, &[]);
-    assert_pairs(&taken, &[("path", "C:\temp\new")]);
-    assert!(taken["understood"].as_str().unwrap().contains("--raw"));
-    let taken = preview("path.tsv", path, &["--raw"]);
-    assert_pairs(&taken, &[("path", "C:\\temp\\new")]);
-
-    let taken = preview("cp1252.tsv", b"color\tgr\xfcn\n", &[]);
-    assert_eq!(taken["first"][0]["value"], json!({ "b64": "Z3L8bg==" }));
+#[test]
+fn a_repeated_key_gets_a_warning_that_quiet_does_not_hide() {
+    let dir = tempdir();
+    fs::write(dir.path().join("a.csv"), "a,1\nb,2\na,3\n").unwrap();
+    let message = stderr(dir.path(), &["import", "a.csv", "--dry-run", "-q"], 0);
     assert!(
-        taken["warnings"][0]
-            .as_str()
-            .unwrap()
-            .contains("line 1 is not UTF-8")
+        message.contains("line 3: repeats the key `a` of line 1"),
+        "{message}"
+    );
+}
+
+#[test]
+fn standard_input_is_recognised_by_its_content() {
+    let dir = tempdir();
+    for content in [
+        "color\tred\nsize\t10\n",
+        "key\tvalue\ncolor\tred\nsize\t10\n",
+        "value;key\nred;color\n10;size\n",
+        r#"{"color": "red", "size": "10"}"#,
+    ] {
+        let mut import = kvctl(dir.path(), &["import", "-", "--dry-run", "-o", "json"]);
+        let ran = import.write_stdin(content).assert().success();
+        assert_pairs(
+            &serde_json::from_slice(&ran.get_output().stdout).unwrap(),
+            &TWO,
+        );
+    }
+}
+
+#[test]
+fn an_option_of_another_format_is_refused() {
+    let options = ["--format", "tsv", "--delimiter", ","];
+    assert_refused("a.tsv", "a\t1\n", &options, &["--delimiter is for csv"]);
+    assert_refused(
+        "a.env",
+        "A=1\n",
+        &["--header"],
+        &["--header is for tsv or csv"],
     );
 }
 

@@ -108,6 +108,23 @@ fn explained_text_runs_and_a_doubtful_semicolon_is_refused() {
     assert!(refused.stderr.contains("a space before"), "{refused:?}");
 }
 
+#[test]
+fn a_step_with_too_many_words_is_refused_with_the_remedy() {
+    let cluster = Cluster::builder().nodes(1).build();
+    for (text, remedy) in [
+        ("put a 1; put b 2", "a space before a ;"),
+        ("put name green tea", "needs quotes: \"green tea\""),
+        ("put name hot green tea", "needs quotes: \"hot green tea\""),
+        (
+            "if value name = green tea\nput a 1",
+            "needs quotes: \"green tea\"",
+        ),
+    ] {
+        let refused = cluster.kvctl_with(&["txn"], text.as_bytes()).expect_code(2);
+        assert!(refused.stderr.contains(remedy), "{refused:?}");
+    }
+}
+
 /// The leader cannot know whether the absent member is older.
 #[test]
 fn reads_are_not_cut_while_a_member_is_away() {

@@ -1,11 +1,13 @@
-//! Decodes a file to UTF-8: converts UTF-16 and removes the byte order mark.
+//! Decodes a file to UTF-8: converts UTF-16 and Windows-1252, and removes the byte order mark.
 
 use std::io::{self, BufReader, ErrorKind, Read};
+
+use crate::cli::TextEncoding;
 
 /// A source of bytes, which is read on its own thread.
 pub(super) type Input = Box<dyn Read + Send>;
 
-/// Encoding of a file, as its byte order mark says.
+/// Encoding of a file, as its byte order mark or the user says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Encoding {
     /// There is no byte order mark.
@@ -15,13 +17,17 @@ pub(super) enum Encoding {
     Utf8,
     /// UTF-16, by a byte order mark.
     Utf16,
+    Windows1252,
 }
 
-/// Decodes an input with a byte order mark to UTF-8, and leaves any other input as it is.
+/// Decodes an input to UTF-8 by its byte order mark, or else by the `given` encoding.
 ///
 /// # Errors
 /// The input cannot be read, or has an encoding that is not supported.
-pub(super) fn decode(mut input: Input) -> io::Result<(Input, Encoding)> {
+pub(super) fn decode(
+    mut input: Input,
+    given: Option<TextEncoding>,
+) -> io::Result<(Input, Encoding)> {
     let mut start = Vec::new();
     input.by_ref().take(4).read_to_end(&mut start)?;
     let refuse = |what: &str| {
@@ -32,16 +38,21 @@ pub(super) fn decode(mut input: Input) -> io::Result<(Input, Encoding)> {
         [0xff, 0xfe, 0, 0] | [0, 0, 0xfe, 0xff] => return refuse("is UTF-32"),
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => (2, Encoding::Utf16),
         [0xef, 0xbb, 0xbf, ..] => (3, Encoding::Utf8),
+        _ if given == Some(TextEncoding::Bytes) => (0, Encoding::Unmarked),
+        [b'P', b'K', 3, 4] => return refuse("is a workbook or a zip archive, not text"),
+        [0x1f, 0x8b, ..] => return refuse("is compressed with gzip, not text"),
         [a, 0, b, 0] | [0, a, 0, b] if *a != 0 && *b != 0 => {
             return refuse("looks like UTF-16 without a byte order mark");
         }
+        _ if given == Some(TextEncoding::Windows1252) => (0, Encoding::Windows1252),
         _ => (0, Encoding::Unmarked),
     };
     let is_big_endian = start.first() == Some(&0xfe);
     let rest = io::Cursor::new(start.split_off(mark_bytes)).chain(input);
     let decoded: Input = match encoding {
-        Encoding::Utf16 => Box::new(Utf16 {
+        Encoding::Utf16 | Encoding::Windows1252 => Box::new(Decoder {
             input: BufReader::new(rest),
+            encoding,
             is_big_endian,
             ready: Vec::new(),
             taken: 0,
@@ -54,14 +65,29 @@ pub(super) fn decode(mut input: Input) -> io::Result<(Input, Encoding)> {
 /// Bytes decoded at a time.
 const DECODED_BYTES: usize = 8 << 10;
 
-struct Utf16<R> {
+/// The characters of the bytes 0x80 to 0x9f in Windows-1252. Every other byte is its code point.
+const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+
+struct Decoder<R> {
     input: BufReader<R>,
+    encoding: Encoding,
     is_big_endian: bool,
     ready: Vec<u8>,
     taken: usize,
 }
 
-impl<R: Read> Utf16<R> {
+impl<R: Read> Decoder<R> {
+    fn next_char(&mut self) -> io::Result<Option<char>> {
+        if self.encoding == Encoding::Utf16 {
+            return self.next_utf16();
+        }
+        let byte = self.input.by_ref().bytes().next().transpose()?;
+        Ok(byte.and_then(|byte| match byte {
+            0x80..0xa0 => WINDOWS_1252.chars().nth(usize::from(byte - 0x80)),
+            _ => Some(char::from(byte)),
+        }))
+    }
+
     fn next_unit(&mut self) -> io::Result<Option<u16>> {
         let mut pair = [0; 2];
         if self.input.read(&mut pair[..1])? == 0 {
@@ -74,7 +100,7 @@ impl<R: Read> Utf16<R> {
         Ok(Some(u16::from_le_bytes(pair)))
     }
 
-    fn next_char(&mut self) -> io::Result<Option<char>> {
+    fn next_utf16(&mut self) -> io::Result<Option<char>> {
         let Some(unit) = self.next_unit()? else {
             return Ok(None);
         };
@@ -89,7 +115,7 @@ impl<R: Read> Utf16<R> {
     }
 }
 
-impl<R: Read> Read for Utf16<R> {
+impl<R: Read> Read for Decoder<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.taken == self.ready.len() {
             let mut text = String::new();
@@ -112,7 +138,7 @@ mod tests {
     use super::*;
 
     fn decoded(bytes: &[u8]) -> io::Result<(String, Encoding)> {
-        let (mut input, encoding) = decode(Box::new(io::Cursor::new(bytes.to_vec())))?;
+        let (mut input, encoding) = decode(Box::new(io::Cursor::new(bytes.to_vec())), None)?;
         let mut text = String::new();
         input.read_to_string(&mut text)?;
         Ok((text, encoding))

@@ -1,140 +1,172 @@
-//! Detects the format of a file from its extension and its first lines, and the separator of CSV.
+//! Detects the format of a file from its name and its first lines, and the separator of CSV.
 
-use std::path::Path;
-
+use super::error::InputError;
+use super::lines::Line;
+use super::options::ReadOptions;
+use super::row::Row;
+use super::tsv::Exported;
+use super::{csv, header, tsv};
 use crate::cli::ImportFormat;
 
 /// Separators that spreadsheets write.
 const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
+/// Only a header shows that a file is separated by this; it is too common in values.
+const RARE_DELIMITER: u8 = b'|';
 
-/// The format that a file's extension stands for.
-pub(super) fn format_by_name(file: &Path) -> Option<ImportFormat> {
-    let ending = file.extension()?.to_str()?.to_ascii_lowercase();
-    match ending.as_str() {
-        "csv" => Some(ImportFormat::Csv),
-        "jsonl" | "ndjson" | "json" => Some(ImportFormat::Jsonl),
+/// The format of a file with this beginning, unless its rows have to tell TSV from CSV. The name
+/// counts only if the lines do not contradict it: `kvctl export > all.json` writes TSV.
+pub(super) fn format_of_start(start: &[u8], options: &ReadOptions) -> Option<ImportFormat> {
+    if let Some(format) = options.format() {
+        return Some(format);
+    }
+    let text = start.trim_ascii_start();
+    let mut lines = text.split(|byte| *byte == b'\n');
+    let first = lines.next().unwrap_or_default();
+    let key = first
+        .iter()
+        .position(|byte| *byte == b'\t')
+        .map(|tab| &first[..tab]);
+    let begins_as_json = matches!(text, [b'[' | b'{', ..]);
+    let is_tsv_key = |key: &[u8]| !key.contains(&b'=') && !matches!(key, [b'#', ..] | b"export");
+    match options.format_by_name {
+        Some(ImportFormat::Env) if !key.is_some_and(is_tsv_key) => Some(ImportFormat::Env),
+        _ if options.given.raw => Some(ImportFormat::Tsv),
+        Some(json @ (ImportFormat::Json | ImportFormat::Jsonl))
+            if begins_as_json || key.is_none() =>
+        {
+            Some(json)
+        }
+        None if begins_as_json && key.is_none() => Some(ImportFormat::Json),
+        Some(ImportFormat::Csv) => None,
+        None if key.is_none() && !text.is_empty() => None,
+        Some(_) | None => Some(ImportFormat::Tsv),
+    }
+}
+
+/// The separator of a table that may be TSV or CSV; `None` for TSV.
+pub(super) fn delimiter_unless_tsv(
+    sample: &[Line],
+    exported: &Exported,
+    options: &ReadOptions,
+) -> Result<Option<u8>, InputError> {
+    let by_header = delimiter_of_header(sample, options);
+    if options.format_by_name.is_none() {
+        return Ok(by_header.filter(|delimiter| *delimiter != b'\t'));
+    }
+    let is_export = exported.fits(sample);
+    if by_header.is_some() && !is_export {
+        return Ok(by_header);
+    }
+    // Such lines are read as TSV, which refuses what CSV would read differently.
+    let is_tsv = |row: &Row| row.is_blank() || row.cells.len() == 2;
+    let has_quoted_key = sample.iter().any(|line| line.text.starts_with(b"\""));
+    let may_be_tsv = tsv::rows(sample).iter().all(is_tsv) && (is_export || !has_quoted_key);
+    let delimiter = delimiter(sample, options)?;
+    let is_all_quoted = sample.iter().all(|line| line.text.starts_with(b"\""));
+    Ok(Some(delimiter).filter(|delimiter| *delimiter != b'\t' || !may_be_tsv || is_all_quoted))
+}
+
+/// The separator that the line `sep=;` names for Excel.
+pub(super) fn named_delimiter(line: &Line) -> Option<u8> {
+    match line.text.strip_prefix(b"sep=")? {
+        [delimiter] | [delimiter, b'\r'] => Some(*delimiter),
         _ => None,
     }
 }
 
-/// The format of a file with these first lines. The extension counts only if the lines do not
-/// contradict it: `kvctl export > all.csv` writes tsv, whatever the file is called.
-pub(super) fn format_of_lines(format_by_name: Option<ImportFormat>, lines: &[u8]) -> ImportFormat {
-    let mut written = lines
-        .split(|byte| *byte == b'\n')
-        .filter(|line| !line.trim_ascii().is_empty());
-    let is_tsv = |line: &[u8]| {
-        let tabs = line.iter().filter(|byte| **byte == b'\t').count();
-        tabs == 1 && !line.starts_with(b"\"") && !line.starts_with(b"{")
-    };
-    match format_by_name {
-        Some(format) if !lines.contains(&b'\t') || !written.all(is_tsv) => format,
-        _ => ImportFormat::Tsv,
-    }
-}
-
-/// The separator of a CSV file with these first lines: the one that occurs in every record outside
-/// quotes.
+/// The separator of a CSV file with these first lines: the one that gives a header, or else pairs.
 ///
 /// # Errors
 /// Several separators are possible, and each would give other keys and values.
-pub(super) fn delimiter(lines: &[u8]) -> Result<u8, String> {
-    if let Some([named, b'\r' | b'\n', ..]) = lines.strip_prefix(b"sep=") {
-        return Ok(*named);
+pub(super) fn delimiter(sample: &[Line], options: &ReadOptions) -> Result<u8, InputError> {
+    if let Some(delimiter) = delimiter_of_header(sample, options) {
+        return Ok(delimiter);
     }
-    let mut possible = DELIMITERS.to_vec();
-    let mut records = records(lines).peekable();
-    if records.peek().is_none() {
-        return Ok(b',');
-    }
-    for record in records {
-        possible.retain(|delimiter| is_outside_quotes(*delimiter, record));
-    }
-    match possible.as_slice() {
-        // With any separator the first record is not a pair, and the message about that line is
-        // more helpful than one about separators.
-        [] => Ok(b','),
-        [delimiter] => Ok(*delimiter),
-        several => {
-            let names: Vec<&str> = several.iter().map(|delimiter| name(*delimiter)).collect();
-            let names = names.join(" or ");
-            Err(format!("the fields may be separated by {names}"))
+    let readings = DELIMITERS.map(|delimiter| Reading::new(sample, delimiter));
+    let mut possible = readings
+        .iter()
+        .filter(|reading| reading.has_only_pairs(sample));
+    match (possible.next(), possible.next()) {
+        (Some(only), None) => Ok(only.delimiter),
+        (Some(one), Some(other)) => Err(two_readings(one, other)),
+        // Reading the file with the likeliest separator finds the line that is not a pair.
+        (None, _) => {
+            let likeliest = readings
+                .iter()
+                .rev()
+                .max_by_key(|reading| reading.rows_with_separator());
+            Ok(likeliest.map_or(b',', |reading| reading.delimiter))
         }
     }
+}
+
+fn delimiter_of_header(sample: &[Line], options: &ReadOptions) -> Option<u8> {
+    let mut delimiters = DELIMITERS.into_iter().chain([RARE_DELIMITER]);
+    delimiters.find(|delimiter| header::named(&csv::rows(sample, *delimiter), options).is_some())
+}
+
+/// The first rows of a file with one separator.
+struct Reading {
+    delimiter: u8,
+    /// The rows that are not blank.
+    rows: Vec<Row>,
+    /// The line where the last row begins, blank or not.
+    last_line: u64,
+}
+
+impl Reading {
+    fn new(sample: &[Line], delimiter: u8) -> Reading {
+        let mut rows = csv::rows(sample, delimiter);
+        let last_line = rows.last().map_or(0, |row| row.line);
+        let is_filler = |byte: &u8| byte.is_ascii_whitespace() || DELIMITERS.contains(byte);
+        rows.retain(|row| !row.cells.iter().flat_map(|cell| &cell.text).all(is_filler));
+        Reading {
+            delimiter,
+            rows,
+            last_line,
+        }
+    }
+
+    /// Rows that end before the sample does have met an error, or a cell of many lines.
+    fn has_only_pairs(&self, sample: &[Line]) -> bool {
+        let rest = sample.iter().filter(|line| line.number > self.last_line);
+        let may_be_quoted = |row: &Row| row.cells.iter().any(|cell| cell.is_quoted);
+        let is_complete = rest.count() == 0 || self.rows.iter().any(may_be_quoted);
+        is_complete && !self.rows.is_empty() && self.rows.iter().all(Row::is_pair)
+    }
+
+    fn rows_with_separator(&self) -> usize {
+        self.rows.iter().filter(|row| row.cells.len() > 1).count()
+    }
+}
+
+fn two_readings(one: &Reading, other: &Reading) -> InputError {
+    let told = |reading: &Reading| {
+        format!(
+            "{} give {}",
+            name(reading.delimiter),
+            reading.rows[0].shown()
+        )
+    };
+    let (first, second) = (name(one.delimiter), name(other.delimiter));
+    let why = format!(
+        "the fields may be separated by {first} or {second}: {}; {}",
+        told(one),
+        told(other)
+    );
+    let help = match other.delimiter {
+        b'\t' => "--delimiter decides; --format tsv reads what kvctl export writes by default",
+        _ => "--delimiter decides",
+    };
+    InputError::new(why).with_help(help).at(one.rows[0].line)
 }
 
 /// A separator for a message.
-pub(super) fn name(delimiter: u8) -> &'static str {
+pub(super) fn name(delimiter: u8) -> String {
     match delimiter {
-        b',' => "commas",
-        b';' => "semicolons",
-        b'\t' => "tabs",
-        _ => "the given character",
-    }
-}
-
-/// Splits lines into records and skips blank ones; a newline within quotes does not end a record.
-fn records(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let mut is_quoted = false;
-    let records = lines.split(move |byte| {
-        is_quoted ^= *byte == b'"';
-        *byte == b'\n' && !is_quoted
-    });
-    records.filter(|record| {
-        let is_filler = |byte: &u8| byte.is_ascii_whitespace() || DELIMITERS.contains(byte);
-        !record.iter().all(is_filler)
-    })
-}
-
-fn is_outside_quotes(delimiter: u8, record: &[u8]) -> bool {
-    record
-        .split(|byte| *byte == b'"')
-        .step_by(2)
-        .any(|unquoted| unquoted.contains(&delimiter))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_counts_unless_the_lines_contradict_it() {
-        let csv = Some(ImportFormat::Csv);
-        assert_eq!(format_by_name(Path::new("a/list.CSV")), csv);
-        assert_eq!(format_of_lines(csv, b"color,red\n"), ImportFormat::Csv);
-        assert_eq!(format_of_lines(csv, b"\"a\"\t\"b\"\n"), ImportFormat::Csv);
-        assert_eq!(
-            format_of_lines(csv, b"a\tb, c\n\nd\te\n"),
-            ImportFormat::Tsv
-        );
-        let jsonl = format_by_name(Path::new("list.jsonl"));
-        assert_eq!(
-            format_of_lines(jsonl, b"{\"key\":\t1}\n"),
-            ImportFormat::Jsonl
-        );
-        assert_eq!(format_of_lines(jsonl, b"a\tb\n"), ImportFormat::Tsv);
-        assert_eq!(
-            format_of_lines(format_by_name(Path::new("csv")), b"a,b"),
-            ImportFormat::Tsv
-        );
-    }
-
-    #[test]
-    fn the_separator_stands_in_every_record_outside_of_quotes() {
-        let cases: [(&str, u8); 8] = [
-            ("", b','),
-            ("a,1\nb,2\n", b','),
-            ("a;1,5\nb;2\n", b';'),
-            ("\"a\"\t\"red, dark\"\n", b'\t'),
-            ("\"a\"\"b;c\";\"x\ny\"\n\n;\n\"d\";1", b';'),
-            ("a,b;c\nd,e\n", b','),
-            ("sep=;\r\na;1,5\n", b';'),
-            ("a title\na,b\n", b','),
-        ];
-        for (lines, expected) in cases {
-            assert_eq!(delimiter(lines.as_bytes()), Ok(expected), "{lines}");
-        }
-        let several = delimiter(b"a;1,5\nb;2,5\n").unwrap_err();
-        assert!(several.contains("commas or semicolons"), "{several}");
+        b',' => "commas".to_owned(),
+        b';' => "semicolons".to_owned(),
+        b'\t' => "tabs".to_owned(),
+        other => super::error::shown(&[other]),
     }
 }

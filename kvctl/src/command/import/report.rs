@@ -1,6 +1,11 @@
 //! Collects what `kvctl import` reports about a file: its format, its first pairs, and warnings.
 
+use std::collections::BTreeMap;
+
+use kvd_api::wording::counted;
+
 use super::encoding::Encoding;
+use super::error::{InputError, shown};
 use super::layout;
 use super::pairs::Pair;
 use crate::cli::ImportFormat;
@@ -9,8 +14,55 @@ use crate::cli::ImportFormat;
 const PAIRS_SHOWN: usize = 10;
 /// Bytes of each key and value that it prints.
 const SHOWN_BYTES: usize = 100;
+/// Ignored columns and fields that the summary names.
+const IGNORED_SHOWN: usize = 8;
 
-/// Findings about a file. Line numbers are those of the first line with the property.
+/// A difference between the text of a file and its pairs, in the order of the summary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Change {
+    ReturnsEndLines,
+    ReturnsRemoved,
+    ReturnsKept,
+    /// Its line is the last one that was skipped.
+    Skipped,
+    Titles,
+    Header,
+    SpacesRemoved,
+    SpacesKept,
+    Apostrophes,
+    TsvEscapes,
+    Comments,
+    Literals,
+}
+
+impl Change {
+    /// Says what was changed, first in this line.
+    fn told(self, line: u64) -> String {
+        let what = match self {
+            Change::ReturnsEndLines => return "with carriage returns as line ends".to_owned(),
+            Change::ReturnsRemoved => {
+                return "without the carriage return that ends each line".to_owned();
+            }
+            Change::Skipped => return format!("after skipping {}", counted(line, "line")),
+            Change::Titles => return format!("without the title that begins in line {line}"),
+            Change::Header => return "without its header".to_owned(),
+            Change::TsvEscapes => {
+                return format!(
+                    "with \\t \\n \\\\ \\xNN as escapes, first in line {line} (--raw reads them as text)"
+                );
+            }
+            Change::ReturnsKept => "with the carriage returns at the end of values",
+            Change::SpacesRemoved => "without the spaces around keys and values",
+            Change::SpacesKept => "with the spaces around keys and values",
+            Change::Apostrophes => "without the ' that marks a formula as text",
+            Change::Comments => "without the comments after values",
+            Change::Literals => "with numbers, true and false as they are written",
+        };
+        format!("{what} (first in line {line})")
+    }
+}
+
+/// Findings about a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FileReport {
     pub(super) format: ImportFormat,
@@ -25,25 +77,20 @@ pub(super) struct FileReport {
     pub(super) longest_value: (usize, u64),
     /// The first pairs, cut to [`SHOWN_BYTES`].
     pub(super) first: Vec<(Vec<u8>, Vec<u8>)>,
-    pub(super) blank_lines: u64,
-    pub(super) has_header: bool,
-    /// A line with a backslash.
-    pub(super) escaped: Option<u64>,
-    /// Whether all lines end with a carriage return, which is removed; `None` before the first
-    /// line.
-    pub(super) returns_removed: Option<bool>,
-    /// A line whose value ends with a carriage return.
-    pub(super) kept_return: Option<u64>,
-    /// A line whose quotes are part of its key or value.
-    pub(super) quoted: Option<u64>,
-    /// A line that is not UTF-8.
-    pub(super) not_utf8: Option<u64>,
+    /// Pairs whose key an earlier pair has, and a sentence about the first of them.
+    pub(super) repeats: u64,
+    pub(super) first_repeat: Option<String>,
+    /// Each change with its first line.
+    changes: BTreeMap<Change, u64>,
+    /// Names of columns and fields that are neither key nor value; one more than are shown.
+    ignored: Vec<Vec<u8>>,
+    doubts: Vec<String>,
 }
 
 impl FileReport {
-    pub(super) fn new(format: ImportFormat, encoding: Encoding) -> FileReport {
+    pub(super) fn new(encoding: Encoding) -> FileReport {
         FileReport {
-            format,
+            format: ImportFormat::Tsv,
             encoding,
             delimiter: None,
             keys: 0,
@@ -51,13 +98,11 @@ impl FileReport {
             longest_key: (0, 0),
             longest_value: (0, 0),
             first: Vec::new(),
-            blank_lines: 0,
-            has_header: false,
-            escaped: None,
-            returns_removed: None,
-            kept_return: None,
-            quoted: None,
-            not_utf8: None,
+            repeats: 0,
+            first_repeat: None,
+            changes: BTreeMap::new(),
+            ignored: Vec::new(),
+            doubts: Vec::new(),
         }
     }
 
@@ -77,28 +122,48 @@ impl FileReport {
         }
     }
 
+    pub(super) fn note(&mut self, change: Change, line: u64) {
+        self.changes.entry(change).or_insert(line);
+    }
+
+    /// Notes a column or field that is not imported.
+    pub(super) fn ignore(&mut self, name: &[u8]) {
+        let is_new = !name.is_empty() && !self.ignored.iter().any(|known| known == name);
+        if is_new && self.ignored.len() <= IGNORED_SHOWN {
+            self.ignored.push(name.to_vec());
+        }
+    }
+
+    /// Notes a line with two readings, and the one that was `chosen`. Call it once for each kind.
+    pub(super) fn warn(&mut self, doubt: &InputError, chosen: &str) {
+        let help = doubt.help.iter().map(|help| format!(" ({help})"));
+        self.doubts
+            .push(format!("{doubt}; {chosen}{}", help.collect::<String>()));
+    }
+
     /// Says how the file was read.
     pub(super) fn understood(&self) -> String {
-        let mut parts = vec![match (self.format, self.delimiter) {
-            (ImportFormat::Csv, Some(delimiter)) => {
-                format!("csv separated by {}", layout::name(delimiter))
-            }
-            (format, _) => format.name().to_owned(),
+        let mut parts = vec![match self.delimiter {
+            Some(delimiter) => format!("csv separated by {}", layout::name(delimiter)),
+            None => self.format.name().to_owned(),
         }];
         match self.encoding {
             Encoding::Unmarked => {}
             Encoding::Utf8 => parts.push("without its byte order mark".to_owned()),
             Encoding::Utf16 => parts.push("decoded from UTF-16".to_owned()),
+            Encoding::Windows1252 => parts.push("decoded from Windows-1252".to_owned()),
         }
-        if self.returns_removed == Some(true) {
-            parts.push("without the carriage return that ends each line".to_owned());
-        }
-        if self.has_header {
-            parts.push("without its header".to_owned());
-        }
-        if let Some(line) = self.escaped {
+        parts.extend(self.changes.iter().map(|(change, line)| change.told(*line)));
+        if !self.ignored.is_empty() {
+            let names = self
+                .ignored
+                .iter()
+                .take(IGNORED_SHOWN)
+                .map(|name| shown(name));
+            let more = (self.ignored.len() > IGNORED_SHOWN).then(|| "and more".to_owned());
             parts.push(format!(
-                "with \\t \\n \\\\ \\xNN as escapes, first in line {line} (--raw reads them as text)"
+                "ignoring {}",
+                names.chain(more).collect::<Vec<_>>().join(" ")
             ));
         }
         format!("read as {}", parts.join(", "))
@@ -106,21 +171,10 @@ impl FileReport {
 
     /// Warnings about lines that the user may have meant differently.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let kept = [
-            (
-                self.quoted,
-                "has quotes, which are kept as part of its key and value; --format csv reads what spreadsheets write",
-            ),
-            (
-                self.not_utf8,
-                "is not UTF-8; its bytes are kept as they are",
-            ),
-            (
-                self.kept_return,
-                "ends with a carriage return, which is kept as part of the value",
-            ),
-        ];
-        let warning = |(line, what): (Option<u64>, &str)| Some(format!("line {} {what}", line?));
-        kept.into_iter().filter_map(warning).collect()
+        let repeats = counted(self.repeats, "repetition");
+        let repeat = self.first_repeat.iter();
+        let repeat = repeat
+            .map(|first| format!("{first}; the last value of a key stays ({repeats} in all)"));
+        self.doubts.iter().cloned().chain(repeat).collect()
     }
 }

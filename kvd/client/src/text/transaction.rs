@@ -108,6 +108,9 @@ fn condition(words: &[Word]) -> Result<Condition, String> {
             };
             test(key, number(operator, given))
         }
+        [what, _, _, value @ ..] if what.is("value") && value.len() > 1 => {
+            Err(value_needs_quotes(value))
+        }
         _ => Err("expected a condition like: if value KEY = VALUE".to_owned()),
     }
 }
@@ -134,13 +137,18 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
     let op = match words {
         [key, value] if is_put => put(key, value),
         [key, value, lease] if is_put => {
+            let not_a_lease = |_| {
+                let needs_quotes = value_needs_quotes(&words[1..]);
+                format!("only the number of a lease may follow the value; {needs_quotes}")
+            };
             return Ok(Step::PutLeased {
                 key: bytes(key),
                 value: bytes(value),
-                lease: number(lease)?,
+                lease: number(lease).map_err(not_a_lease)?,
                 want_previous: false,
             });
         }
+        [_, value @ ..] if is_put && value.len() > 2 => return Err(value_needs_quotes(value)),
         // An unset variable in `del $PREFIX*` must not empty the store.
         [key] if verb.is("del") && key.prefix().is_some_and(<[u8]>::is_empty) => {
             return Err("the prefix is empty; del-all deletes all keys".to_owned());
@@ -173,6 +181,13 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
         }
     };
     Ok(Step::Op(op))
+}
+
+/// The error for a value of several words.
+fn value_needs_quotes(value: &[Word]) -> String {
+    let parts: Vec<&[u8]> = value.iter().map(|word| &word.bytes[..]).collect();
+    let quoted = words::join(&parts.join(&b' '));
+    format!("a value with spaces needs quotes: {quoted}")
 }
 
 fn range(key: &Word) -> KeyRange {

@@ -18,14 +18,15 @@ fn a_file_of_a_spreadsheet_arrives_as_its_cells() {
     );
 }
 
-/// Only some lines of the file end with a carriage return, so it is part of their values.
+/// Only some lines of the file end with a carriage return, so it may be part of their values.
 #[test]
 fn values_that_end_with_a_carriage_return_come_back_as_they_were() {
     let cluster = cluster();
     let file = cluster.home().join("ends.tsv");
     std::fs::write(&file, "imp-end/a\t1\r\nimp-end/b\t2\n").expect("the test owns the directory");
-    let ran = cluster.kvctl(&["import", "ends.tsv"]);
-    assert!(ran.stderr.contains("line 1 ends with a carriage return"));
+    cluster.kvctl(&["import", "ends.tsv", "-q"]).expect_code(2);
+    assert_eq!(cluster.kvctl(&["ls", "imp-end/"]).ok(), "");
+    let ran = cluster.kvctl(&["import", "ends.tsv", "--carriage-returns", "keep"]);
     ran.ok();
     let exported = cluster.kvctl(&["export", "imp-end/"]).ok();
     assert_eq!(exported, "imp-end/a\t1\\x0d\nimp-end/b\t2\n");
@@ -56,4 +57,44 @@ fn a_value_above_the_limit_leaves_nothing_behind_either() {
     let ran = ran.expect_code(7);
     assert!(ran.stderr.contains("line 2"), "{}", ran.stderr);
     assert_eq!(cluster.kvctl(&["ls", "imp-big/"]).ok(), "");
+}
+
+#[test]
+fn every_format_of_export_and_the_json_of_get_can_be_imported() {
+    let cluster = cluster();
+    let lines = "imp-all/a\t=1+1\nimp-all/b\t'=1\nimp-all/c\t x,\"y\"\\x0d\\n\\\\\nimp-all/d\t\n";
+    cluster.kvctl_with(&["import", "-"], lines.as_bytes()).ok();
+    for line in [
+        "export imp-all/ --format csv",
+        "export imp-all/ --format json",
+        "export imp-all/ -o jsonl",
+        "get imp-all/ --prefix -o json",
+    ] {
+        let file = cluster.kvctl_line(line).ok();
+        cluster.kvctl_line("del imp-all/ --prefix").ok();
+        cluster.kvctl_with(&["import", "-"], file.as_bytes()).ok();
+        assert_eq!(cluster.kvctl_line("export imp-all/").ok(), lines, "{line}");
+    }
+    let one = cluster.kvctl_line("get imp-all/a -o json").ok();
+    let imported = cluster.kvctl_with(&["import", "-"], one.as_bytes()).ok();
+    assert!(imported.starts_with("imported 1 key,"), "{imported}");
+}
+
+#[test]
+fn csv_has_a_header_keeps_formulas_as_text_and_refuses_binary_values() {
+    let cluster = cluster();
+    let export = || cluster.kvctl_line("export imp-out/ --format csv");
+    assert_eq!(export().ok(), "key,value\n");
+    cluster
+        .kvctl_with(&["import", "-"], b"imp-out/a\t=1+1\n")
+        .ok();
+    assert_eq!(export().ok(), "key,value\nimp-out/a,\"'=1+1\"\n");
+    cluster
+        .kvctl_with(&["import", "-"], b"imp-out/b\t\\xff\n")
+        .ok();
+    let refused = export().expect_code(2);
+    assert!(refused.stderr.contains("imp-out/b"), "{refused:?}");
+    cluster
+        .kvctl_line("export --format csv -o json")
+        .expect_code(2);
 }

@@ -1,0 +1,91 @@
+//! Opens the input of an import, which is read twice unless it is a pipe.
+
+use std::fs::File;
+use std::io::{self, Seek as _, SeekFrom};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+
+use super::error::InputError;
+use super::options::{ReadOptions, format_by_name};
+use super::pairs::Pairs;
+use super::report::FileReport;
+use crate::cli::ImportArgs;
+use crate::fault::{Fault, NOTHING_WRITTEN};
+
+/// The input file and the options for reading it.
+pub(super) struct Source {
+    handle: File,
+    /// Offset of the first byte to read: standard input may be a file that was partly read.
+    start: u64,
+    /// Bytes from there to the end; `None` for a pipe, which can be read only once.
+    pub(super) length: Option<u64>,
+    options: ReadOptions,
+}
+
+impl Source {
+    pub(super) fn open(args: &ImportArgs) -> Result<Source, Fault> {
+        let name = args.file.display();
+        let fault = |error: io::Error| Fault::usage(format!("{name}: {error}"));
+        let mut handle = if args.file == Path::new("-") {
+            File::from(io::stdin().as_fd().try_clone_to_owned().map_err(fault)?)
+        } else {
+            File::open(&args.file).map_err(fault)?
+        };
+        let metadata = handle.metadata().map_err(fault)?;
+        if metadata.is_dir() {
+            return Err(Fault::usage(format!("{name} is a directory")));
+        }
+        let start = match metadata.is_file() {
+            true => handle.stream_position().map_err(fault)?,
+            false => 0,
+        };
+        let length = metadata.len().saturating_sub(start);
+        Ok(Source {
+            handle,
+            start,
+            length: metadata.is_file().then_some(length),
+            options: ReadOptions {
+                given: args.reading.clone(),
+                format_by_name: format_by_name(&args.file),
+                is_pipe: !metadata.is_file(),
+            },
+        })
+    }
+
+    /// Starts reading the pairs, from the beginning.
+    pub(super) fn pairs(&self) -> Result<Pairs, InputError> {
+        let open = || {
+            let mut handle = self.handle.try_clone()?;
+            if self.length.is_some() {
+                handle.seek(SeekFrom::Start(self.start))?;
+            }
+            Ok::<File, io::Error>(handle)
+        };
+        Pairs::begin(Box::new(open()?), &self.options)
+    }
+
+    /// Reads the whole file, so that an error near its end is found before anything is written.
+    pub(super) fn check(&self) -> Result<FileReport, Fault> {
+        self.pairs().and_then(read_through).map_err(refusal)
+    }
+}
+
+impl From<InputError> for Fault {
+    fn from(error: InputError) -> Fault {
+        let fault = Fault::usage(&error);
+        match error.help {
+            Some(help) => fault.with_help(help),
+            None => fault,
+        }
+    }
+}
+
+/// The error for input that is refused before the first write.
+pub(super) fn refusal(error: InputError) -> Fault {
+    Fault::from(error).with_known(NOTHING_WRITTEN)
+}
+
+fn read_through(mut pairs: Pairs) -> Result<FileReport, InputError> {
+    while pairs.next()?.is_some() {}
+    Ok(pairs.report)
+}
