@@ -5,6 +5,7 @@
 //! and options may stand anywhere. A word that begins with a dash is a value only if no option can
 //! look like it: a number, `-----BEGIN ...`, a text with spaces.
 
+mod export_format;
 pub(crate) mod spellings;
 #[cfg(test)]
 mod tests;
@@ -62,7 +63,7 @@ fn matches(
     // The subcommands know the global options only once the tree is built.
     root.build();
     let words = spellings::current(root, without_help_command(root, words)?);
-    let sorted = sort(root, words);
+    let sorted = sort(root, export_format::from_output(root, words));
     if let Some(warning) = &sorted.warning {
         warn(warning);
     }

@@ -40,6 +40,7 @@ const EXAMPLES: &[&str] = &[
     "kvctl import words.tsv --dry-run",
     "kvctl export > all.tsv",
     "kvctl export user/ --format jsonl",
+    "kvctl export --format csv > all.csv",
     "kvctl backup save prod.kvdbackup",
     "kvctl backup inspect prod.kvdbackup",
     "kvctl status",

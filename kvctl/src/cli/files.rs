@@ -128,8 +128,8 @@ pub(crate) enum TextEncoding {
 /// `export`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "--format chooses the kind of file, and import reads each kind. Without it, -o
-applies as for other commands.
+    after_help = "import reads every --format. -o csv, -o json and -o jsonl do the same as
+--format; -o raw prints tsv without escapes.
 
 The keys of locks and elections are left out. Other keys are printed without
 their leases."

@@ -4,6 +4,7 @@ use super::error::InputError;
 use super::options::{ReadOptions, is_named};
 use super::report::{Change, FileReport};
 use super::row::Row;
+use crate::cli::ImportFormat;
 
 /// A header is looked for in this many rows that are not blank.
 const FIRST_ROWS: usize = 20;
@@ -76,7 +77,7 @@ pub(super) fn columns(
         }
         None if options.names_columns() => Err(missing_columns(first, options)),
         None if is_export => Ok(NO_HEADER),
-        None => check_first_pair(first, rows).map(|()| NO_HEADER),
+        None => check_first_pair(first, rows, report).map(|()| NO_HEADER),
     }
 }
 
@@ -151,7 +152,7 @@ fn check_exported(
     report: &mut FileReport,
 ) -> Result<(), InputError> {
     let is_lower_case = first.cells[0].text == b"key" && first.cells[1].text == b"value";
-    let is_named_csv = options.format_by_name == Some(crate::cli::ImportFormat::Csv);
+    let is_named_csv = options.format_by_name == Some(ImportFormat::Csv);
     if !options.is_pipe && (is_named_csv || !is_lower_case) {
         return Err(header_or_pair(first));
     }
@@ -177,21 +178,26 @@ fn skip_titles(rows: &[Row], header: &Row, report: &mut FileReport) -> Result<()
     Ok(())
 }
 
-/// Refuses a first row that is no header with the expected names, and probably no pair either.
-fn check_first_pair(first: &Row, rows: &[Row]) -> Result<(), InputError> {
+/// Checks a first row that is no header with the expected names, but may be no pair either.
+fn check_first_pair(first: &Row, rows: &[Row], report: &mut FileReport) -> Result<(), InputError> {
     if is_header_like(first) {
         return Err(header_or_pair(first));
     }
-    let mut later = rows.iter().skip_while(|row| row.line <= first.line);
-    let stands_apart = later.next().is_some_and(Row::is_blank) && later.any(|row| !row.is_blank());
-    if first.is_pair() && first.width() == 1 && stands_apart {
-        let why = format!(
-            "{} may be a title, or a key with an empty value",
-            first.shown()
-        );
-        let help = format!("--skip-lines {} or --no-header decides", first.line);
-        return Err(InputError::new(why).with_help(help).at(first.line));
+    report.note(Change::NoHeader, first.line);
+    let later = &rows[rows.partition_point(|row| row.line <= first.line)..];
+    if !first.is_pair() || first.width() > 1 || later.iter().all(|row| row.width() < 2) {
+        return Ok(());
     }
+    let why = format!(
+        "{} may be a title, or a key with an empty value",
+        first.shown()
+    );
+    let help = format!("--skip-lines {} or --no-header decides", first.line);
+    let doubt = InputError::new(why).with_help(help).at(first.line);
+    if later[0].is_blank() {
+        return Err(doubt);
+    }
+    report.warn(&doubt, "it is read as a key");
     Ok(())
 }
 

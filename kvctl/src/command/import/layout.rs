@@ -1,6 +1,6 @@
 //! Detects the format of a file from its name and its first lines, and the separator of CSV.
 
-use super::error::InputError;
+use super::error::{InputError, shown};
 use super::lines::Line;
 use super::options::ReadOptions;
 use super::row::Row;
@@ -167,6 +167,6 @@ pub(super) fn name(delimiter: u8) -> String {
         b',' => "commas".to_owned(),
         b';' => "semicolons".to_owned(),
         b'\t' => "tabs".to_owned(),
-        other => super::error::shown(&[other]),
+        other => shown(&[other]),
     }
 }

@@ -130,11 +130,9 @@ pub(super) fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
 /// The byte that ends the lines of a file with this beginning. Spreadsheets on a Mac may write a
 /// carriage return alone, and newlines only within quotes.
 pub(super) fn line_end(start: &[u8]) -> u8 {
-    let mut unquoted = start.split(|byte| *byte == b'"').step_by(2);
-    let has_newline = unquoted.any(|part| part.contains(&b'\n'));
-    let first_end = start.iter().find(|byte| b"\r\n".contains(byte));
-    let has_pair = start.windows(2).any(|pair| pair == b"\r\n");
-    match first_end == Some(&b'\r') && !has_newline && !has_pair {
+    let unquoted = start.split(|byte| *byte == b'"').step_by(2);
+    let has = |end| unquoted.clone().any(|part| part.contains(&end));
+    match has(b'\r') && !has(b'\n') {
         true => b'\r',
         false => b'\n',
     }

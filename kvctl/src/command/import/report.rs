@@ -27,6 +27,7 @@ pub(super) enum Change {
     Skipped,
     Titles,
     Header,
+    NoHeader,
     SpacesRemoved,
     SpacesKept,
     Apostrophes,
@@ -46,6 +47,7 @@ impl Change {
             Change::Skipped => return format!("after skipping {}", counted(line, "line")),
             Change::Titles => return format!("without the title that begins in line {line}"),
             Change::Header => return "without its header".to_owned(),
+            Change::NoHeader => return format!("with line {line} as a pair, not a header"),
             Change::TsvEscapes => {
                 return format!(
                     "with \\t \\n \\\\ \\xNN as escapes, first in line {line} (--raw reads them as text)"

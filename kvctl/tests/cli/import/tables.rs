@@ -107,6 +107,24 @@ fn a_row_that_may_be_a_header_a_title_or_a_pair_is_refused() {
 }
 
 #[test]
+fn a_first_row_that_is_read_as_a_pair_is_mentioned() {
+    assert_read(
+        "a.csv",
+        "Stadt,Land\n",
+        &[],
+        &[("Stadt", "Land")],
+        "line 1 as a pair",
+    );
+    assert_read(
+        "a.csv",
+        "a,\nb,1\n",
+        &[],
+        &[("a", ""), ("b", "1")],
+        "may be a title",
+    );
+}
+
+#[test]
 fn an_export_that_begins_like_a_header_keeps_that_key() {
     let pairs = [("key", "value"), ("size", "10")];
     assert_read("a.tsv", "key\tvalue\nsize\t10\n", &[], &pairs, "--header");

@@ -66,6 +66,8 @@ fn every_format_of_export_and_the_json_of_get_can_be_imported() {
     cluster.kvctl_with(&["import", "-"], lines.as_bytes()).ok();
     for line in [
         "export imp-all/ --format csv",
+        "export imp-all/ -o csv",
+        "--output=csv export imp-all/",
         "export imp-all/ --format json",
         "export imp-all/ -o jsonl",
         "get imp-all/ --prefix -o json",
@@ -85,6 +87,10 @@ fn csv_has_a_header_keeps_formulas_as_text_and_refuses_binary_values() {
     let cluster = cluster();
     let export = || cluster.kvctl_line("export imp-out/ --format csv");
     assert_eq!(export().ok(), "key,value\n");
+    assert_eq!(
+        cluster.kvctl_line("-o csv export imp-out/").ok(),
+        "key,value\n"
+    );
     cluster
         .kvctl_with(&["import", "-"], b"imp-out/a\t=1+1\n")
         .ok();
