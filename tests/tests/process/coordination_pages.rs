@@ -6,8 +6,7 @@ use std::time::Duration;
 use kvd::client::{Client, ClientError};
 use kvd::kv::command::KeyRange;
 use kvd_tests::{
-    Cluster, PATIENCE, client_options, code_blocks, commands_of_page, http_request, open_runtime,
-    run_command,
+    Cluster, PATIENCE, client_options, code_blocks, http_request, open_runtime, run_command,
 };
 
 const PAGES: [&str; 3] = ["watches.md", "locks.md", "transactions.md"];
@@ -19,13 +18,14 @@ fn commands_succeed_twice() {
         let cluster = Cluster::start();
         let programs = cluster.programs.kvctl.parent().expect("a directory");
         let path = std::env::var("PATH").expect("a path");
-        let lines = commands_of_page(page).into_iter().map(|it| it.line + "\n");
+        let script = code_blocks(page, "sh").concat();
+        assert!(script.contains("kvctl"), "no commands on {page}");
         let mut shell = Command::new("sh");
         let environment = cluster.kvctl_command(&[]);
         let variables = environment.get_envs();
         shell.envs(variables.filter_map(|(name, value)| Some((name, value?))));
         shell.env("PATH", format!("{}:{path}", programs.display()));
-        shell.args(["-exc", &lines.collect::<String>().repeat(2)]);
+        shell.args(["-exc", &script.repeat(2)]);
         println!("{}", run_command(shell, b"").ok());
     }
 }

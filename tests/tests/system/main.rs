@@ -21,6 +21,7 @@ mod openapi;
 mod package_scripts;
 mod packages;
 mod prometheus;
+mod readme;
 mod released;
 mod restart_loop;
 mod site;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use kvd_tests::{binaries, eventually, hold_up_start};
 
-use crate::install::follow_readme;
+use crate::install::install_cluster;
 use crate::site::{Site, with_site};
 
 /// More failures than systemd tolerates by default before it stops restarting a service.
@@ -41,7 +41,7 @@ fn unit_restarts_what_failed_without_end_and_not_what_a_restart_cannot_mend() {
 fn unit_reloads_hands_over_and_survives_hangs_and_slow_starts() {
     with_site(|site| {
         // `kvd join --start` returns on n1 before n2 exists: a node is ready without a quorum.
-        follow_readme(site, binaries());
+        install_cluster(site, binaries());
         check_reload(site);
         check_stop(site);
         let begun = start_without_storage(site);

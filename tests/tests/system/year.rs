@@ -1,5 +1,5 @@
-//! An operator's year: runs every command of `docs/operating.md` on machines with systemd, while
-//! clients read and write.
+//! An operator's year: runs every command of `docs/operating.md`, and a backup, a recovery and a
+//! restore from `docs/recovery.md`, on machines with systemd, while clients read and write.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use crate::released::{Release, releases};
 use crate::site::{Site, with_site};
 
 const PAGE: &str = "operating.md";
+const RECOVERY_PAGE: &str = "recovery.md";
 /// Answers that each client gets after each command.
 const SETTLED: u64 = 10;
 
@@ -45,8 +46,14 @@ struct Operator<'a> {
 
 impl Operator<'_> {
     fn follow(&mut self, chapter: &str) {
-        for typed in commands_of_chapter(PAGE, chapter) {
-            self.site.type_in(&typed);
+        self.type_in(commands_of_chapter(PAGE, chapter), str::to_owned);
+    }
+
+    /// Runs commands of a page, each in the form that `adapt` gives it.
+    fn type_in(&mut self, commands: Vec<Typed>, adapt: impl Fn(&str) -> String) {
+        for typed in commands {
+            let (at, line) = (typed.at.clone(), adapt(&typed.line));
+            self.site.type_in(&Typed { at, line });
             self.typed.push(typed);
             if let Some(load) = &self.load {
                 load.use_credentials(&self.credentials());
@@ -100,7 +107,12 @@ impl Operator<'_> {
     }
 
     fn routine(&mut self, month: u32) {
-        for chapter in ["Back up", "Renew certificates", "Work on a machine"] {
+        self.site.run("admin", "rm -f prod.kvdbackup").ok();
+        self.type_in(
+            commands_of_chapter(RECOVERY_PAGE, "Take a backup"),
+            str::to_owned,
+        );
+        for chapter in ["Renew certificates", "Work on a machine"] {
             self.follow(chapter);
         }
         if month.is_multiple_of(3) {
@@ -156,7 +168,15 @@ impl Operator<'_> {
         self.site.destroy("n2");
         self.site.destroy("n4");
         self.site.run("admin", "kvctl health").expect_code(1);
-        self.follow("The quorum is lost");
+        // The further steps add servers, and this site has only one more.
+        let mut steps = commands_of_chapter(RECOVERY_PAGE, "A majority is lost");
+        let serving = steps
+            .iter()
+            .position(|it| it.line.starts_with("kvctl health"));
+        steps.truncate(serving.expect("the page waits for the node") + 1);
+        self.type_in(steps, |line| {
+            line.replace("recover apply", "recover apply --confirm prod")
+        });
         outcomes.check(&dump_with(self.options()));
         self.site
             .run("admin", "kvctl set color green --timeout 60s")
@@ -183,7 +203,10 @@ fn no_request_fails_until_the_majority_is_lost() {
             typed: Vec::new(),
         };
         operator.install_released(old);
-        operator.follow("Build a cluster");
+        // The release knows the command by its former name.
+        operator.type_in(commands_of_chapter(PAGE, "Build a cluster"), |line| {
+            line.replace("kvctl init", "kvctl cluster init")
+        });
         site.run("admin", "kvctl set color red").ok();
         operator.load = Some(Load::with_options(operator.options(), 2, "year"));
         for chapter in [
@@ -204,7 +227,10 @@ fn no_request_fails_until_the_majority_is_lost() {
         operator.fill_disk();
         operator.follow("A disk is full");
         operator.lose_majority();
-        operator.follow("Restore");
+        operator.type_in(
+            commands_of_chapter(RECOVERY_PAGE, "Rehearse a restore"),
+            str::to_owned,
+        );
         site.run("admin", "grep -x color.red restored.tsv").ok();
         site.run(
             "n1",

@@ -1,5 +1,7 @@
 //! The demo as a person uses it, at a terminal.
 
+mod picture;
+
 use std::io::Read as _;
 use std::process::Command;
 

@@ -1,0 +1,93 @@
+//! Runs the commands of the README as they are printed, in their order.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use kvd_tests::{binaries, build_tool, code_blocks, long, run_build, run_command, scratch_root};
+use test_tier::need_programs;
+
+use crate::namespaces::{is_inside, with_namespaces};
+
+/// The blocks that need cargo, and the blocks after them. The very first block is left out: it
+/// starts the demo of the picture, and the tests.
+fn blocks() -> (Vec<String>, Vec<String>) {
+    let mut blocks = code_blocks("../README.md", "sh");
+    let first = blocks.remove(0);
+    assert!(first.contains("-p kvd -- demo") && first.contains("cargo test --workspace"));
+    let installs = blocks
+        .iter()
+        .take_while(|it| it.starts_with("cargo install "));
+    let usage = blocks.split_off(installs.count());
+    (blocks, usage)
+}
+
+/// Runs each block in a clone of the last commit, and returns the directory of the programs that
+/// the last one has installed. They are not optimised, which saves most of the time.
+fn install(blocks: &[String]) -> PathBuf {
+    let root = scratch_root().join("installed");
+    if is_inside() {
+        return root.join("bin");
+    }
+    let clone = tempfile::tempdir().expect("a directory for a test");
+    run_build(build_tool("git").args(["clone", "."]).arg(clone.path()));
+    for block in blocks {
+        run_build(
+            build_tool("bash")
+                .args(["-exc", block])
+                .env("CARGO_INSTALL_ROOT", &root)
+                .env("CARGO_TARGET_DIR", scratch_root().join("builds"))
+                .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
+                .env("CARGO_PROFILE_RELEASE_LTO", "off")
+                .current_dir(clone.path()),
+        );
+        for program in ["kvd", "kvctl"] {
+            run_build(Command::new(root.join("bin").join(program)).arg("--version"));
+        }
+    }
+    root.join("bin")
+}
+
+/// Runs a script as a user who has these programs and a home directory.
+fn run_script(script: &str, programs: &Path, home: &Path) -> String {
+    let path = std::env::var("PATH").expect("a path");
+    // Nodes that a failed script leaves behind end with its namespace of processes.
+    let mut shell = Command::new("unshare");
+    shell.args([
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+        "bash",
+        "-exc",
+        script,
+    ]);
+    shell.env_clear().env("HOME", home).env("TMPDIR", home);
+    shell.env("PATH", format!("{}:{path}", programs.display()));
+    shell.env("KVCTL_TIMEOUT", "60s");
+    run_command(shell, b"").ok()
+}
+
+/// The short form takes the programs under test instead of building them again. The README has
+/// fixed ports, so the test has a network of its own.
+#[test]
+fn commands_work_in_their_order_twice() {
+    let (installs, usage) = blocks();
+    let [from_checkout, by_address] = &installs[..] else {
+        panic!("the README has two ways to install: {installs:?}");
+    };
+    assert!(from_checkout.contains("--path") && by_address.contains("--git"));
+    let programs = match long() {
+        true => install(&installs),
+        false => binaries().kvd.with_file_name(""),
+    };
+    with_namespaces(
+        || need_programs(&["bash", "curl"]),
+        || {
+            let home = tempfile::tempdir_in(scratch_root()).expect("a directory for a test");
+            for _ in 0..2 {
+                let printed = run_script(&usage.concat(), &programs, home.path());
+                assert!(printed.contains("color\nhosts/host7\nred"), "{printed}");
+            }
+        },
+    );
+}
