@@ -15,6 +15,7 @@ mod full_disk;
 mod hashes;
 mod histories;
 mod history;
+mod keyed;
 mod leases;
 mod lives;
 mod machines;

@@ -66,6 +66,8 @@ pub struct World {
     no_appends: BTreeSet<(u64, u64)>,
     answers: BTreeMap<u64, Response>,
     last_request: u64,
+    /// Every turn checks the invariants of the core, which reads the whole log.
+    pub checks_invariants: bool,
 }
 
 impl Member {
@@ -109,6 +111,7 @@ impl World {
             no_appends: BTreeSet::new(),
             answers: BTreeMap::new(),
             last_request: 0,
+            checks_invariants: true,
         };
         for a in 1..=count {
             for b in (1..=count).filter(|b| *b != a) {
@@ -170,7 +173,7 @@ impl World {
     pub fn turn(&mut self, id: u64) {
         let member = self.members.get_mut(&id).unwrap();
         let effects = member.driver.turn();
-        if member.halted.is_empty() {
+        if self.checks_invariants && member.halted.is_empty() {
             member.driver.node().check_invariants();
         }
         for effect in effects {

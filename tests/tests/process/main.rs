@@ -27,6 +27,7 @@ mod group_access;
 mod health;
 mod http_pages;
 mod http_ports;
+mod http_writes;
 mod https;
 mod key_files;
 mod kill;

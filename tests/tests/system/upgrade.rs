@@ -321,3 +321,41 @@ fn cut_read_is_reported_beside_an_old_member_and_undone_after_its_upgrade() {
         assert_eq!(cluster.kvctl(&["get", "runs"]).ok().trim_end(), "2");
     });
 }
+
+/// The old node leads in the second round.
+#[test]
+fn http_write_with_a_key_happens_once_beside_an_old_member() {
+    with_each_release(|release| {
+        let builder = Cluster::builder().nodes(2);
+        let mut cluster = builder.programs(&release.programs).build();
+        upgrade(&mut cluster, 0);
+        cluster.programs = binaries().clone();
+        let count = r#"{"then": [{"incr": {"key": "n"}}, {"get": {"key": "n"}}]}"#;
+        let needs_leases = if release.is_first() { 501 } else { 200 };
+        let writes = [
+            ("/set/plain?if-absent", 200),
+            ("/set/leased?if-absent&ttl=1h", needs_leases),
+            ("/lease?ttl=1h", needs_leases),
+            ("/txn", needs_leases),
+        ];
+        let to = cluster.nodes[0].http;
+        for leader in ["n1", "n2"] {
+            cluster.kvctl(&["leader", "transfer", leader]).ok();
+            for (path, code) in writes {
+                let key = format!("{leader}{path}");
+                let path = path.replace("/set/", &format!("/set/{leader}/"));
+                let body = if path == "/txn" { count } else { "" };
+                let send = |path: &str| {
+                    let headers = [("Idempotency-Key", &*key)];
+                    let answer =
+                        kvd_tests::http_request(to, "POST", path, &headers, body.as_bytes());
+                    answer.map(|it| (it.code, it.text())).expect("an answer")
+                };
+                let first = send(&path);
+                assert_eq!(first.0, code, "{key}: {}", first.1);
+                assert_eq!(send(&path), first, "{key}");
+                assert!(code != 200 || send("/set/other").0 == 422, "{key}");
+            }
+        }
+    });
+}

@@ -133,7 +133,10 @@ pub(super) async fn create(writer: &mut Writer, ttl_ms: u64) -> Result<(u64, u64
 pub(super) async fn keep(endpoint: &Endpoint, id: u64) -> Result<u64, Response> {
     let deadline = Instant::now() + Duration::from_millis(TIMEOUT_MS.into());
     loop {
-        let timeout_ms = TIMEOUT_MS;
+        let left = deadline
+            .saturating_duration_since(Instant::now())
+            .max(PAUSE);
+        let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(TIMEOUT_MS);
         let response = endpoint.ask(Request::KeepLease { id, timeout_ms }).await;
         if let Response::LeaseKept { ttl_ms } = response {
             return Ok(ttl_ms);
