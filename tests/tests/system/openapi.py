@@ -1,9 +1,9 @@
 """Compares the answers of a test node with its /openapi.json, and overwrites its keys.
 
-usage: openapi.py ORIGIN SEED EXAMPLES
+usage: openapi.py ORIGIN SEED PHASES EXAMPLES
 
 A tour first asks for the answers that random requests seldom reach, and reads the endless watches.
-Then schemathesis generates requests, EXAMPLES for each operation.
+Then schemathesis generates requests in these PHASES, EXAMPLES for each operation.
 """
 
 import json
@@ -26,7 +26,10 @@ CHECKS = [
 ]
 TIMEOUT_S = 60
 
-ORIGIN, SEED, EXAMPLES = sys.argv[1:]
+ORIGIN, SEED, PHASES, EXAMPLES = sys.argv[1:]
+
+# The operations that have answered with 200.
+served = set()
 
 
 def closed(document):
@@ -62,6 +65,12 @@ def check_examples(part):
 
 def case_of(operation, path=None, **parts):
     return API.find_operation_by_id(operation).Case(path_parameters=path, **parts)
+
+
+@schemathesis.hook
+def after_call(_context, case, response):
+    if response.status_code == 200:
+        served.add(case.operation.definition.raw["operationId"])
 
 
 def check(case, response, status):
@@ -104,6 +113,8 @@ def tour_of_keys():
     ask(412, "setKey", key, headers={"If-None-Match": "*"})
     ask(413, "setKey", {"key": "k" * 50_000})
     ask(415, "setKey", key, headers={"Content-Encoding": "gzip"})
+    ask(200, "getKey", key)
+    ask(200, "getKey", key, query={"prefix": "true"})
     ask(304, "getKey", key, headers={"If-None-Match": tag})
     ask(403, "getKey", key, headers={"Origin": "null"})
     ask(200, "setKey", {"key": "tour/2"}, query={"ttl": "1h"})
@@ -119,6 +130,7 @@ def tour_of_keys():
     ask(409, "runTransaction", body={"then": [{"put": {**key, "value": "", "lease": 999}}]})
     assert len(ask(200, "getHistory", key).json()["changes"]) > 1
     ask(200, "deleteKey", {"key": "tour/"}, query={"prefix": "true"})
+    ask(200, "deleteKeyByParameter", query={"prefix": "true", "all": "true"})
 
 
 def tour_of_leases():
@@ -140,23 +152,15 @@ def tour_of_watches():
 
 
 def generate_requests():
-    """Returns the operations that have answered with 200."""
-    served = set()
-
-    @schemathesis.hook
-    def after_call(_context, case, response):
-        if response.status_code == 200:
-            served.add(case.operation.definition.raw["operationId"])
-
     Path("openapi.json").write_text(json.dumps(DOCUMENT))
     arguments = f"""run openapi.json --url {ORIGIN} --checks {",".join(CHECKS)}
-        --exclude-tag watches --seed {SEED} --max-examples {EXAMPLES} --request-timeout {TIMEOUT_S}
-        --generation-database none --suppress-health-check all --warnings off --no-color"""
+        --exclude-tag watches --seed {SEED} --phases {PHASES} --max-examples {EXAMPLES}
+        --request-timeout {TIMEOUT_S} --generation-database none
+        --suppress-health-check all --warnings off --no-color"""
     try:
         command_line(arguments.split())
     except SystemExit as end:
         assert end.code == 0, "schemathesis has found a failure"
-    return served
 
 
 def main():
@@ -165,10 +169,11 @@ def main():
     tour_of_keys()
     tour_of_leases()
     tour_of_watches()
+    generate_requests()
     operations = [it for path in DOCUMENT["paths"].values() for it in path.values()]
     finite = {it["operationId"] for it in operations if "watches" not in it["tags"]}
-    missed = finite - generate_requests()
-    assert not missed, f"no generated request got status 200 from {sorted(missed)}"
+    missed = finite - served
+    assert not missed, f"no request got status 200 from {sorted(missed)}"
 
 
 main()

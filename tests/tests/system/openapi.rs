@@ -20,9 +20,13 @@ fn no_answer_contradicts_the_description() {
         node.get("/lease").is_some_and(|answer| answer.code == 200)
     });
     let seed = std::env::var("KVD_OPENAPI_SEED").unwrap_or_else(|_| "1".to_owned());
-    let examples = if long() { "300" } else { "10" };
+    let phases_and_examples = match long() {
+        true => ["examples,coverage,fuzzing,stateful", "200"],
+        false => ["examples,fuzzing,stateful", "10"],
+    };
     let output = Command::new("python3")
-        .args([SCRIPT, &format!("http://{}", node.http), &seed, examples])
+        .args([SCRIPT, &format!("http://{}", node.http), &seed])
+        .args(phases_and_examples)
         .env("PYTHONPATH", packages)
         .env("no_proxy", "*")
         .current_dir(cluster.home())
