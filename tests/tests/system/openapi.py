@@ -37,7 +37,8 @@ def closed(document):
     schemas = document["components"]["schemas"]
     bases = [part["$ref"] for it in schemas.values() for part in it.get("allOf", [])]
     for name, schema in schemas.items():
-        if "properties" in schema and f"#/components/schemas/{name}" not in bases:
+        is_object = "properties" in schema or "allOf" in schema
+        if is_object and f"#/components/schemas/{name}" not in bases:
             schema["unevaluatedProperties"] = False
     return document
 

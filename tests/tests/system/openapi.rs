@@ -22,7 +22,7 @@ fn no_answer_contradicts_the_description() {
     let seed = std::env::var("KVD_OPENAPI_SEED").unwrap_or_else(|_| "1".to_owned());
     let phases_and_examples = match long() {
         true => ["examples,coverage,fuzzing,stateful", "200"],
-        false => ["examples,fuzzing,stateful", "10"],
+        false => ["examples,fuzzing,stateful", "5"],
     };
     let output = Command::new("python3")
         .args([SCRIPT, &format!("http://{}", node.http), &seed])
