@@ -122,7 +122,7 @@ fn with_advice(mut error: clap::Error, suggestions: &[&str]) -> clap::Error {
     }
     let unknown = error.get(ContextKind::InvalidSubcommand);
     if unknown.is_some_and(|name| name.to_string() == "restore") {
-        let tip = "kvd restore FILE makes a new cluster from a backup; see kvd restore --help";
+        let tip = "kvd restore makes a new cluster from a backup: kvd help restore";
         error.remove(ContextKind::SuggestedSubcommand);
         error.insert(
             ContextKind::Suggested,

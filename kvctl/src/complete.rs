@@ -195,6 +195,7 @@ impl Names {
         };
         let listed = options.kvctl().and_then(|mut kvctl| {
             kvctl
+                .env_remove(VARIABLE)
                 .args(["-o", "plain", "--timeout", TIMEOUT])
                 .args(words)
                 .output()

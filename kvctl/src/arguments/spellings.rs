@@ -23,18 +23,15 @@ pub(crate) const OLDER: [(&str, &str); 8] = [
 pub(crate) fn current(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
     let places = command_places(root, &words);
     let typed: Vec<&OsString> = places.iter().map(|at| &words[*at]).collect();
-    let asks_for_help = words.last().is_some_and(|it| it == "-h" || it == "--help");
+    // A group of one, such as `log`, has the help of its command, but never runs it.
+    let is_help_of_group = typed.len() == 1 && asks_for_help(&words);
     let found = OLDER.iter().find_map(|(older, present)| {
-        let older: Vec<&str> = older.split(' ').collect();
-        let same = older
-            .iter()
-            .zip(&typed)
-            .take_while(|(a, b)| **b == *a)
-            .count();
-        // A group of one, such as `log`, has the help of its command, but it never runs it.
-        let is_help_of_group =
-            same == 1 && places.len() == 1 && asks_for_help && !words.contains(&"--".into());
-        (same == older.len() || is_help_of_group).then_some((same, present))
+        let mut older: Vec<&str> = older.split(' ').collect();
+        if is_help_of_group {
+            older.truncate(1);
+        }
+        let is_typed = typed.iter().take(older.len()).copied().eq(&older);
+        is_typed.then_some((older.len(), present))
     });
     let Some((count, present)) = found else {
         return words;
@@ -44,4 +41,9 @@ pub(crate) fn current(root: &Command, mut words: Vec<OsString>) -> Vec<OsString>
     }
     words.splice(places[0]..places[0], present.split(' ').map(OsString::from));
     words
+}
+
+fn asks_for_help(words: &[OsString]) -> bool {
+    let mut options = words.iter().take_while(|word| *word != "--");
+    options.any(|word| word == "-h" || word == "--help")
 }

@@ -120,7 +120,8 @@ pub(crate) fn first_page() -> Command {
         .map(|(older, present)| format!("  {older:16}{present}"))
         .collect();
     Cli::command().after_help(format!(
-        "{PLACE_OF_OPTIONS}\n\nMore output formats:\n{MORE_FORMATS}\n\nExit codes:\n{EXIT_CODES}\n\n\
+        "{PLACE_OF_OPTIONS}\n\nEach option is also an environment variable, such as KVCTL_ENDPOINTS or KVCTL_NO_INPUT.\n\n\
+         More output formats:\n{MORE_FORMATS}\n\nExit codes:\n{EXIT_CODES}\n\n\
          Older spellings, and what they stand for:\n{}",
         older.join("\n")
     ))

@@ -21,10 +21,22 @@ fn collect(program: &Path, words: &[&str], examples: &mut BTreeSet<String>) {
         let example = example.filter(|it| it.starts_with("kvctl ") || it.starts_with("kvd "));
         examples.extend(example.map(str::to_owned));
     }
-    let below = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    for verb in below.map_while(|line| line.split_whitespace().next()) {
+    for verb in commands_in(&help) {
         collect(program, &[words, &[verb]].concat(), examples);
     }
+}
+
+/// The commands that a help text lists: under `Commands:`, or in the groups before the options.
+fn commands_in(help: &str) -> Vec<&str> {
+    let has_groups = help.contains("\nGlobal options:\n");
+    let lists = help
+        .split("\n\n")
+        .take_while(|part| !part.starts_with("Global options:"));
+    let lists = lists.filter(|part| has_groups || part.starts_with("Commands:"));
+    let lines = lists.flat_map(|part| part.lines().skip(1));
+    let names = lines.filter_map(|line| line.strip_prefix("  ")?.split([' ', ',']).next());
+    // The second line of a description gives an empty name.
+    names.filter(|name| !["", "help"].contains(name)).collect()
 }
 
 #[test]
@@ -32,7 +44,7 @@ fn script_has_every_example() {
     let mut examples = BTreeSet::new();
     collect(&binaries().kvctl, &[], &mut examples);
     collect(&binaries().kvd, &[], &mut examples);
-    assert!(examples.len() > 80, "{examples:#?}");
+    assert!(examples.len() > 100, "{examples:#?}");
     for typed in commands_of_examples() {
         for command in typed.line.split("; ") {
             examples.remove(command.trim_start_matches("goes_on "));

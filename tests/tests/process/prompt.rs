@@ -12,10 +12,10 @@ fn completion_knows_keys_members_and_contexts() {
     cluster.kvctl_line("context use other").ok();
     let complete = |line: &str| {
         let mut command = cluster.kvctl_command(&["--", "kvctl"]);
-        command.args(line.split(' ')).env("KVCTL_COMPLETE", "fish");
+        command.args(line.split(' ')).env("KVCTL_COMPLETE", "words");
         let ran = run_command(command, b"");
         assert_eq!(ran.stderr, "");
-        ran.ok()
+        ran.ok().replace("\t\n", "\n")
     };
     assert_eq!(complete("--context test get u"), "up\nuser/\n");
     assert_eq!(

@@ -5,6 +5,7 @@
 
 mod addresses;
 mod browser;
+mod completion;
 mod container;
 mod event_source;
 mod examples;

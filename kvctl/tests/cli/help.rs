@@ -1,0 +1,114 @@
+//! Tests the help: its size, its topics, and what it leaves out.
+
+use super::*;
+
+/// The output on a terminal of 80 columns.
+fn printed(line: &str) -> String {
+    let dir = tempdir();
+    let words: Vec<&str> = line.split(' ').collect();
+    let assert = kvctl(dir.path(), &words).env("COLUMNS", "80").assert();
+    String::from_utf8(assert.success().get_output().stdout.clone()).unwrap()
+}
+
+#[test]
+fn short_help_fits_a_screen_and_begins_with_the_everyday_commands() {
+    let help = printed("-h");
+    assert!(help.lines().count() <= 40, "{help}");
+    assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+    let commands = help.lines().filter_map(|line| line.strip_prefix("  "));
+    let first: Vec<&str> = commands
+        .take(4)
+        .filter_map(|it| it.split("  ").next())
+        .collect();
+    assert_eq!(first, ["set, put", "get", "del", "ls"]);
+    assert!(
+        help.contains("\nKeys:\n") && help.contains("\nAdministration:\n"),
+        "{help}"
+    );
+}
+
+#[test]
+fn help_is_a_command() {
+    for (line, same) in [
+        ("help", "-h"),
+        ("help help", "-h"),
+        ("help put", "set --help"),
+        ("-o json help member add", "member add --help"),
+        ("help snapshot save", "backup save --help"),
+    ] {
+        assert_eq!(printed(line), printed(same), "{line}");
+    }
+    let message = stderr(tempdir().path(), &["help", "frobnicate"], 2);
+    assert!(message.contains("'frobnicate'"), "{message}");
+}
+
+#[test]
+fn global_options_and_exit_codes_stand_once() {
+    let set = printed("set --help");
+    assert!(
+        !set.contains("--endpoints") && set.contains("kvctl help options"),
+        "{set}"
+    );
+    assert!(set.contains("Examples:\n  kvctl set color red\n"), "{set}");
+    let options = printed("help options");
+    assert!(
+        options.contains("--endpoints") && options.contains("KVCTL_TIMEOUT"),
+        "{options}"
+    );
+    let codes = printed("help exit-codes");
+    assert!(codes.contains("5    outcome unknown"), "{codes}");
+    let all = printed("--help");
+    assert!(all.contains(&options) && all.contains(&codes), "{all}");
+}
+
+#[test]
+fn help_has_no_older_spellings() {
+    let all = printed("--help");
+    for older in [
+        "cluster", "snapshot", "token", "ping", "latency", "scrub", "events", "log",
+    ] {
+        assert!(!all.contains(&format!("\n  {older} ")), "{older}: {all}");
+    }
+    assert!(!all.contains("jsonl"), "{all}");
+    assert!(!printed("status --help").contains("--watch"));
+}
+
+#[test]
+fn help_of_txn_shows_the_form() {
+    for line in ["txn -h", "txn --help"] {
+        let help = printed(line);
+        assert!(help.contains("\n  if value KEY = VALUE"), "{help}");
+        assert!(help.contains("\n  put KEY VALUE"), "{help}");
+    }
+}
+
+#[test]
+fn restore_points_to_kvd() {
+    for words in [
+        &["restore", "x"][..],
+        &["backup", "restore"],
+        &["snapshot", "restore"],
+    ] {
+        let message = stderr(tempdir().path(), words, 2);
+        assert!(
+            message.contains("kvd restore") && !message.contains("history"),
+            "{message}"
+        );
+    }
+}
+
+#[test]
+fn options_that_exclude_each_other_are_refused() {
+    for line in [
+        "set a b --ttl 5s --lease 7",
+        "timeline --list --svg a.svg",
+        "timeline --follow --svg a.svg",
+        "timeline --follow --data-dir n1",
+        "member add n4=127.0.0.1:9 --token --bundle n4.kvd",
+        "member add n4=127.0.0.1:9 --ttl 1h --bundle n4.kvd",
+    ] {
+        let words: Vec<&str> = line.split(' ').collect();
+        let message = stderr(tempdir().path(), &words, 2);
+        assert!(message.contains("cannot be used with"), "{line}: {message}");
+    }
+}
