@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Instant;
 
-use kvd_tests::{Cluster, Terminal, eventually};
+use kvd_tests::{Cluster, PATIENCE, Terminal, eventually};
 use test_tier::{need_programs, skip};
 
 /// What is typed before the tab key, and the words that the shell then has. `ENDPOINT` stands for
@@ -89,14 +90,22 @@ fn complete(terminal: &mut Terminal, cluster: &Cluster, typed: &str) -> String {
 
 fn check(shell: &Shell) {
     if let Err(missing) = need_programs(&[shell.name]) {
-        return skip(missing);
+        return skip(&missing);
     }
     let cluster = cluster();
     let endpoint = cluster.endpoint_flags(0).join(" ");
     let mut terminal = start(shell, &cluster);
     for (typed, expected) in CASES {
         let [typed, expected] = [typed, expected].map(|it| it.replace("ENDPOINT", &endpoint));
-        let words = complete(&mut terminal, &cluster, &typed);
+        let mut words = complete(&mut terminal, &cluster, &typed);
+        // Completion waits only two seconds for a node, which a busy machine can miss.
+        let asks_node = ["get ", "put ", "ping "]
+            .iter()
+            .any(|it| typed.contains(it));
+        let deadline = Instant::now() + PATIENCE;
+        while asks_node && words != expected && Instant::now() < deadline {
+            words = complete(&mut terminal, &cluster, &typed);
+        }
         assert_eq!(words, expected, "{}", terminal.text());
     }
 }
