@@ -192,7 +192,7 @@ pub(crate) enum Verb {
     /// Back up the whole cluster, or verify a backup.
     #[command(
         subcommand,
-        after_help = "kvd restore makes a new cluster from a backup."
+        after_help = "To make a new cluster from a backup, use kvd restore."
     )]
     Backup(BackupVerb),
     /// Show the cluster at a glance.

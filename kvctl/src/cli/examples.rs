@@ -7,7 +7,7 @@ const EXAMPLES: &[&str] = &[
     "kvctl set color red",
     "kvctl set session/ann 1 --ttl 30s",
     "kvctl set owner ann --if-absent",
-    "kvctl set hosts --file /etc/hosts",
+    "kvctl set app/config --file app.toml",
     "kvctl set flags -- --fast",
     "kvctl get color",
     "kvctl get user/ --prefix",
