@@ -170,13 +170,19 @@ pub(crate) const TXN_HELP: &str = r#"One condition or step a line; # begins a co
   incr KEY [BY]
   del KEY                     del KEY*           all keys with this prefix
   get KEY                     get KEY*
-  del-range START END         get-range START END    the keys from START up to, but without, END
+  del-range START END         the keys from START up to, but without, END
+  get-range START END
   del-all                     deletes all keys; del * is refused
   else
 
 A word stands in quotes if it has spaces, begins with # or ends with ;. In double quotes \n \t \" \\ \xNN are escapes, in single quotes nothing is. "KEY*" is one key, and "two words"* is a prefix.
 
-  printf 'if value stock/1 = free\nput stock/1 sold\nelse\nget stock/1\n' | kvctl txn"#;
+This file sells an item if it is free, and otherwise prints its state:
+
+  if value stock/1 = free
+  put stock/1 sold
+  else
+  get stock/1"#;
 
 fn a_name() -> impl clap::builder::TypedValueParser<Value = String> {
     clap::builder::NonEmptyStringValueParser::new()

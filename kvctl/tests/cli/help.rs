@@ -78,7 +78,7 @@ fn help_of_txn_shows_the_form() {
     for line in ["txn -h", "txn --help"] {
         let help = printed(line);
         assert!(help.contains("\n  if value KEY = VALUE"), "{help}");
-        assert!(help.contains("\n  put KEY VALUE"), "{help}");
+        assert!(help.contains("\n  else\n  get stock/1\n"), "{help}");
     }
 }
 

@@ -21,17 +21,15 @@ fn collect(program: &Path, words: &[&str], examples: &mut BTreeSet<String>) {
         let example = example.filter(|it| it.starts_with("kvctl ") || it.starts_with("kvd "));
         examples.extend(example.map(str::to_owned));
     }
-    for verb in commands_in(&help) {
+    for verb in commands_in(&help, words.is_empty()) {
         collect(program, &[words, &[verb]].concat(), examples);
     }
 }
 
 /// The commands that a help text lists: under `Commands:`, or in the groups before the options.
-fn commands_in(help: &str) -> Vec<&str> {
-    let has_groups = help.contains("\nGlobal options:\n");
-    let lists = help
-        .split("\n\n")
-        .take_while(|part| !part.starts_with("Global options:"));
+fn commands_in(help: &str, has_groups: bool) -> Vec<&str> {
+    let is_options = |part: &str| part.starts_with("Global options") || part.starts_with("Options");
+    let lists = help.split("\n\n").take_while(|part| !is_options(part));
     let lists = lists.filter(|part| has_groups || part.starts_with("Commands:"));
     let lines = lists.flat_map(|part| part.lines().skip(1));
     let names = lines.filter_map(|line| line.strip_prefix("  ")?.split([' ', ',']).next());
