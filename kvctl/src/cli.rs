@@ -245,6 +245,8 @@ pub(crate) enum Verb {
         #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
         dir: PathBuf,
     },
+    /// Print the JSON Schema of the output of all commands.
+    Schema,
     /// Print the version.
     Version,
 }

@@ -150,6 +150,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Context(verb) => context::run(verb, global),
         Verb::Completions { shell } => manual::completions(shell),
         Verb::Man { dir } => manual::man(&dir, &Printer::new(global)),
+        Verb::Schema => manual::schema(),
         Verb::Version => Ok(Answer::done(version::version())),
     }
 }

@@ -1,5 +1,7 @@
 //! Error messages in three parts: what happened, what is known, what to do next.
 
+mod facts;
+
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use kvd_api::protocol::Refusal;
 use kvd_api::wording::agreeing;
 use kvd_client::client::{ClientError, Evidence};
 
+use crate::document::failure::{Circumstances, ErrorKind, Failure};
 use crate::exit::ExitCode;
 
 /// What is known after a refused request.
@@ -23,6 +26,17 @@ pub(crate) struct Fault {
     pub(crate) known: Vec<String>,
     /// What to do next.
     pub(crate) help: Option<String>,
+    /// Boxed, because nearly every function returns a `Fault`.
+    facts: Box<Facts>,
+}
+
+/// What scripts are told besides the message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Facts {
+    kind: ErrorKind,
+    circumstances: Circumstances,
+    /// The command has printed its complete result.
+    has_result: bool,
 }
 
 impl Fault {
@@ -32,6 +46,11 @@ impl Fault {
             what: what.to_string(),
             known: Vec::new(),
             help: None,
+            facts: Box::new(Facts {
+                kind: code.into(),
+                circumstances: Circumstances::default(),
+                has_result: false,
+            }),
         }
     }
 
@@ -52,6 +71,43 @@ impl Fault {
     pub(crate) fn with_help(mut self, help: impl fmt::Display) -> Fault {
         self.help = Some(help.to_string());
         self
+    }
+
+    /// Gives the error a more exact name than its exit code does.
+    pub(crate) fn with_kind(mut self, kind: ErrorKind) -> Fault {
+        self.facts.kind = kind;
+        self
+    }
+
+    /// Tells scripts which line of the input the error is about.
+    pub(crate) fn with_line(mut self, line: u64) -> Fault {
+        self.facts.circumstances.line = Some(line);
+        self
+    }
+
+    /// Tells scripts how many keys an import has certainly written.
+    pub(crate) fn with_written(mut self, keys: u64) -> Fault {
+        self.facts.circumstances.written = Some(keys);
+        self
+    }
+
+    /// For a command that has printed its complete result, which must stay its only JSON.
+    pub(crate) fn after_result(mut self) -> Fault {
+        self.facts.has_result = true;
+        self
+    }
+
+    /// The error for scripts, unless the command has printed a result.
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        (!self.facts.has_result).then(|| Failure {
+            ok: false,
+            exit_code: self.code.number(),
+            kind: self.facts.kind.clone(),
+            message: self.what.clone(),
+            known: self.known.clone(),
+            help: self.help.clone(),
+            circumstances: self.facts.circumstances.clone(),
+        })
     }
 
     /// The message of a failure that the command outlasts. `next` says what it does about it.
@@ -101,7 +157,7 @@ impl From<ClientError> for Fault {
                 )
             }
             ClientError::Refused(refusal) => refused(code, &refusal),
-            ClientError::Interrupted { .. } => Fault::new(code, error)
+            ClientError::Interrupted { .. } => Fault::new(code, error).with_kind(ErrorKind::Incomplete)
                 .with_help("run the command again: the output so far is correct, but incomplete"),
             ClientError::Closed => Fault::new(code, "the client was closed before it had an answer"),
             other => Fault::new(code, other),
@@ -113,6 +169,7 @@ impl Fault {
     fn about(mut self, evidence: &Evidence) -> Fault {
         if let Some(line) = asked(evidence) {
             self.known.push(line);
+            self.facts.circumstances.asked = Some(evidence.into());
         }
         self.known.extend(arithmetic(evidence));
         self
@@ -184,7 +241,9 @@ fn no_quorum(code: ExitCode, detail: &str, evidence: &Evidence) -> Fault {
 }
 
 fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
-    let fault = Fault::new(code, format!("refused: {refusal}")).with_known(NOTHING_WRITTEN);
+    let fault = Fault::new(code, format!("refused: {refusal}"))
+        .with_kind(refusal.into())
+        .with_known(NOTHING_WRITTEN);
     match refusal {
         Refusal::TooLarge { what, .. } if what == "answer" => {
             fault.with_help("ask for less at once; a watch of large values cannot have --prev")

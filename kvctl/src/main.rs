@@ -7,6 +7,7 @@ mod cli;
 mod command;
 mod complete;
 mod connect;
+mod document;
 mod duration;
 mod exit;
 mod fault;
@@ -15,6 +16,7 @@ mod memory;
 mod output;
 mod signals;
 mod subprocess;
+mod usage;
 
 use kvd_client::text::{escape, json};
 
@@ -29,8 +31,7 @@ fn main() -> std::process::ExitCode {
     complete::answer_shell();
     let cli = match arguments::parse(std::env::args_os(), warn) {
         Ok(cli) => cli,
-        // This also prints help and version.
-        Err(error) => error.exit(),
+        Err(error) => end_without_command(&error),
     };
     let printer = Printer::new(&cli.global);
     let memory = Memory::default();
@@ -41,12 +42,24 @@ fn main() -> std::process::ExitCode {
         Err(fault) if fault.code == ExitCode::ReaderGone => fault.code,
         Err(fault) => {
             let fault = memory.advise(fault);
-            output::write_stderr(&fault.render(printer.colours()));
+            printer.report(&fault);
             fault.code
         }
     };
     memory.store(&printer);
     code.into()
+}
+
+/// Prints the help, the version, or what is wrong with the command line.
+fn end_without_command(error: &clap::Error) -> ! {
+    let words: Vec<_> = std::env::args_os().skip(1).collect();
+    let format = usage::format(&words, std::env::var_os("KVCTL_OUTPUT"));
+    if let Some(format) = format
+        && error.use_stderr()
+    {
+        output::write_failure(&usage::fault(error), format);
+    }
+    error.exit()
 }
 
 /// `--quiet` does not suppress this: it may be the very word that the warning is about.

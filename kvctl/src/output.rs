@@ -2,14 +2,21 @@
 //! module and the bulk commands print.
 
 use std::io::{self, IsTerminal as _, Write};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::cli::{Colour, Format, Global};
+use crate::document::failure::ErrorKind;
+use crate::document::{Document, FORMAT_VERSION};
 use crate::escape::{escape_into, printable};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::json;
+
+/// How long the report of a lost lock may wait for a reader that does not read.
+const LOST_LOCK_PATIENCE: Duration = Duration::from_millis(100);
 
 /// Output of a command, in every format.
 pub(crate) trait View {
@@ -19,7 +26,7 @@ pub(crate) trait View {
     /// One record per line, fields separated by tabs.
     fn plain(&self) -> Vec<u8>;
 
-    /// All fields; the printer adds `"v": 1`.
+    /// All fields, from a type in [`crate::document`]; the printer adds `"v": 1`.
     fn json(&self) -> Value;
 
     /// Without escapes.
@@ -49,7 +56,7 @@ pub(crate) fn record<'a>(fields: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> 
 /// A JSON object as a line, with the version of the format.
 pub(crate) fn json_line(mut value: Value) -> Vec<u8> {
     if let Some(object) = value.as_object_mut() {
-        object.insert("v".to_owned(), 1.into());
+        object.insert("v".to_owned(), FORMAT_VERSION.into());
     }
     format!("{}\n", json::text(&value)).into_bytes()
 }
@@ -65,12 +72,12 @@ fn records(view: &dyn View) -> Vec<Value> {
 }
 
 /// A sentence, with the same facts as JSON.
-pub(crate) struct Sentence {
+pub(crate) struct Sentence<T> {
     pub(crate) text: String,
-    pub(crate) facts: Value,
+    pub(crate) facts: T,
 }
 
-impl View for Sentence {
+impl<T: Document> View for Sentence<T> {
     fn human(&self) -> Vec<u8> {
         format!("{}\n", self.text).into_bytes()
     }
@@ -80,7 +87,7 @@ impl View for Sentence {
     }
 
     fn json(&self) -> Value {
-        self.facts.clone()
+        self.facts.to_json()
     }
 }
 
@@ -147,6 +154,12 @@ impl Printer {
         }
     }
 
+    /// Prints an error to standard error, and for scripts also to standard output.
+    pub(crate) fn report(&self, fault: &Fault) {
+        write_stderr(&fault.render(self.colours()));
+        write_failure(fault, self.format);
+    }
+
     /// Prints a note to standard error, unless `--quiet` is given.
     pub(crate) fn note(&self, text: impl std::fmt::Display) {
         if !self.quiet {
@@ -192,6 +205,27 @@ pub(crate) fn write(bytes: &[u8]) -> Result<(), Fault> {
     let mut out = io::stdout().lock();
     let written = out.write_all(bytes).and_then(|()| out.flush());
     written.map_err(|error| output_fault(&error))
+}
+
+/// Writes an error as an object to standard output, if the format is JSON.
+pub(crate) fn write_failure(fault: &Fault, format: Format) {
+    let is_json = matches!(format, Format::Json | Format::Jsonl);
+    let Some(failure) = fault.failure().filter(|_| is_json) else {
+        return;
+    };
+    let line = json_line(failure.to_json());
+    // If this write fails too, standard error and the exit code still tell the first error.
+    let send = move || drop(write(&line));
+    if failure.kind != ErrorKind::LockLost {
+        return send();
+    }
+    // The end of this program tells its caller to stop working, so a full pipe must not delay it.
+    let (done, wait) = mpsc::channel::<()>();
+    std::thread::spawn(move || {
+        send();
+        drop(done);
+    });
+    let _ = wait.recv_timeout(LOST_LOCK_PATIENCE);
 }
 
 /// The error if standard output cannot be written.

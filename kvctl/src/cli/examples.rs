@@ -97,6 +97,7 @@ const EXAMPLES: &[&str] = &[
     "kvctl shell",
     "kvctl completions bash",
     "kvctl man /usr/local/share/man/man1",
+    "kvctl schema",
     "kvctl version",
 ];
 

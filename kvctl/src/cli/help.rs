@@ -40,7 +40,7 @@ const GROUPS: [Group; 5] = [
     Group {
         title: "This program",
         everyday: &[],
-        rare: &["shell", "completions", "man", "version"],
+        rare: &["shell", "completions", "man", "schema", "version"],
     },
 ];
 

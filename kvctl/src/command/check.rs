@@ -10,7 +10,7 @@ use indicatif::BinaryBytes;
 use kvd_api::command::{Command, KeyRange, Op};
 use kvd_api::status::{NodeStatus, StorageState};
 use kvd_client::client::{Client, ClusterStatus};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::latency::idle_write;
@@ -18,6 +18,8 @@ use super::nodes::check_answered;
 use super::{Answer, latency, ping, scrub};
 use crate::cli::CheckVerb;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::checks::{CheckResult, CheckResults};
 use crate::fault::Fault;
 use crate::output::{View, record};
 use crate::signals::Signals;
@@ -247,12 +249,16 @@ impl View for Checked {
     }
 
     fn json(&self) -> Value {
-        let result =
-            |it: &Checking| json!({ "subject": it.subject, "pass": it.pass, "text": it.text });
-        json!({
-            "pass": self.0.iter().all(|it| it.pass),
-            "results": self.0.iter().map(result).collect::<Vec<_>>(),
-        })
+        let result = |it: &Checking| CheckResult {
+            subject: it.subject.clone(),
+            pass: it.pass,
+            text: it.text.clone(),
+        };
+        CheckResults {
+            pass: self.0.iter().all(|it| it.pass),
+            results: self.0.iter().map(result).collect(),
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -10,10 +10,12 @@ use kvd_client::bundle::BundleError;
 use kvd_client::contexts;
 use raft_net::ClusterId;
 use raft_net::pki::PkiError;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::cli::InitArgs;
 use crate::connect::contexts_file;
+use crate::document::Document as _;
+use crate::document::cluster::{ClusterCreated, ClusterName, FoundingNode};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::View;
@@ -228,22 +230,26 @@ impl View for Made {
     }
 
     fn json(&self) -> Value {
-        let nodes = self.nodes.iter().map(|node| {
-            json!({
-                "name": node.name,
-                "id": format!("{:016x}", node.id),
-                "address": node.address,
-                "listen": node.listen.to_string(),
-                "http": node.http.map(|listen| listen.to_string()),
-                "bundle": bootstrap::bundle_file(&self.dir, &node.name),
-            })
-        });
-        json!({
-            "cluster": { "id": self.cluster.to_string(), "name": self.name },
-            "dir": self.dir,
-            "nodes": nodes.collect::<Vec<Value>>(),
-            "context": self.context.as_ref().map(|_| &self.name),
-        })
+        let node = |node: &NewNode| FoundingNode {
+            name: node.name.clone(),
+            id: format!("{:016x}", node.id),
+            address: node.address.clone(),
+            listen: node.listen.to_string(),
+            http: node.http.map(|listen| listen.to_string()),
+            bundle: bootstrap::bundle_file(&self.dir, &node.name)
+                .display()
+                .to_string(),
+        };
+        ClusterCreated {
+            cluster: ClusterName {
+                id: self.cluster.to_string(),
+                name: self.name.clone(),
+            },
+            dir: self.dir.display().to_string(),
+            nodes: self.nodes.iter().map(node).collect(),
+            context: self.context.as_ref().map(|_| self.name.clone()),
+        }
+        .to_json()
     }
 }
 

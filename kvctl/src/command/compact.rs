@@ -7,11 +7,11 @@ use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError};
 use kvd_client::text::size::format_bytes;
-use serde_json::json;
 
 use super::{Answer, context, name_cluster};
 use crate::cli::{CompactArgs, Global};
 use crate::connect::Session;
+use crate::document::keys::Compaction;
 use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
@@ -34,10 +34,9 @@ async fn compact(
     session: &Session,
 ) -> Result<Answer, Fault> {
     let (change, mut said) = match (args.max_age, args.max_bytes) {
-        (None, None) => plan_compaction(args.revision, client).await?,
+        (None, None) => plan_compaction(args, client).await?,
         _ => plan_limits(args, present_limits(args, client, &session.printer).await?),
     };
-    said.facts["dry_run"] = args.dry_run.into();
     if args.dry_run {
         said.text.push_str(" would be dropped");
         return Ok(Answer::done(said));
@@ -47,10 +46,12 @@ async fn compact(
         context::confirm(&format!("Drop {} in cluster {cluster}?", said.text), global)?;
         client.change_history(change).await?;
     }
-    said.text.push_str(match said.facts["dropped"] == 1 {
-        true => " is dropped",
-        false => " are dropped",
-    });
+    said.text.push_str(
+        match matches!(said.facts, Compaction::Once { dropped: 1, .. }) {
+            true => " is dropped",
+            false => " are dropped",
+        },
+    );
     Ok(Answer::confirmed(said, &session.printer))
 }
 
@@ -77,14 +78,14 @@ async fn present_limits(
 
 /// The change, and which revisions it drops. None is needed if no change is kept at all.
 async fn plan_compaction(
-    revision: Option<u64>,
+    args: &CompactArgs,
     client: &Client,
-) -> Result<(Option<HistoryChange>, Sentence), ClientError> {
+) -> Result<(Option<HistoryChange>, Sentence<Compaction>), ClientError> {
     let (newest, oldest) = (
         client.newest_revision().await?,
         client.oldest_revision().await?,
     );
-    let revision = revision.unwrap_or(newest);
+    let revision = args.revision.unwrap_or(newest);
     if revision > newest {
         return Err(ClientError::Refused(Refusal::NoSuchRevision {
             asked: revision,
@@ -95,7 +96,11 @@ async fn plan_compaction(
     let count = revision.saturating_sub(oldest);
     let dropped = Sentence {
         text: format!("{} before {revision}", counted(count, "revision")),
-        facts: json!({ "oldest": revision, "dropped": count }),
+        facts: Compaction::Once {
+            dry_run: args.dry_run,
+            oldest: revision,
+            dropped: count,
+        },
     };
     let is_empty = revision == newest && oldest > newest;
     let change = (!is_empty).then_some(HistoryChange::Compact { revision });
@@ -103,7 +108,10 @@ async fn plan_compaction(
 }
 
 /// The change, and which revisions it drops from then on.
-fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (Option<HistoryChange>, Sentence) {
+fn plan_limits(
+    args: &CompactArgs,
+    present: HistoryLimits,
+) -> (Option<HistoryChange>, Sentence<Compaction>) {
     let age = args
         .max_age
         .unwrap_or(Duration::from_millis(present.max_age_ms));
@@ -120,7 +128,11 @@ fn plan_limits(args: &CompactArgs, present: HistoryLimits) -> (Option<HistoryCha
             "revisions older than {} or beyond {size}",
             format_duration(age)
         ),
-        facts: json!({ "max_age_ms": limits.max_age_ms, "max_bytes": limits.max_bytes }),
+        facts: Compaction::Limits {
+            dry_run: args.dry_run,
+            max_age_ms: limits.max_age_ms,
+            max_bytes: limits.max_bytes,
+        },
     };
     (Some(HistoryChange::Keep(limits)), dropped)
 }

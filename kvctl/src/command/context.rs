@@ -6,11 +6,16 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
 use kvd_client::contexts::{self, KnownContext, KnownContexts};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Answer;
 use crate::cli::{ContextVerb, Global};
 use crate::connect::contexts_file;
+use crate::document::Document as _;
+use crate::document::access::{
+    ContextChanged, ContextFacts, ContextList, ContextShown, WouldRemoveContext,
+};
+use crate::document::failure::ErrorKind;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence, View, record, write_stderr};
 
@@ -31,7 +36,10 @@ pub(super) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
             find(&contexts::read(&file)?.contexts, &name)?;
             if dry_run {
                 let text = format!("would remove the context {name}; nothing was removed");
-                let facts = json!({ "dry_run": true, "context": name });
+                let facts = WouldRemoveContext {
+                    dry_run: true,
+                    context: name,
+                };
                 return Ok(Answer::done(Sentence { text, facts }));
             }
             confirm(&format!("Remove the context {name}?"), global)?;
@@ -56,19 +64,28 @@ pub(super) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
 }
 
 fn done(text: String, name: &str, global: &Global) -> Answer {
-    let facts = json!({ "ok": true, "context": name });
+    let facts = ContextChanged {
+        ok: true,
+        context: name.to_owned(),
+    };
     Answer::confirmed(Sentence { text, facts }, &Printer::new(global))
 }
 
 fn find<'a, T>(contexts: &'a BTreeMap<String, T>, name: &str) -> Result<&'a T, Fault> {
     contexts.get(name).ok_or_else(|| {
-        Fault::no(format!("there is no context {name}")).with_help("kvctl context list")
+        Fault::no(format!("there is no context {name}"))
+            .with_kind(ErrorKind::NoSuchContext {
+                context: Some(name.to_owned()),
+            })
+            .with_help("kvctl context list")
     })
 }
 
 fn show(contexts: &KnownContexts, name: Option<String>) -> Result<Answer, Fault> {
     let name = name.or_else(|| contexts.default.clone()).ok_or_else(|| {
-        Fault::no("there is no default context").with_help("kvctl context use NAME")
+        Fault::no("there is no default context")
+            .with_kind(ErrorKind::NoSuchContext { context: None })
+            .with_help("kvctl context use NAME")
     })?;
     let known = find(&contexts.contexts, &name)?.clone();
     Ok(Answer::done(Show { name, known }))
@@ -94,7 +111,7 @@ pub(super) fn confirm(question: &str, global: &Global) -> Result<(), Fault> {
     if answer.trim().eq_ignore_ascii_case("y") {
         return Ok(());
     }
-    Err(Fault::no("nothing was changed"))
+    Err(Fault::no("nothing was changed").with_kind(ErrorKind::Declined))
 }
 
 struct List(KnownContexts);
@@ -134,17 +151,20 @@ impl View for List {
 
     fn json(&self) -> Value {
         let contexts = self.0.contexts.iter();
-        let contexts: BTreeMap<&String, Value> = contexts
-            .map(|(name, known)| (name, context_json(known)))
-            .collect();
-        json!({ "default": self.0.default, "contexts": contexts })
+        let contexts = contexts.map(|(name, known)| (name.clone(), context_facts(known)));
+        ContextList {
+            default: self.0.default.clone(),
+            contexts: contexts.collect(),
+        }
+        .to_json()
     }
 }
 
-fn context_json(known: &KnownContext) -> Value {
-    let mut value = json!(known.context);
-    value["members"] = json!(known.members);
-    value
+fn context_facts(known: &KnownContext) -> ContextFacts {
+    ContextFacts {
+        context: known.context.clone(),
+        members: known.members.clone(),
+    }
 }
 
 struct Show {
@@ -176,6 +196,10 @@ impl View for Show {
     }
 
     fn json(&self) -> Value {
-        json!({ "name": self.name, "context": context_json(&self.known) })
+        ContextShown {
+            name: self.name.clone(),
+            context: context_facts(&self.known),
+        }
+        .to_json()
     }
 }

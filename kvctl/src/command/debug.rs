@@ -6,15 +6,16 @@ use std::time::SystemTime;
 
 use kvd_api::wording::counted;
 use kvd_client::durable_file;
-use serde_json::json;
 
 use super::records::{Events, Window, collect};
 use super::status::Status;
 use super::{Answer, version};
 use crate::cli::{DebugArgs, SourceArgs};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::records::{DebugBundle, DebugBundleWritten};
 use crate::fault::Fault;
-use crate::output::{Printer, Sentence, View as _, json_line, write};
+use crate::output::{Printer, Sentence, json_line, write};
 
 pub(super) async fn run(
     args: DebugArgs,
@@ -33,12 +34,13 @@ pub(super) async fn run(
     };
     let story = collect(Ok(session), printer, &source, Window::last(since)).await?;
     let made = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-    let bundle = json_line(json!({
-        "made": made,
-        "program": version::version().json(),
-        "status": status.json(),
-        "records": Events(&story).json(),
-    }));
+    let bundle = DebugBundle {
+        made: made.clone(),
+        program: version::version().facts,
+        status: status.report(),
+        records: Events(&story).document(),
+    };
+    let bundle = json_line(bundle.to_json());
     let file =
         file.unwrap_or_else(|| PathBuf::from(format!("kvd-debug-{}.json", made.replace(':', ""))));
     if file.as_os_str() == "-" {
@@ -52,6 +54,10 @@ pub(super) async fn run(
         file.display(),
         counted(events, "event")
     );
-    let facts = json!({ "ok": true, "file": file, "events": events });
+    let facts = DebugBundleWritten {
+        ok: true,
+        file: file.display().to_string(),
+        events,
+    };
     Ok(Answer::confirmed(Sentence { text, facts }, printer))
 }

@@ -6,12 +6,13 @@ use kvd_api::protocol::Consistency;
 use kvd_api::transaction::{Condition, Step, Transaction};
 use kvd_api::wording::counted;
 use kvd_client::client::Client;
-use serde_json::json;
 
 use super::context::confirm;
 use super::{Answer, argument, name_cluster};
 use crate::cli::{DelArgs, Global};
 use crate::connect::Session;
+use crate::document::failure::ErrorKind;
+use crate::document::keys::{Deleted, WouldDelete};
 use crate::fault::Fault;
 use crate::output::Sentence;
 
@@ -76,7 +77,11 @@ async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Res
     let cluster = name_cluster(client, &session.printer, &what).await?;
     Ok(Answer::done(Sentence {
         text: count.to_string(),
-        facts: json!({ "dry_run": true, "count": count, "cluster": cluster }),
+        facts: WouldDelete {
+            dry_run: true,
+            count,
+            cluster,
+        },
     }))
 }
 
@@ -97,6 +102,10 @@ async fn remove(
         let result = client.write(removal(ranges, fence)).await?;
         if let Some(fence) = fence.filter(|_| !result.succeeded) {
             return Err(Fault::no(format!("the lock {fence} is not held any more"))
+                .with_kind(ErrorKind::LockNotHeld {
+                    fence,
+                    deleted: count,
+                })
                 .with_known(format!("{} removed", counted(count, "key"))));
         }
         revision = result.revision;
@@ -104,7 +113,11 @@ async fn remove(
     }
     Ok(Answer::done(Sentence {
         text: count.to_string(),
-        facts: json!({ "deleted": count, "revision": revision, "cluster": cluster }),
+        facts: Deleted {
+            deleted: count,
+            revision,
+            cluster,
+        },
     }))
 }
 

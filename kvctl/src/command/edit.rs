@@ -8,12 +8,12 @@ use std::process::Command;
 use bytes::Bytes;
 use kvd_api::command::{CmpOp, KeyValue, Op, RangeQuery, Test};
 use kvd_client::client::Client;
-use serde_json::json;
 use tempfile::NamedTempFile;
 
 use super::set::{self, conditional};
 use super::{Answer, argument, shown};
 use crate::connect::Session;
+use crate::document::keys::Unchanged;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::Sentence;
@@ -45,7 +45,10 @@ async fn edit(client: &Client, key: &Bytes, session: &Session) -> Result<Answer,
     let new = without_added_newline(old, new);
     if new == old {
         let text = format!("{} was not changed", shown(key));
-        let facts = json!({ "ok": true, "changed": false });
+        let facts = Unchanged {
+            ok: true,
+            changed: false,
+        };
         return Ok(Answer::confirmed(
             Sentence { text, facts },
             &session.printer,

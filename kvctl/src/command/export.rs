@@ -1,6 +1,7 @@
 //! `kvctl export`: prints many keys, page by page as they arrive.
 
 pub(super) mod csv;
+mod envelope;
 mod leased;
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};
@@ -10,13 +11,16 @@ use kvd_api::wording::counted;
 use kvd_client::client::Client;
 use serde_json::json;
 
+use self::envelope::Envelope;
 use self::leased::Leased;
 use super::{Answer, argument, trace_local_read, warn_mixed_pages};
 use crate::cli::{ExportArgs, FileFormat, Format};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::files::Pair;
 use crate::escape::{escape, printable};
 use crate::fault::Fault;
-use crate::json::{self, bytes_value, key_value};
+use crate::json::{self, key_value};
 use crate::output::{output_fault, record};
 
 /// Format of the records.
@@ -80,11 +84,10 @@ async fn export(
     layout: Layout,
     session: &Session,
 ) -> Result<u64, Fault> {
+    // Before `out`, so that it is dropped after the buffer is written.
+    let mut envelope = Envelope::default();
     let mut out = BufWriter::new(io::stdout());
     let mut count = 0;
-    if layout == Layout::Json {
-        put(&mut out, b"{\"v\":1,\"items\":[")?;
-    }
     let mut pages = client.pages(query, session.consistency, None);
     let mut is_first = true;
     let mut leased = Leased::default();
@@ -102,15 +105,15 @@ async fn export(
             if leased.is_left_out(client, &item.key).await? {
                 continue;
             }
-            if layout == Layout::Json && count > 0 {
-                put(&mut out, b",")?;
+            if layout == Layout::Json {
+                put(&mut out, envelope.before_item())?;
             }
             put(&mut out, &encode(item, count, layout)?)?;
             count += 1;
         }
     }
     if layout == Layout::Json {
-        put(&mut out, b"]}\n")?;
+        put(&mut out, &envelope.end())?;
     }
     out.flush().map_err(|error| output_fault(&error))?;
     leased.tell(&session.printer);
@@ -123,8 +126,11 @@ fn encode(item: &KeyValue, before: u64, layout: Layout) -> Result<Vec<u8>, Fault
         Layout::Csv => csv_row(item)?,
         Layout::Tsv => record([item.key.as_ref(), &item.value]),
         Layout::Jsonl => {
-            let line = json!({ "key": bytes_value(&item.key), "value": bytes_value(&item.value) });
-            format!("{}\n", json::text(&line)).into_bytes()
+            let line = Pair {
+                key: item.key[..].into(),
+                value: item.value[..].into(),
+            };
+            format!("{}\n", json::text(&line.to_json())).into_bytes()
         }
         Layout::Json => json::text(&key_value(item)).into_bytes(),
         Layout::Fields => {

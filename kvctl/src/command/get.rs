@@ -5,14 +5,18 @@ use std::ffi::OsString;
 use bytes::Bytes;
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery, RangeResult};
 use kvd_client::client::{Client, ReadAnswer};
-use serde_json::{Value, json};
+use kvd_client::text::documents::{Item, Key};
+use serde_json::Value;
 
 use super::{Answer, argument, read_all, shown, trace_local_read};
 use crate::cli::GetArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::failure::ErrorKind;
+use crate::document::keys;
 use crate::escape::printable;
 use crate::fault::Fault;
-use crate::json::{bytes_value, key_only, key_value};
+
 use crate::output::{View, record};
 
 pub(super) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Fault> {
@@ -102,6 +106,7 @@ async fn read_at(
 
 fn absent(key: &[u8]) -> Fault {
     Fault::no(format!("there is no key {}", shown(key)))
+        .with_kind(ErrorKind::NoSuchKey { key: key.into() })
 }
 
 fn value_of(key: &Bytes, default: Option<OsString>, answer: ReadAnswer) -> Result<Answer, Fault> {
@@ -148,13 +153,22 @@ impl View for OneValue {
     }
 
     fn json(&self) -> Value {
-        let mut value = match &self.item {
-            Some(item) => key_value(item),
-            None => json!({ "value": bytes_value(&self.value), "default": true }),
-        };
-        value["revision"] = json!(self.revision);
-        value["local"] = json!(self.local);
-        value
+        let (revision, local) = (self.revision, self.local);
+        match &self.item {
+            Some(item) => keys::FoundValue {
+                item: item.into(),
+                revision,
+                local,
+            }
+            .to_json(),
+            None => keys::DefaultValue {
+                value: self.value[..].into(),
+                default: true,
+                revision,
+                local,
+            }
+            .to_json(),
+        }
     }
 }
 
@@ -185,7 +199,12 @@ impl View for Count {
     }
 
     fn json(&self) -> Value {
-        json!({ "count": self.count, "revision": self.revision, "local": self.local })
+        keys::KeyCount {
+            count: self.count,
+            revision: self.revision,
+            local: self.local,
+        }
+        .to_json()
     }
 }
 
@@ -238,13 +257,22 @@ impl View for Items {
     }
 
     fn json(&self) -> Value {
-        let show = if self.fields.values {
-            key_value
-        } else {
-            key_only
-        };
-        let items: Vec<Value> = self.answer.result.items.iter().map(show).collect();
-        json!({ "items": items, "revision": self.answer.result.revision, "local": self.answer.local })
+        let (revision, local) = (self.answer.result.revision, self.answer.local);
+        let items = self.answer.result.items.iter();
+        match self.fields.values {
+            true => keys::Items {
+                items: items.map(Item::from).collect(),
+                revision,
+                local,
+            }
+            .to_json(),
+            false => keys::Keys {
+                items: items.map(Key::from).collect(),
+                revision,
+                local,
+            }
+            .to_json(),
+        }
     }
 
     /// The values without escapes, one per line; with `--keys` the keys.

@@ -6,13 +6,13 @@ use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::health::State;
 use kvd_api::protocol::Consistency;
 use kvd_client::client::{Client, ClientOptions};
-use serde_json::json;
 use tokio::time::Instant;
 
 use super::Answer;
 use super::status::Status;
 use crate::cli::HealthArgs;
 use crate::connect::Session;
+use crate::document::cluster::HealthVerdict;
 use crate::fault::{Fault, MAJORITY_LOST};
 use crate::output::Sentence;
 
@@ -56,12 +56,12 @@ impl Checked {
     }
 
     fn answer(self) -> Answer {
-        let facts = json!({
-            "healthy": self.passes,
-            "state": self.state,
-            "survives": self.survives,
-            "reason": self.text,
-        });
+        let facts = HealthVerdict {
+            healthy: self.passes,
+            state: self.state,
+            survives: self.survives,
+            reason: self.text.clone(),
+        };
         let text = self.text;
         match self.passes {
             true => Answer::done(Sentence { text, facts }),

@@ -31,7 +31,7 @@ use kvd_api::command::{CmpOp, Command, Compare, Op, Test, Txn};
 use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError, ClientOptions, PendingWrite};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::mpsc;
 
 use self::error::InputError;
@@ -42,9 +42,11 @@ use self::source::{Source, refusal};
 use super::Answer;
 use crate::cli::ImportArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::files::{self, Imported, Reading, WouldImport};
 use crate::duration::format_elapsed;
 use crate::fault::{Fault, NOTHING_WRITTEN};
-use crate::json::bytes_value;
+
 use crate::output::{Sentence, View, record, write_stderr};
 
 /// Batches in flight.
@@ -146,6 +148,7 @@ async fn check_limits(client: &Client, report: &FileReport) -> Result<(), Fault>
     let mut fault = Fault::from(ClientError::Refused(refusal));
     if let Some(line) = line {
         fault.what = format!("line {line}: {}", fault.what);
+        fault = fault.with_line(line);
     }
     Err(fault)
 }
@@ -359,7 +362,7 @@ impl<'a> Import<'a> {
         }
     }
 
-    fn summary(&self, report: &FileReport) -> Sentence {
+    fn summary(&self, report: &FileReport) -> Sentence<Imported> {
         let elapsed = self.began.elapsed();
         let per_second = self.keys_written as f64 / elapsed.as_secs_f64().max(0.001);
         Sentence {
@@ -370,15 +373,13 @@ impl<'a> Import<'a> {
                 format_elapsed(elapsed),
                 report.understood(),
             ),
-            facts: json!({
-                "keys": self.keys_written,
-                "skipped": self.progress.skipped,
-                "bytes": self.bytes_written,
-                "seconds": elapsed.as_secs_f64(),
-                "format": report.format.name(),
-                "understood": report.understood(),
-                "warnings": report.warnings(),
-            }),
+            facts: Imported {
+                keys: self.keys_written,
+                skipped: self.progress.skipped,
+                bytes: self.bytes_written,
+                seconds: elapsed.as_secs_f64(),
+                reading: reading(report),
+            },
         }
     }
 }
@@ -388,7 +389,7 @@ fn explain(mut fault: Fault, written: u64) -> Fault {
     if written > 0 {
         fault.known.retain(|known| known != NOTHING_WRITTEN);
     }
-    fault.with_known(format!(
+    fault.with_written(written).with_known(format!(
         "keys certainly written before: {written}; the same import can be run again"
     ))
 }
@@ -403,6 +404,14 @@ fn command(pairs: Vec<(Bytes, Bytes)>) -> Command {
         then: steps.collect(),
         ..Txn::default()
     })
+}
+
+fn reading(report: &FileReport) -> Reading {
+    Reading {
+        format: report.format.name(),
+        understood: report.understood(),
+        warnings: report.warnings(),
+    }
 }
 
 /// What an import would write.
@@ -429,15 +438,17 @@ impl View for Preview {
 
     fn json(&self) -> Value {
         let Preview(report) = self;
-        let pair = |(key, value): &(Vec<u8>, Vec<u8>)| json!({ "key": bytes_value(key), "value": bytes_value(value) });
-        json!({
-            "dry_run": true,
-            "keys": report.keys,
-            "first": report.first.iter().map(pair).collect::<Vec<_>>(),
-            "format": report.format.name(),
-            "understood": report.understood(),
-            "warnings": report.warnings(),
-        })
+        let pair = |(key, value): &(Vec<u8>, Vec<u8>)| files::Pair {
+            key: key[..].into(),
+            value: value[..].into(),
+        };
+        WouldImport {
+            dry_run: true,
+            keys: report.keys,
+            first: report.first.iter().map(pair).collect(),
+            reading: reading(report),
+        }
+        .to_json()
     }
 }
 

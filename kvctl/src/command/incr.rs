@@ -1,11 +1,12 @@
 //! `kvctl incr`: adds to a decimal number and prints the sum.
 
 use kvd_api::command::{Command, Op, OpResult};
-use serde_json::json;
 
 use super::{Answer, argument, only_step, shown, unexpected_answer};
 use crate::cli::IncrArgs;
 use crate::connect::Session;
+use crate::document::failure::ErrorKind;
+use crate::document::keys::Incremented;
 use crate::fault::Fault;
 use crate::output::Sentence;
 
@@ -26,22 +27,25 @@ pub(super) async fn run(args: IncrArgs, session: &Session) -> Result<Answer, Fau
     if let OpResult::Incremented { value, version } = step {
         return Ok(Answer::done(Sentence {
             text: value.to_string(),
-            // `text` is for tools that read JSON numbers as floating point, which is exact only up
-            // to 2^53.
-            facts: json!({
-                "value": value,
-                "text": value.to_string(),
-                "version": version,
-                "revision": result.revision,
-            }),
+            facts: Incremented {
+                value: *value,
+                text: value.to_string(),
+                version: *version,
+                revision: result.revision,
+            },
         }));
     }
-    let what = if *step == OpResult::NotANumber {
-        format!("{} does not hold a decimal 64-bit integer", shown(&key))
+    let fault = if *step == OpResult::NotANumber {
+        let what = format!("{} does not hold a decimal 64-bit integer", shown(&key));
+        Fault::no(what).with_kind(ErrorKind::NotANumber {
+            key: key[..].into(),
+        })
     } else if *step == OpResult::Overflow {
-        "the sum does not fit into 64 bits".to_owned()
+        Fault::no("the sum does not fit into 64 bits").with_kind(ErrorKind::Overflow {
+            key: key[..].into(),
+        })
     } else {
         return Err(unexpected_answer());
     };
-    Err(Fault::no(what).with_known("nothing was written"))
+    Err(fault.with_known("nothing was written"))
 }

@@ -3,7 +3,7 @@
 use kvd_api::command::{Command, KeyRange, Op, RangeQuery};
 use kvd_api::protocol::Consistency;
 use kvd_client::client::{Client, ClientError};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::Answer;
@@ -11,6 +11,8 @@ use super::status::table;
 use super::times::{COLUMNS, Times};
 use crate::cli::LatencyArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::checks::{Latencies, RequestLatency};
 use crate::fault::Fault;
 use crate::output::{View, record};
 
@@ -117,13 +119,16 @@ impl View for Latency {
     }
 
     fn json(&self) -> Value {
-        let request = |(kind, times): (Kind, &Times)| {
-            let mut value = times.json();
-            value["request"] = json!(kind.name());
-            value
+        let request = |(kind, times): (Kind, &Times)| RequestLatency {
+            request: kind.name(),
+            times: times.timings(),
         };
         let requests = Kind::ALL.into_iter().zip(&self.times).map(request);
-        json!({ "node": self.node, "requests": requests.collect::<Vec<_>>() })
+        Latencies {
+            node: self.node.clone(),
+            requests: requests.collect(),
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -5,12 +5,13 @@ use std::time::Duration;
 use kvd_api::health::assess;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError, Concerns};
-use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
 use super::Answer;
 use crate::cli::{LeaderArgs, LeaderVerb};
 use crate::connect::Session;
+use crate::document::cluster::{CurrentLeader, LeaderChanged};
+use crate::document::failure::ErrorKind;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::Sentence;
@@ -38,7 +39,10 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
     if let (Some(leader), Some(term)) = (&health.leader, health.term) {
         return Ok(Answer::done(Sentence {
             text: leader.clone(),
-            facts: json!({ "leader": leader, "term": term }),
+            facts: CurrentLeader {
+                leader: leader.clone(),
+                term,
+            },
         }));
     }
     let evidence = cluster_status.evidence(session.options.timeout);
@@ -51,7 +55,9 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
         .map(ToString::to_string)
         .collect::<Vec<_>>()
         .join(", ");
-    Err(Fault::new(ExitCode::No, "there is no leader").with_known(known))
+    Err(Fault::new(ExitCode::No, "there is no leader")
+        .with_kind(ErrorKind::NoLeader)
+        .with_known(known))
 }
 
 /// Transfers leadership and waits for the new leader: the old one answers as soon as it has told
@@ -65,7 +71,7 @@ async fn transfer(session: &Session, node: Option<String>) -> Result<Answer, Fau
     Ok(Answer::confirmed(
         Sentence {
             text: format!("{leader} leads"),
-            facts: json!({ "ok": true, "leader": leader }),
+            facts: LeaderChanged { ok: true, leader },
         },
         &session.printer,
     ))

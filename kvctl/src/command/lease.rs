@@ -6,13 +6,16 @@ use kvd_api::lease::LeaseInfo;
 use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::status::table;
 use super::{Answer, name_cluster};
 use crate::cli::LeaseVerb;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::failure::ErrorKind;
+use crate::document::leases::{Lease, LeaseGranted, LeaseList, LeaseRenewed, LeaseRevoked};
 use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Sentence, View, record};
@@ -49,7 +52,10 @@ async fn grant(client: &Client, ttl: Duration) -> Result<Answer, Fault> {
     let id = client.grant_lease(ttl).await?;
     Ok(Answer::done(Sentence {
         text: id.to_string(),
-        facts: json!({ "id": id, "text": id.to_string() }),
+        facts: LeaseGranted {
+            id,
+            text: id.to_string(),
+        },
     }))
 }
 
@@ -57,7 +63,7 @@ async fn keep_once(client: &Client, id: u64, session: &Session) -> Result<Answer
     let ttl = client.keep_lease(id).await?;
     let text = format!("lease {id} lasts {} more", format_duration(ttl));
     let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-    let facts = json!({ "id": id, "ttl_ms": ttl_ms });
+    let facts = LeaseRenewed { id, ttl_ms };
     Ok(Answer::confirmed(
         Sentence { text, facts },
         &session.printer,
@@ -97,7 +103,11 @@ async fn revoke(client: &Client, id: u64, session: &Session) -> Result<Answer, F
     let keys = client.revoke_lease(id).await?;
     let sentence = Sentence {
         text: format!("lease {id} ended, {} deleted", counted(keys, "key")),
-        facts: json!({ "id": id, "deleted": keys }),
+        facts: LeaseRevoked {
+            id,
+            deleted: keys,
+            dry_run: None,
+        },
     };
     Ok(Answer::confirmed(sentence, &session.printer))
 }
@@ -109,7 +119,11 @@ async fn preview_revoke(client: &Client, id: u64) -> Result<Answer, Fault> {
             "lease {id} would end, {} would be deleted",
             counted(keys, "key")
         ),
-        facts: json!({ "id": id, "deleted": keys, "dry_run": true }),
+        facts: LeaseRevoked {
+            id,
+            deleted: keys,
+            dry_run: Some(true),
+        },
     }))
 }
 
@@ -133,7 +147,10 @@ async fn find(client: &Client, id: u64) -> Result<LeaseInfo, Fault> {
     let (leases, _) = client.leases(id.saturating_sub(1), 1).await?;
     match leases.into_iter().find(|lease| lease.id == id) {
         Some(lease) => Ok(lease),
-        None => Err(Fault::no(format!("there is no lease {id}"))),
+        None => {
+            Err(Fault::no(format!("there is no lease {id}"))
+                .with_kind(ErrorKind::NoSuchLease { id }))
+        }
     }
 }
 
@@ -160,16 +177,15 @@ impl View for Leases {
     }
 
     fn json(&self) -> Value {
-        let lease = |lease: &LeaseInfo| {
-            json!({
-                "id": lease.id,
-                "text": lease.id.to_string(),
-                "ttl_ms": lease.ttl_ms,
-                "left_ms": lease.left_ms,
-                "keys": lease.keys,
-            })
+        let lease = |lease: &LeaseInfo| Lease {
+            id: lease.id,
+            text: lease.id.to_string(),
+            ttl_ms: lease.ttl_ms,
+            left_ms: lease.left_ms,
+            keys: lease.keys,
         };
-        json!({ "leases": self.0.iter().map(lease).collect::<Vec<Value>>() })
+        let leases = self.0.iter().map(lease).collect();
+        LeaseList { leases }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

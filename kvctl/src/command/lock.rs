@@ -6,12 +6,13 @@ use bytes::Bytes;
 use kvd_api::lease::LEASE_TTL_MS_MIN;
 use kvd_client::client::{Client, ClientError, Lock};
 use rustix::process::Signal;
-use serde_json::json;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Answer, argument, shown};
 use crate::cli::{ElectArgs, LockArgs};
 use crate::connect::Session;
+use crate::document::failure::ErrorKind;
+use crate::document::leases::{Elected, Winner};
 use crate::duration::format_duration;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -176,7 +177,11 @@ async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault 
     let fault = Fault::new(
         ExitCode::NoQuorum,
         format!("the lock {} was not free{when}", args.name),
-    );
+    )
+    .with_kind(ErrorKind::LockBusy {
+        lock: args.name.clone(),
+        holder: holder.as_ref().map(|it| it.value[..].into()),
+    });
     match holder {
         Some(holder) => fault.with_known(format!("held by {}", shown(&holder.value))),
         None => fault,
@@ -245,6 +250,7 @@ fn lost(stopped: Result<(), Unstoppable>) -> Fault {
         ExitCode::Unknown,
         format!("the lock was lost, and {command}"),
     )
+    .with_kind(ErrorKind::LockLost)
     .with_known("the cluster did not confirm the lock in time, or somebody deleted it")
 }
 
@@ -265,14 +271,16 @@ pub(super) async fn elect(args: ElectArgs, session: &Session) -> Result<Answer, 
         let leader = client.lock_holder(&args.name).await;
         client.close().await;
         let Some(leader) = leader? else {
-            return Err(Fault::no(format!("nobody leads {}", args.name)));
+            return Err(
+                Fault::no(format!("nobody leads {}", args.name)).with_kind(ErrorKind::NoLeader)
+            );
         };
         return Ok(Answer::done(Sentence {
             text: shown(&leader.value),
-            facts: json!({
-                "value": crate::json::bytes_value(&leader.value),
-                "fence": leader.create_revision,
-            }),
+            facts: Winner {
+                value: leader.value[..].into(),
+                fence: leader.create_revision,
+            },
         }));
     }
     let value = argument(args.value);
@@ -300,7 +308,10 @@ async fn lead(
     };
     let announced = session.printer.print_live(&Sentence {
         text: format!("leads {name}, fencing number {}", lock.fence()),
-        facts: json!({ "leads": name, "fence": lock.fence() }),
+        facts: Elected {
+            leads: name.to_owned(),
+            fence: lock.fence(),
+        },
     });
     let left = tokio::select! {
         // The end of this program tells its caller, so nothing may delay it.
@@ -317,5 +328,6 @@ fn leads_no_more(name: &str) -> Fault {
         ExitCode::Unknown,
         format!("this client leads {name} no more"),
     )
+    .with_kind(ErrorKind::LockLost)
     .with_known("the cluster did not confirm it in time, or somebody deleted the key")
 }

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use kvd_api::status::NodeStatus;
 use kvd_client::client::{ClientOptions, ClusterStatus, NodeReport};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::nodes::{self, check_answered};
 use super::{Answer, name_cluster};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::members::{BeforeAndAfter, LogDiscarded, LogsDiscarded};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};
@@ -191,16 +193,23 @@ impl View for Discarded {
     fn json(&self) -> Value {
         let node = |node: &Node| {
             let [first_before, first, snapshot, bytes_before, bytes] = node.numbers();
-            json!({
-                "name": node.name,
-                "done": node.state == State::Done,
-                "state": node.state.as_str(),
-                "first_index": { "before": first_before, "after": first },
-                "snapshot_index": snapshot,
-                "log_bytes": { "before": bytes_before, "after": bytes },
-            })
+            LogDiscarded {
+                name: node.name.clone(),
+                done: node.state == State::Done,
+                state: node.state.as_str().to_owned(),
+                first_index: BeforeAndAfter {
+                    before: first_before,
+                    after: first,
+                },
+                snapshot_index: snapshot,
+                log_bytes: BeforeAndAfter {
+                    before: bytes_before,
+                    after: bytes,
+                },
+            }
         };
-        json!({ "nodes": self.0.iter().map(node).collect::<Vec<_>>() })
+        let nodes = self.0.iter().map(node).collect();
+        LogsDiscarded { nodes }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -9,10 +9,10 @@ use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
 use kvd_api::wording::counted;
-use serde_json::json;
 
 use super::Answer;
 use crate::cli::help;
+use crate::document::files::ManualWritten;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{self, Printer, Sentence};
@@ -20,6 +20,12 @@ use crate::output::{self, Printer, Sentence};
 /// Prints the script, whatever the output format: a shell reads it.
 pub(super) fn completions(shell: Shell) -> Result<Answer, Fault> {
     output::write(&crate::complete::script(shell)?)?;
+    Ok(Answer::printed())
+}
+
+/// Prints the JSON Schema of all output, whatever the output format.
+pub(super) fn schema() -> Result<Answer, Fault> {
+    output::write(format!("{:#}\n", crate::document::schema::generate()).as_bytes())?;
     Ok(Answer::printed())
 }
 
@@ -35,7 +41,11 @@ pub(super) fn man(dir: &Path, printer: &Printer) -> Result<Answer, Fault> {
         counted(count, "page"),
         first.display()
     );
-    let facts = json!({ "ok": true, "pages": count, "dir": dir });
+    let facts = ManualWritten {
+        ok: true,
+        pages: count,
+        dir: dir.display().to_string(),
+    };
     Ok(Answer::confirmed(Sentence { text, facts }, printer))
 }
 

@@ -12,12 +12,14 @@ use kvd_api::protocol::{MemberLine, MemberPlace, MemberRequest, Quorum};
 use kvd_api::wording::agreeing;
 use kvd_client::client::{Client, MemberList};
 use raft_net::ClusterId;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::remaining::check_remaining;
 use super::{Answer, context};
 use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::members::{AddressesTold, Member, Members, MembersChanged};
 use crate::fault::Fault;
 use crate::output::{Sentence, View, record};
 
@@ -162,7 +164,10 @@ async fn update_local(
     Ok(Answer::confirmed(
         Sentence {
             text: format!("{node} will also try {}", nodes.join(", ")),
-            facts: json!({ "ok": true, "told": node }),
+            facts: AddressesTold {
+                ok: true,
+                told: node,
+            },
         },
         &session.printer,
     ))
@@ -229,15 +234,6 @@ async fn join(
     Ok(Answer::done(changed))
 }
 
-pub(super) fn quorum_json(quorum: &Quorum) -> Value {
-    json!({
-        "voters": quorum.voters,
-        "quorum": quorum.quorum,
-        "reachable": quorum.reachable,
-        "learners": quorum.learners,
-    })
-}
-
 fn quorum_record(name: &str, quorum: &Quorum) -> Vec<u8> {
     let Quorum {
         voters,
@@ -296,13 +292,15 @@ impl View for Changed {
     }
 
     fn json(&self) -> Value {
-        json!({
-            "ok": true,
-            "dry_run": self.dry_run,
-            "before": quorum_json(&self.before),
-            "after": quorum_json(&self.after),
-            "bundles": self.bundles,
-        })
+        let bundles = self.bundles.iter().map(|it| it.display().to_string());
+        MembersChanged {
+            ok: true,
+            dry_run: self.dry_run,
+            before: self.before,
+            after: self.after,
+            bundles: bundles.collect(),
+        }
+        .to_json()
     }
 }
 
@@ -362,21 +360,20 @@ impl View for List {
     }
 
     fn json(&self) -> Value {
-        let member = |member: &MemberLine| {
-            json!({
-                "name": member.address.name,
-                "id": format!("{:016x}", member.address.id),
-                "address": member.address.address,
-                "state": member.state.as_str(),
-                "replaces": member.replaces,
-                "reachable": member.reachable,
-                "leader": self.is_leader(member),
-            })
+        let member = |member: &MemberLine| Member {
+            name: member.address.name.clone(),
+            id: format!("{:016x}", member.address.id),
+            address: member.address.address.clone(),
+            state: member.state.as_str(),
+            replaces: member.replaces.clone(),
+            reachable: member.reachable,
+            leader: self.is_leader(member),
         };
-        json!({
-            "members": self.0.members.iter().map(member).collect::<Vec<_>>(),
-            "quorum": quorum_json(&self.0.quorum),
-        })
+        Members {
+            members: self.0.members.iter().map(member).collect(),
+            quorum: self.0.quorum,
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

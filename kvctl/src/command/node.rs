@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use kvd_api::control::{NodeOrder, Reloaded};
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Answer;
 use super::nodes::{check_answered, chosen, fault_of};
 use crate::cli::{Global, NodeVerb};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::members::{NodeTold, NodesTold};
 use crate::duration::format_duration;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -140,15 +142,16 @@ impl View for Told {
     fn json(&self) -> Value {
         let nodes = self.nodes.iter().map(|(name, result)| {
             let changes = result.clone().unwrap_or_default();
-            json!({
-                "name": name,
-                "ok": result.is_ok(),
-                "applied": changes.applied,
-                "need_restart": changes.need_restart,
-                "error": result.as_ref().err().map(|fault| &fault.what),
-            })
+            NodeTold {
+                name: name.clone(),
+                ok: result.is_ok(),
+                applied: changes.applied,
+                need_restart: changes.need_restart,
+                error: result.as_ref().err().map(|fault| fault.what.clone()),
+            }
         });
-        json!({ "nodes": nodes.collect::<Vec<_>>() })
+        let nodes = nodes.collect();
+        NodesTold { nodes }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -4,6 +4,7 @@ use kvd_api::protocol::Refusal;
 use kvd_api::wording::agreeing;
 use kvd_client::client::{ClientError, ClusterStatus, NodeError, NodeReport};
 
+use crate::document::failure::ErrorKind;
 use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -18,13 +19,17 @@ pub(super) fn chosen<'a>(
     let is_member = |name: &String| members.iter().any(|(member, _)| member == name);
     if let Some(unknown) = names.iter().find(|name| !is_member(name)) {
         let known: Vec<&str> = members.iter().map(|(member, _)| *member).collect();
-        return Err(
-            Fault::usage(format!("there is no node {unknown}")).with_known(format!(
+        let kind = ErrorKind::NoSuchNode {
+            node: unknown.clone(),
+            members: known.iter().map(ToString::to_string).collect(),
+        };
+        return Err(Fault::usage(format!("there is no node {unknown}"))
+            .with_kind(kind)
+            .with_known(format!(
                 "the {} {}",
                 agreeing(known.len(), "only member is", "members are"),
                 known.join(", ")
-            )),
-        );
+            )));
     }
     members.retain(|(member, _)| names.is_empty() || names.iter().any(|name| name == member));
     Ok(members)
@@ -50,8 +55,13 @@ pub(super) fn fault_of(name: &str, error: &NodeError) -> Fault {
             ExitCode::Refused
         }
     };
-    Fault::new(
+    let fault = Fault::new(
         code,
         format!("{name}: {}", printable(error.to_string().as_bytes())),
-    )
+    );
+    match error {
+        NodeError::Refused(refusal) => fault.with_kind(refusal.into()),
+        NodeError::Older => fault.with_kind(ErrorKind::Unsupported),
+        NodeError::Unreachable(_) | NodeError::NotTaken { .. } | _ => fault,
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvd_client::client::{Client, ClientOptions, NodeReport, Reachability};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -14,6 +14,8 @@ use super::status::table;
 use super::times::{COLUMNS, Times};
 use crate::cli::PingArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::checks::{RoundTrip, RoundTrips};
 use crate::fault::Fault;
 use crate::output::{View, record};
 
@@ -162,15 +164,14 @@ impl View for Pinged {
     }
 
     fn json(&self) -> Value {
-        let node = |node: &Node| {
-            json!({
-                "name": node.name,
-                "address": node.report.address,
-                "error": node.found.as_ref().err(),
-                "times": node.found.as_ref().ok().map(Times::json),
-            })
+        let node = |node: &Node| RoundTrip {
+            name: node.name.clone(),
+            address: node.report.address.clone(),
+            times: node.found.as_ref().ok().map(Times::timings),
+            error: node.found.as_ref().err().cloned(),
         };
-        json!({ "nodes": self.0.iter().map(node).collect::<Vec<_>>() })
+        let nodes = self.0.iter().map(node).collect();
+        RoundTrips { nodes }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -5,15 +5,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::status::NodeRole;
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
-use kvd_timeline::{Entry, NodeRecords, Presence, Record, Story, micros};
-use serde::Serialize;
-use serde_json::{Value, json};
+use kvd_timeline::{Entry, NodeRecords, Presence, Story, micros};
+
+use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::data_dirs::{self, DataDir};
 use super::nodes::{check_answered, chosen};
 use crate::cli::SourceArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::records::{RecordedEvent, RecordedEvents};
 use crate::fault::Fault;
 use crate::output::{Printer, View};
 
@@ -289,26 +291,25 @@ pub(super) fn clock(at_us: i64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + since).to_string()
 }
 
-/// An entry as JSON: the record and its corrected time.
-#[derive(Serialize)]
-struct Line<'a> {
-    /// Microseconds since 1970.
-    at: i64,
-    #[serde(flatten)]
-    record: &'a Record,
-}
-
 /// An entry as JSON.
-pub(super) fn entry_json(entry: &Entry) -> Value {
-    let line = Line {
+pub(super) fn recorded(entry: &Entry) -> RecordedEvent {
+    RecordedEvent {
         at: entry.at_us,
-        record: &entry.record,
-    };
-    serde_json::to_value(&line).expect("a record has no keys that are not text")
+        record: entry.record.clone(),
+    }
 }
 
 /// What happened in the window of a story, one entry for each record.
 pub(super) struct Events<'a>(pub(super) &'a Story);
+
+impl Events<'_> {
+    pub(super) fn document(&self) -> RecordedEvents {
+        RecordedEvents {
+            events: self.0.shown().map(|(_, it)| recorded(it)).collect(),
+            notes: self.0.notes.clone(),
+        }
+    }
+}
 
 impl View for Events<'_> {
     fn human(&self) -> Vec<u8> {
@@ -320,8 +321,7 @@ impl View for Events<'_> {
     }
 
     fn json(&self) -> Value {
-        let events: Vec<Value> = self.0.shown().map(|(_, it)| entry_json(it)).collect();
-        json!({ "events": events, "notes": self.0.notes })
+        self.document().to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -2,11 +2,13 @@
 
 use kvd_api::protocol::ScrubReport;
 use kvd_api::wording::counted;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Answer;
 use super::nodes::{check_answered, chosen};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::checks::{ScrubResult, ScrubResults};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};
@@ -108,17 +110,18 @@ impl View for Scrubbed {
     fn json(&self) -> Value {
         let node = |node: &Node| {
             let report = node.found.as_ref().ok();
-            json!({
-                "name": node.name,
-                "pass": node.passes(),
-                "error": node.found.as_ref().err(),
-                "entries": report.map(|it| it.entries),
-                "bytes": report.map(|it| it.bytes),
-                "damaged": report.map(|it| it.damaged),
-                "first_damaged": report.and_then(|it| it.first_damaged),
-            })
+            ScrubResult {
+                name: node.name.clone(),
+                pass: node.passes(),
+                error: node.found.as_ref().err().cloned(),
+                entries: report.map(|it| it.entries),
+                bytes: report.map(|it| it.bytes),
+                damaged: report.map(|it| it.damaged),
+                first_damaged: report.and_then(|it| it.first_damaged),
+            }
         };
-        json!({ "nodes": self.0.iter().map(node).collect::<Vec<_>>() })
+        let nodes = self.0.iter().map(node).collect();
+        ScrubResults { nodes }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

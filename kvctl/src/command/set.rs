@@ -14,14 +14,18 @@ use kvd_api::command::{
 use kvd_api::protocol::Refusal;
 use kvd_api::transaction::{Condition, Step, Transaction};
 use kvd_client::client::{Client, ClientError};
+use kvd_client::text::documents::Item;
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Answer, argument, shown, unexpected_answer};
 use crate::cli::SetArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::failure::ErrorKind;
+use crate::document::keys;
 use crate::fault::Fault;
-use crate::json::key_value;
+
 use crate::output::{View, record};
 
 pub(super) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Fault> {
@@ -71,13 +75,7 @@ pub(super) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
             }))
         }
         Some(OpResult::Range(found)) if !result.succeeded => {
-            let fault = not_written(&key, found.items.first());
-            Err(match args.fence {
-                Some(fence) => {
-                    fault.with_known(format!("or the lock {fence} is not held any more"))
-                }
-                None => fault,
-            })
+            Err(not_written(&key, found.items.first(), args.fence))
         }
         Some(OpResult::NoSuchLease { id }) => {
             Err(ClientError::Refused(Refusal::NoSuchLease { id }).into())
@@ -137,7 +135,7 @@ pub(super) fn answer(key: &Bytes, result: CommandResult, quiet: bool) -> Result<
             previous: None,
             quiet,
         })),
-        Some(OpResult::Range(found)) => Err(not_written(key, found.items.first())),
+        Some(OpResult::Range(found)) => Err(not_written(key, found.items.first(), None)),
         _ => Err(unexpected_answer()),
     }
 }
@@ -181,7 +179,7 @@ fn with_lease(
 }
 
 /// The error if the condition does not hold.
-fn not_written(key: &[u8], found: Option<&KeyValue>) -> Fault {
+fn not_written(key: &[u8], found: Option<&KeyValue>, fence: Option<u64>) -> Fault {
     let known = match found {
         Some(item) => format!(
             "{} has version {}, written at revision {}",
@@ -191,7 +189,19 @@ fn not_written(key: &[u8], found: Option<&KeyValue>) -> Fault {
         ),
         None => format!("{} is absent", shown(key)),
     };
-    Fault::no("not written: the condition does not hold").with_known(known)
+    let kind = ErrorKind::ConditionFailed {
+        key: key.into(),
+        version: found.map(|item| item.version),
+        mod_revision: found.map(|item| item.mod_revision),
+        fence,
+    };
+    let fault = Fault::no("not written: the condition does not hold")
+        .with_kind(kind)
+        .with_known(known);
+    match fence {
+        Some(fence) => fault.with_known(format!("or the lock {fence} is not held any more")),
+        None => fault,
+    }
 }
 
 /// The value: from the command line, a file, or standard input.
@@ -292,10 +302,13 @@ impl View for Written {
     }
 
     fn json(&self) -> Value {
-        let mut value = json!({ "ok": true, "version": self.version, "revision": self.revision });
-        if let Some(previous) = &self.previous {
-            value["previous"] = previous.as_ref().map_or(Value::Null, key_value);
+        let previous = self.previous.as_ref();
+        keys::Written {
+            ok: true,
+            version: self.version,
+            revision: self.revision,
+            previous: previous.map(|it| it.as_ref().map(Item::from)),
         }
-        value
+        .to_json()
     }
 }

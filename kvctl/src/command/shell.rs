@@ -19,9 +19,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::Answer;
 use crate::complete;
+use crate::document::failure::ErrorKind;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::{Printer, write_stderr};
+use crate::output::Printer;
 use crate::subprocess::Inherited;
 
 pub(super) fn run(printer: &Printer) -> Result<Answer, Fault> {
@@ -39,14 +40,19 @@ fn script(options: &Inherited) -> Result<(), Fault> {
         let line = line.map_err(|error| Fault::usage(format!("line {number}: {error}")))?;
         // A command must not read the following lines as its value.
         let ran = run_line(line.trim_start_matches('\u{feff}'), options, Stdio::null());
-        match ran.map_err(|fault| fault.with_known(format!("in line {number}")))? {
+        match ran.map_err(|fault| {
+            fault
+                .with_line(number)
+                .with_known(format!("in line {number}"))
+        })? {
             None => break,
             Some(0) => {}
             Some(code) => {
-                return Err(Fault::new(
-                    ExitCode::Command(code),
-                    format!("line {number} failed"),
-                ));
+                return Err(
+                    Fault::new(ExitCode::Command(code), format!("line {number} failed"))
+                        .with_kind(ErrorKind::LineFailed)
+                        .with_line(number),
+                );
             }
         }
     }
@@ -70,7 +76,7 @@ fn prompt(options: &Inherited, printer: &Printer) -> Result<(), Fault> {
         match run_line(&line, options, Stdio::inherit()) {
             Ok(None) => return Ok(()),
             Ok(Some(_)) => {}
-            Err(fault) => write_stderr(&fault.render(printer.colours())),
+            Err(fault) => printer.report(&fault),
         }
     }
 }

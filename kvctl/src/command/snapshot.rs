@@ -9,10 +9,14 @@ use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::backup::{self, BackupError, BackupSummary, Progress, SaveError};
 use kvd_client::client::ClientError;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Answer;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::cluster::ClusterName;
+use crate::document::failure::ErrorKind;
+use crate::document::files::Backup;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::output::{View, record};
@@ -66,12 +70,12 @@ impl From<SaveError> for Fault {
     fn from(error: SaveError) -> Self {
         match error {
             SaveError::Client(ClientError::Refused(Refusal::Unsupported)) => {
-                Fault::new(ExitCode::Refused, "this node's release is too old to take backups")
+                Fault::new(ExitCode::Refused, "this node's release is too old to take backups").with_kind(ErrorKind::Unsupported)
                     .with_known(NOTHING_WRITTEN)
                     .with_help("upgrade kvd on the nodes, or ask a newer one with --node; kvctl status shows the versions")
             }
             SaveError::Client(ClientError::Interrupted { why }) => {
-                Fault::new(ExitCode::Refused, format!("the backup was interrupted: {why}"))
+                Fault::new(ExitCode::Refused, format!("the backup was interrupted: {why}")).with_kind(ErrorKind::Incomplete)
                     .with_known(NOTHING_WRITTEN)
                     .with_help("run the command again")
             }
@@ -86,7 +90,7 @@ impl From<SaveError> for Fault {
                 } else {
                     "take another backup: this one cannot be restored"
                 };
-                Fault::no(&error).with_help(help)
+                Fault::no(&error).with_kind(ErrorKind::BadBackup).with_help(help)
             }
             SaveError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {
                 Fault::usage(error)
@@ -107,23 +111,24 @@ fn facts(file: &Path, summary: &BackupSummary) -> Value {
     let BackupSummary {
         header, snapshot, ..
     } = summary;
-    json!({
-        "file": file,
-        "cluster": {
-            "id": format!("{:08x}", snapshot.header.cluster),
-            "name": header.cluster_name,
+    Backup {
+        file: file.display().to_string(),
+        cluster: ClusterName {
+            id: format!("{:08x}", snapshot.header.cluster),
+            name: header.cluster_name.clone(),
         },
-        "node": header.node,
-        "made": made(summary),
-        "program": header.program,
-        "revision": snapshot.header.revision,
-        "index": snapshot.header.index,
-        "keys": snapshot.keys,
-        "data_bytes": snapshot.data_bytes,
-        "sessions": snapshot.sessions,
-        "bytes": summary.bytes,
-        "format": snapshot.version,
-    })
+        node: header.node.clone(),
+        made: made(summary),
+        program: header.program.clone(),
+        revision: snapshot.header.revision,
+        index: snapshot.header.index,
+        keys: snapshot.keys,
+        data_bytes: snapshot.data_bytes,
+        sessions: snapshot.sessions,
+        bytes: summary.bytes,
+        format: snapshot.version,
+    }
+    .to_json()
 }
 
 struct Saved {

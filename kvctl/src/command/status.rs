@@ -7,12 +7,16 @@ use kvd_api::status::{NodeStatus, StorageState};
 use kvd_client::client::{
     Client, ClientError, ClusterHealth, ClusterStatus, Finding, NodeReport, Reachability,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::nodes::chosen;
 use super::{Answer, live};
 use crate::cli::{StatusArgs, TopArgs};
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::cluster::{
+    ClusterName, ClusterReport, ClusterSummary, NodeState, NodeStorage,
+};
 use crate::escape::escape;
 use crate::fault::{Fault, MAJORITY_LOST};
 use crate::json;
@@ -196,7 +200,7 @@ impl Status {
     }
 
     /// The status that the node reported, or an empty one with its name, id and address.
-    fn node_json(&self, node: &NodeReport) -> Value {
+    fn node_state(&self, node: &NodeReport) -> NodeState {
         let status = match &node.status {
             Ok(status) => NodeStatus {
                 reachable: true,
@@ -209,13 +213,32 @@ impl Status {
                 ..NodeStatus::default()
             },
         };
-        let mut value = json!(status);
-        value["halted"] = json!(self.is_halted(&status.name));
-        value["storage"]["slow"] = json!(self.is_slow(&status.name));
-        if let Err(found) = &node.status {
-            value["error"] = json!(found.to_string());
+        NodeState {
+            storage: NodeStorage {
+                status: status.storage.clone(),
+                slow: self.is_slow(&status.name),
+            },
+            halted: self.is_halted(&status.name),
+            error: node.status.as_ref().err().map(ToString::to_string),
+            status,
         }
-        value
+    }
+
+    pub(super) fn report(&self) -> ClusterReport {
+        let (id, name) = self.cluster();
+        let nodes = self.cluster_status.nodes.iter();
+        ClusterReport {
+            cluster: ClusterSummary {
+                name: ClusterName { id, name },
+                healthy: self.health.serves(),
+                state: self.health.state,
+                quorum: self.health.voters.quorum(),
+                leader: self.health.leader.clone(),
+            },
+            health: self.health.clone(),
+            nodes: nodes.map(|node| self.node_state(node)).collect(),
+            warnings: self.warnings(),
+        }
     }
 }
 
@@ -230,8 +253,9 @@ impl View for OneNode {
         let (_, cluster) = self.status.cluster();
         let mut text = format!("node {} of cluster {cluster}\n\n", self.name);
         let node = self.status.cluster_status.nodes.first();
-        let rows: Vec<_> =
-            node.map_or_else(Vec::new, |node| json::fields(&self.status.node_json(node)));
+        let rows: Vec<_> = node.map_or_else(Vec::new, |node| {
+            json::fields(&self.status.node_state(node).to_json())
+        });
         let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         for (name, value) in rows {
             text.push_str(format!("{name:width$}  {}", escape(&value)).trim_end());
@@ -296,22 +320,7 @@ impl View for Status {
     }
 
     fn json(&self) -> Value {
-        let (id, name) = self.cluster();
-        let nodes = self.cluster_status.nodes.iter();
-        let nodes: Vec<Value> = nodes.map(|node| self.node_json(node)).collect();
-        json!({
-            "cluster": {
-                "id": id,
-                "name": name,
-                "healthy": self.health.serves(),
-                "state": self.health.state,
-                "quorum": self.health.voters.quorum(),
-                "leader": self.health.leader,
-            },
-            "health": self.health,
-            "nodes": nodes,
-            "warnings": self.warnings(),
-        })
+        self.report().to_json()
     }
 
     fn list(&self) -> Option<&'static str> {
@@ -368,10 +377,10 @@ mod tests {
         assert!(human.contains(") degraded: 2 of 3 voters"), "{human}");
         assert!(human.contains("warning: n3: connection refused"), "{human}");
         let json = status.json();
-        assert_eq!(json["cluster"]["healthy"], json!(true));
-        assert_eq!(json["cluster"]["state"], json!("degraded"));
-        assert_eq!(json["nodes"][2]["reachable"], json!(false));
-        assert_eq!(json["nodes"][0]["reachable"], json!(true));
+        assert_eq!(json["cluster"]["healthy"], true);
+        assert_eq!(json["cluster"]["state"], "degraded");
+        assert_eq!(json["nodes"][2]["reachable"], false);
+        assert_eq!(json["nodes"][0]["reachable"], true);
     }
 
     #[test]

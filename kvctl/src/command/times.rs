@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use crate::document::checks::Timings;
 
 /// Durations of requests that were answered, and the number of those that were not.
 #[derive(Clone, Debug, Default)]
@@ -37,16 +37,16 @@ impl Times {
         [0, 50, 99, 100].map(|percent| milliseconds(self.percentile(percent)))
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(super) fn timings(&self) -> Timings {
         let us = |percent| u64::try_from(self.percentile(percent).as_micros()).unwrap_or(u64::MAX);
-        json!({
-            "answered": self.count(),
-            "failed": self.failed,
-            "min_us": us(0),
-            "p50_us": us(50),
-            "p99_us": us(99),
-            "max_us": us(100),
-        })
+        Timings {
+            answered: self.count(),
+            failed: self.failed,
+            min_us: us(0),
+            p50_us: us(50),
+            p99_us: us(99),
+            max_us: us(100),
+        }
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
             times.add(Duration::from_millis(ms));
         }
         assert_eq!(times.columns(), ["1.00", "3.00", "5.00", "5.00"]);
-        assert_eq!(times.json()["p50_us"], 3_000);
+        assert_eq!(times.timings().p50_us, 3_000);
         let many: Vec<u64> = (1..=200).collect();
         let mut times = Times::default();
         many.iter()

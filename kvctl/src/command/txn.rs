@@ -11,11 +11,12 @@ use kvd_api::transaction::Transaction;
 use kvd_api::wording::counted;
 use kvd_client::text::size::format_bytes;
 use kvd_client::text::transaction;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Answer;
 use crate::cli::TxnArgs;
 use crate::connect::Session;
+use crate::document::keys::TransactionText;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence, View};
@@ -26,7 +27,9 @@ pub(super) fn explain(args: &TxnArgs, printer: &Printer) -> Result<Answer, Fault
     printer.note("nothing is run");
     let text = transaction::explain(&parsed);
     Ok(Answer::done(Sentence {
-        facts: json!({ "lines": text.lines().collect::<Vec<_>>() }),
+        facts: TransactionText {
+            lines: text.lines().map(str::to_owned).collect(),
+        },
         text,
     }))
 }
@@ -43,7 +46,7 @@ pub(super) async fn run(args: TxnArgs, session: &Session) -> Result<Answer, Faul
     let is_cut = |step: &OpResult| matches!(step, OpResult::Range(read) if read.more);
     if let Some(step) = result.results.iter().position(is_cut) {
         session.printer.print(&Ran(result))?;
-        return Err(cut(step + 1));
+        return Err(cut(step + 1).after_result());
     }
     let code = match result.succeeded {
         true => ExitCode::Done,
@@ -77,7 +80,8 @@ fn cut(step: usize) -> Fault {
 
 fn read(file: Option<&Path>) -> Result<Transaction, Fault> {
     let (name, bytes) = read_text(file)?;
-    transaction::parse(&bytes).map_err(|error| malformed(format!("{name}, {error}")))
+    transaction::parse(&bytes)
+        .map_err(|error| malformed(format!("{name}, {error}")).with_line(error.line as u64))
 }
 
 /// The name and the content of the input.

@@ -9,7 +9,8 @@ use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::history::KeyChange;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError};
-use serde_json::{Value, json};
+use kvd_client::text::documents::Change;
+use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::unix::pipe::pipe;
 
@@ -17,10 +18,13 @@ use super::get::range;
 use super::{Answer, argument, read_all, shown};
 use crate::cli::WatchArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::failure::ErrorKind;
+use crate::document::keys::History;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::job::Job;
-use crate::json::{change_event, change_json};
+use crate::json::change_event;
 use crate::output::{Printer, View, record};
 use crate::signals::Signals;
 
@@ -66,6 +70,11 @@ async fn check_revision(client: &Client, revision: u64) -> Result<(), Fault> {
     }
     Err(
         Fault::usage(format!("revision {revision} does not exist yet"))
+            .with_kind(ErrorKind::NoSuchRevision {
+                revision,
+                oldest: None,
+                newest,
+            })
             .with_known(format!("the newest revision is {newest}")),
     )
 }
@@ -213,7 +222,7 @@ impl View for Shown<'_> {
     }
 
     fn json(&self) -> Value {
-        change_json(self.change, self.shows_previous)
+        Change::new(self.change, self.shows_previous).to_json()
     }
 }
 
@@ -236,11 +245,21 @@ fn as_change(item: KeyValue) -> KeyChange {
 
 /// The error of a watch that cannot continue.
 pub(super) fn refused(error: ClientError) -> Fault {
-    if let ClientError::Refused(Refusal::NoSuchRevision { asked, oldest, .. }) = error {
+    if let ClientError::Refused(Refusal::NoSuchRevision {
+        asked,
+        oldest,
+        newest,
+    }) = error
+    {
         return Fault::new(
             ExitCode::Refused,
             format!("revision {asked} is not kept any more"),
         )
+        .with_kind(ErrorKind::NoSuchRevision {
+            revision: asked,
+            oldest: Some(oldest),
+            newest,
+        })
         .with_known(format!("the oldest revision that can be read is {oldest}"))
         .with_help("begin with the present values: kvctl watch --initial");
     }
@@ -257,6 +276,9 @@ pub(super) async fn history(key: OsString, session: &Session) -> Result<Answer, 
     if kept.is_empty() {
         let why = format!("{} has no kept versions", shown(&key));
         return Err(Fault::no(why)
+            .with_kind(ErrorKind::NoSuchKey {
+                key: key[..].into(),
+            })
             .with_known("kvctl get shows the present value of a key that was not changed lately"));
     }
     Ok(Answer::done(Kept(kept)))
@@ -284,7 +306,8 @@ impl View for Kept {
     }
 
     fn json(&self) -> Value {
-        json!({ "changes": self.shown().map(|it| it.json()).collect::<Vec<_>>() })
+        let changes = self.0.iter().map(|it| Change::new(it, false)).collect();
+        History { changes }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use kvd_timeline::{Change, Explanation, Story};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Answer;
-use super::records::{Window, collect, entry_json, entry_line};
+use super::records::{Window, collect, entry_line, recorded};
 use crate::cli::WhyVerb;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::records::{Explained, LeaderExplained, WhyLeader, WhySlow};
 use crate::duration::format_duration;
 use crate::fault::Fault;
 use crate::output::{Printer, View};
@@ -82,13 +84,13 @@ impl Leadership {
     }
 
     /// An explanation with the facts of its change, if it has one.
-    fn change_json(&self, explanation: &Explanation, change: Option<&Change>) -> Value {
-        let mut told = explanation_json(&self.story, explanation);
+    fn explained(&self, explanation: &Explanation, change: Option<&Change>) -> LeaderExplained {
         let outage = change.and_then(|change| change.outage);
-        told["causes"] = json!(change.map_or(&[][..], |change| &change.causes));
-        told["outage_ms"] =
-            json!(outage.map(|it| (it.to_us - it.from_us).unsigned_abs().div_ceil(1_000)));
-        told
+        LeaderExplained {
+            explained: explained(&self.story, explanation),
+            causes: change.map_or_else(Vec::new, |change| change.causes.clone()),
+            outage_ms: outage.map(|it| (it.to_us - it.from_us).unsigned_abs().div_ceil(1_000)),
+        }
     }
 }
 
@@ -103,11 +105,12 @@ impl View for Leadership {
 
     fn json(&self) -> Value {
         let elections = self.elections.iter();
-        let told = elections.map(|change| self.change_json(&change.explanation, Some(change)));
-        json!({
-            "present": self.change_json(&self.present, self.open.as_ref()),
-            "explanations": told.collect::<Vec<_>>(),
-        })
+        let told = elections.map(|change| self.explained(&change.explanation, Some(change)));
+        WhyLeader {
+            present: self.explained(&self.present, self.open.as_ref()),
+            explanations: told.collect(),
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {
@@ -138,8 +141,9 @@ impl View for Slowness {
     }
 
     fn json(&self) -> Value {
-        let told = self.told.iter().map(|it| explanation_json(&self.story, it));
-        json!({ "explanations": told.collect::<Vec<_>>() })
+        let told = self.told.iter().map(|it| explained(&self.story, it));
+        let explanations = told.collect();
+        WhySlow { explanations }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {
@@ -157,8 +161,10 @@ fn lines(story: &Story, explanation: &Explanation, front: &str) -> Vec<u8> {
     text
 }
 
-fn explanation_json(story: &Story, explanation: &Explanation) -> Value {
+fn explained(story: &Story, explanation: &Explanation) -> Explained {
     let entries = explanation.evidence.iter().map(|at| &story.entries[*at]);
-    let events: Vec<Value> = entries.map(entry_json).collect();
-    json!({ "text": explanation.text, "events": events })
+    Explained {
+        text: explanation.text.clone(),
+        events: entries.map(recorded).collect(),
+    }
 }

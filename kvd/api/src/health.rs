@@ -20,6 +20,7 @@ use crate::wording::{agreeing, counted};
 
 /// The state of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
     /// The cluster serves, and all members are well.
@@ -46,6 +47,7 @@ impl State {
 
 /// The health of a cluster. It is serialized as the object `health` of the JSON answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Health {
     /// The state.

@@ -442,6 +442,7 @@ pub struct MemberLine {
 
 /// The size of the quorum, and how many voters are available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Quorum {
     /// The number of voters.
     pub voters: u32,

@@ -15,6 +15,7 @@ use crate::wording::counted;
 
 /// The role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeRole {
     /// Follows a leader, or waits for one.
@@ -48,6 +49,7 @@ impl NodeRole {
 
 /// The condition of a node's storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum StorageState {
     /// No problem is known.
@@ -76,6 +78,7 @@ impl StorageState {
 
 /// The storage of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StorageStatus {
     /// Its condition.
     pub state: StorageState,
@@ -91,6 +94,7 @@ pub struct StorageStatus {
 
 /// The progress of the repair of a damaged log.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RepairProgress {
     /// The number of damaged entries that have not been repaired.
     pub damaged: u64,
@@ -123,6 +127,7 @@ impl fmt::Display for RepairProgress {
 /// The rolling hash of everything that the node has applied, and the result of comparing it. Equal
 /// replicas have the same hash at the same index.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StateHash {
     /// Index of the last entry that the hash includes.
     pub applied: u64,
@@ -142,6 +147,7 @@ pub struct StateHash {
 /// ids of 16 hexadecimal digits if a name is not known. `Default` stands for a node that could not
 /// be reached.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeStatus {
     /// The name of the node.
     pub name: String,
@@ -190,7 +196,7 @@ pub struct NodeStatus {
     pub uptime_s: u64,
     /// Version of the program.
     pub version: String,
-    /// The progress of a repair; `None` if no entries are damaged.
+    /// The progress of a repair, unless no entries are damaged.
     pub repair: Option<RepairProgress>,
     /// The longest turn of its main loop in the last ten seconds, in microseconds. During a turn,
     /// nothing else is applied or answered.

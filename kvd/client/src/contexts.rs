@@ -40,6 +40,7 @@ pub struct Contexts {
 
 /// A context: how to reach one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Context {
     /// `host:port` of nodes, or `unix:/path` of an admin socket.
     pub endpoints: Vec<String>,

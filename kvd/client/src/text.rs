@@ -1,5 +1,6 @@
 //! Keys, values and transactions as text, as `kvctl` and the HTTP endpoint write and read them.
 
+pub mod documents;
 pub mod duration;
 pub mod escape;
 pub mod json;

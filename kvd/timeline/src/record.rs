@@ -13,6 +13,7 @@ use crate::words::list;
 /// A record is one JSON object. Programs ignore fields and events that they do not know, so records
 /// of older and newer releases can be read together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Record {
     /// Number of the record on its node. It grows by one with each, also through restarts.
     pub n: u64,
@@ -29,6 +30,7 @@ pub struct Record {
 
 /// The part of a node in its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Role {
@@ -47,6 +49,7 @@ pub enum Role {
 
 /// Why a role changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Reason {
@@ -81,6 +84,7 @@ pub enum Reason {
 
 /// Why a node should not lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Unfitness {
@@ -97,6 +101,7 @@ pub enum Unfitness {
 
 /// What happened. Members are called by their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Event {
@@ -322,6 +327,7 @@ pub enum Event {
 
 /// Where a write spent its time on the leader, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Stages {
     /// From its arrival until it was proposed.
     pub queue: u64,

@@ -11,6 +11,7 @@ use crate::record::{Event, Record};
 /// The state of a node when its records were read. Records alone do not tell it: a dead node and a
 /// quiet one both record nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Presence {

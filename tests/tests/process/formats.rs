@@ -1,12 +1,18 @@
 //! Runs every command of `kvctl` in every format. The manual pages tell which commands exist.
 
+mod failures;
 mod forms;
+mod promises;
 mod schema;
+mod variants;
 
 use std::collections::BTreeSet;
 
 use kvd_tests::{Cluster, Ran, run_command};
 use serde_json::Value;
+
+use self::forms::Forms;
+use self::schema::Validator;
 
 /// Each command with arguments that it can be run with again and again. `-N` gets a new number each
 /// time, and `SECRETS` the directory of `kvctl cluster init`.
@@ -102,12 +108,13 @@ const LINES: &[&str] = &[
     "token list",
     "token revoke n9 --dry-run",
     "completions bash",
+    "schema",
 ];
 
 /// Commands without JSON of their own.
-const NO_SCHEMA: [&str; 3] = ["completions", "lock", "shell"];
+const NO_SCHEMA: [&str; 4] = ["completions", "lock", "schema", "shell"];
 
-/// Whether new fields are added to the files that list them.
+/// Whether the schema is written, and new fields are added to the files that list them.
 fn is_updating() -> bool {
     std::env::var_os("UPDATE").is_some_and(|value| value == "1")
 }
@@ -163,6 +170,7 @@ fn check_output(line: &str, format: &str, text: &str) {
     match format {
         // These print a script, or what their own command prints.
         _ if line.starts_with("completions") => assert!(text.contains("complete -o"), "{text}"),
+        _ if line == "schema" => assert!(text.contains("\"$defs\""), "{text}"),
         _ if line.starts_with("lock") => assert_eq!(text, ""),
         "json" if line.starts_with("top") || line.starts_with("watch") => {
             text.lines().for_each(|it| check_object(it, line))
@@ -183,11 +191,10 @@ fn check_output(line: &str, format: &str, text: &str) {
     }
 }
 
-/// Runs every line in these formats. Returns what the commands printed as JSON.
-fn run_all(formats: &[&str]) -> (schema::Printed, forms::Forms) {
-    let cluster = Cluster::start();
+/// Runs every line in these formats. `take` gets the line, the format and the output.
+fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str, &str)) {
     let known = |command: &String| LINES.iter().any(|line| begins_with(line, command));
-    let commands = commands(&cluster);
+    let commands = commands(cluster);
     assert!(commands.len() > 35, "{commands:?}");
     let missing: Vec<&String> = commands.iter().filter(|it| !known(it)).collect();
     assert!(missing.is_empty(), "lines for {missing:?} are missing here");
@@ -204,46 +211,56 @@ fn run_all(formats: &[&str]) -> (schema::Printed, forms::Forms) {
     cluster.kvctl(&["snapshot", "save", "backup"]).ok();
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
     let mut number = 0;
-    let mut printed = schema::Printed::default();
-    let mut forms = forms::Forms::default();
     for line in LINES {
         if *line == "token list" {
             cluster.kvctl_line("token create n9=127.0.0.1:9").ok();
         }
         for &format in formats {
             number += 1;
-            let ran = run(&cluster, line, format, number);
+            let ran = run(cluster, line, format, number);
             // A busy machine can fail a check.
             let ran = match line.starts_with("check") && ran.code == 1 {
                 true => ran,
                 false => ran.expect_code(0),
             };
             check_output(line, format, &ran.text());
-            let command = commands.iter().find(|command| begins_with(line, command));
-            if let Some(command) =
-                command.filter(|it| format == "json" && !NO_SCHEMA.contains(&it.as_str()))
-            {
-                let has_forms = LINES.iter().filter(|it| begins_with(it, command)).count() > 1;
-                for object in ran.text().lines() {
-                    printed.add(command, object);
-                    if has_forms {
-                        forms.add(line, object);
-                    }
-                }
-            }
+            take(line, format, &ran.text());
         }
     }
-    (printed, forms)
 }
 
 #[test]
 fn every_command_has_every_format_for_people() {
-    run_all(&["auto", "table", "plain", "raw"]);
+    run_all(
+        &Cluster::start(),
+        &["auto", "table", "plain", "raw"],
+        |_, _, _| {},
+    );
 }
 
 #[test]
 fn every_command_has_every_format_for_programs() {
-    let (printed, forms) = run_all(&["json", "jsonl", "fields"]);
-    printed.check();
-    forms.check();
+    let cluster = Cluster::start();
+    let mut validator = Validator::new();
+    let mut forms = Forms::default();
+    let mut take = |line: &str, format: &str, text: &str| {
+        if format == "fields" || NO_SCHEMA.iter().any(|it| begins_with(line, it)) {
+            return;
+        }
+        let objects = validator.check(line, format, text);
+        let command = validator.command(line);
+        let all = LINES.iter().chain(variants::LINES);
+        let has_forms = all
+            .filter(|it| begins_with(it, &command.replace('-', " ")))
+            .count()
+            > 1;
+        // The fields of an event depend on what happened.
+        if format == "json" && has_forms && line != "timeline --follow" {
+            objects.iter().for_each(|object| forms.add(line, object));
+        }
+    };
+    run_all(&cluster, &["json", "jsonl", "fields"], &mut take);
+    variants::run_all(&cluster, &mut take);
+    validator.check_all_forms_were_printed();
+    forms.check("forms.txt");
 }

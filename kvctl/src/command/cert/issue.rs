@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use kvd_client::durable_file;
 use raft_net::Identity;
 use raft_net::pki::{CertificateFacts, PkiError, read_certificate};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{load_authorities, shown};
 use crate::cli::{Global, IssueArgs};
 use crate::command::Answer;
 use crate::connect::certificate_files;
+use crate::document::Document as _;
+use crate::document::access::CertificateIssued;
 use crate::fault::Fault;
 use crate::output::{View, record};
 
@@ -97,15 +99,16 @@ impl View for Issued {
     }
 
     fn json(&self) -> Value {
-        json!({
-            "ok": true,
-            "name": self.facts.name,
-            "admin": self.is_admin(),
-            "serial": self.facts.serial,
-            "expires": self.expires(),
-            "certificate": self.certificate,
-            "key": self.key,
-            "ca": self.ca,
-        })
+        CertificateIssued {
+            ok: true,
+            name: self.facts.name.clone(),
+            admin: self.is_admin(),
+            serial: self.facts.serial.clone(),
+            expires: self.expires(),
+            certificate: self.certificate.display().to_string(),
+            key: self.key.display().to_string(),
+            ca: self.ca.display().to_string(),
+        }
+        .to_json()
     }
 }

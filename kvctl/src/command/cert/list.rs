@@ -7,13 +7,15 @@ use std::time::SystemTime;
 use kvd_client::client::{Client, NodeReport};
 use raft_net::CertificateDer;
 use raft_net::pki::CertificateFacts;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::shown;
 use crate::cli::Global;
 use crate::command::Answer;
 use crate::command::nodes::check_answered;
 use crate::connect::{Session, certificate_files};
+use crate::document::Document as _;
+use crate::document::access::{Certificate, Certificates};
 use crate::fault::Fault;
 use crate::output::{View, record};
 
@@ -162,18 +164,19 @@ impl View for List {
     fn json(&self) -> Value {
         let one = |found: &Found| {
             let facts = found.facts.as_ref().ok();
-            json!({
-                "where": found.place,
-                "name": facts.map(|it| &it.name),
-                "role": facts.map(Found::role),
-                "identity": facts.and_then(|it| Some(it.identity.as_ref()?.to_string())),
-                "serial": facts.map(|it| &it.serial),
-                "valid_from": facts.map(|it| shown(it.validity.not_before)),
-                "expires": facts.map(|it| shown(it.validity.not_after)),
-                "error": found.facts.as_ref().err(),
-            })
+            Certificate {
+                place: found.place.clone(),
+                name: facts.map(|it| it.name.clone()),
+                role: facts.map(Found::role),
+                identity: facts.and_then(|it| Some(it.identity.as_ref()?.to_string())),
+                serial: facts.map(|it| it.serial.clone()),
+                valid_from: facts.map(|it| shown(it.validity.not_before)),
+                expires: facts.map(|it| shown(it.validity.not_after)),
+                error: found.facts.as_ref().err().cloned(),
+            }
         };
-        json!({ "certificates": self.0.iter().map(one).collect::<Vec<_>>() })
+        let certificates = self.0.iter().map(one).collect();
+        Certificates { certificates }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

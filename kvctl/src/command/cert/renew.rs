@@ -11,7 +11,7 @@ use raft_net::pki::{
     Authority, Validity, plain_key, read_certificate, replace_certificate, replace_key,
 };
 use raft_net::{CertificateDer, Identity};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{load_authorities, replace, shown};
 use crate::cli::{Global, RenewArgs};
@@ -19,6 +19,8 @@ use crate::command::Answer;
 use crate::command::authorities::Authorities;
 use crate::command::nodes::check_answered;
 use crate::connect::{Session, certificate_files};
+use crate::document::Document as _;
+use crate::document::access::{Renewal, Renewals};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};
@@ -273,17 +275,18 @@ impl View for Report {
     fn json(&self) -> Value {
         let one = |it: &Renewed| {
             let (node, file) = match &it.what {
-                Owner::Node(name) => (Some(name), None),
-                Owner::File(file) => (None, Some(file)),
+                Owner::Node(name) => (Some(name.clone()), None),
+                Owner::File(file) => (None, Some(file.display().to_string())),
             };
-            json!({
-                "node": node,
-                "file": file,
-                "renewed": it.ends.is_ok(),
-                "expires": it.ends.as_ref().ok().map(|ends| shown(*ends)),
-                "error": it.ends.as_ref().err(),
-            })
+            Renewal {
+                node,
+                file,
+                renewed: it.ends.is_ok(),
+                expires: it.ends.as_ref().ok().map(|ends| shown(*ends)),
+                error: it.ends.clone().err(),
+            }
         };
-        json!({ "certificates": self.0.iter().map(one).collect::<Vec<_>>() })
+        let certificates = self.0.iter().map(one).collect();
+        Renewals { certificates }.to_json()
     }
 }

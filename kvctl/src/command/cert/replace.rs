@@ -8,7 +8,6 @@ use kvd_api::control::TrustChange;
 use kvd_client::client::{CertificateFiles, Client, ClusterStatus, NodeError, NodeReport};
 use raft_net::Credentials;
 use raft_net::pki::{Authority, CertificateFacts, read_certificate};
-use serde_json::json;
 
 use super::load_authorities;
 use super::renew::Signer;
@@ -17,6 +16,7 @@ use crate::command::authorities::Authorities;
 use crate::command::nodes::{check_answered, chosen, fault_of};
 use crate::command::{Answer, context, name_cluster};
 use crate::connect::{Session, certificate_files, credential_fault};
+use crate::document::access::AuthoritiesRetired;
 use crate::fault::Fault;
 use crate::output::Sentence;
 
@@ -85,7 +85,7 @@ pub(super) async fn retire(
         ));
     }
     client.close().await;
-    let nodes: Vec<&str> = members.iter().map(|(name, _)| *name).collect();
+    let nodes: Vec<String> = members.iter().map(|(name, _)| name.to_string()).collect();
     let verb = if args.dry_run { "would be" } else { "are" };
     Ok(Answer::done(Sentence {
         text: format!(
@@ -93,7 +93,12 @@ pub(super) async fn retire(
             old.join(", "),
             nodes.join(", ")
         ),
-        facts: json!({ "ok": true, "dry_run": args.dry_run, "retired": old, "nodes": nodes }),
+        facts: AuthoritiesRetired {
+            ok: true,
+            dry_run: args.dry_run,
+            retired: old,
+            nodes,
+        },
     }))
 }
 

@@ -4,12 +4,14 @@ mod check;
 
 use kvd_api::names::check_client_or_serial;
 use kvd_client::client::{Client, NodeReport};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::cli::{Global, RevokeArgs};
 use crate::command::nodes::check_answered;
 use crate::command::{Answer, context, name_cluster};
 use crate::connect::{Session, certificate_files};
+use crate::document::Document as _;
+use crate::document::access::{NodeRevocation, Revocation};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};
@@ -117,13 +119,18 @@ impl View for Revoked {
     }
 
     fn json(&self) -> Value {
-        let one = |(name, done): &(String, Result<(), String>)| json!({ "name": name, "ok": done.is_ok(), "error": done.as_ref().err() });
-        json!({
-            "revoked": self.who,
-            "dry_run": self.dry_run,
-            "seen": self.seen,
-            "nodes": self.nodes.iter().map(one).collect::<Vec<_>>(),
-        })
+        let one = |(name, done): &(String, Result<(), String>)| NodeRevocation {
+            name: name.clone(),
+            ok: done.is_ok(),
+            error: done.clone().err(),
+        };
+        Revocation {
+            revoked: self.who.clone(),
+            dry_run: self.dry_run,
+            seen: self.seen,
+            nodes: self.nodes.iter().map(one).collect(),
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use kvd_api::names::check_name;
 use kvd_client::contexts::{self, Context, ExportedContext, ExportedContextError, KnownContext};
 use raft_net::{CredentialError, Credentials};
-use serde_json::json;
 
 use super::Answer;
 use crate::cli::Global;
 use crate::connect::{check_endpoints, credential_fault};
+use crate::document::access::{ContextAdded, ContextExported};
 use crate::fault::Fault;
 use crate::output::{self, Printer, Sentence};
 
@@ -62,12 +62,12 @@ fn added(name: &str, credentials: &Credentials, is_default: bool, global: &Globa
         false => format!("kvctl context use {name} makes it the default"),
     };
     let text = format!("added context {name} ({identity}); {default}");
-    let facts = json!({
-        "ok": true,
-        "context": name,
-        "default": is_default,
-        "identity": identity.to_string(),
-    });
+    let facts = ContextAdded {
+        ok: true,
+        context: name.to_owned(),
+        default: is_default,
+        identity: identity.to_string(),
+    };
     Answer::confirmed(Sentence { text, facts }, &Printer::new(global))
 }
 
@@ -91,7 +91,11 @@ pub(super) fn export(
     let text = format!(
         "wrote {shown}, which holds a secret key: anyone who has it can use the cluster\non the other machine: kvctl context import {shown}"
     );
-    let facts = json!({ "ok": true, "context": name, "file": to });
+    let facts = ContextExported {
+        ok: true,
+        context: name.to_owned(),
+        file: shown.to_string(),
+    };
     Ok(Answer::confirmed(
         Sentence { text, facts },
         &Printer::new(global),

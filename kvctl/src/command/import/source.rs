@@ -72,7 +72,10 @@ impl Source {
 
 impl From<InputError> for Fault {
     fn from(error: InputError) -> Fault {
-        let fault = Fault::usage(&error);
+        let mut fault = Fault::usage(&error);
+        if let Some(line) = error.line {
+            fault = fault.with_line(line);
+        }
         match error.help {
             Some(help) => fault.with_help(help),
             None => fault,

@@ -6,15 +6,17 @@ use std::time::{Duration, SystemTime};
 use kvd_api::status::NodeStatus;
 use kvd_client::client::{Client, ClientOptions};
 use kvd_timeline::Entry;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::super::records::{Tail, Window, entry_fields, entry_json};
+use super::super::records::{Tail, Window, entry_fields, recorded};
 use super::super::status::Status;
 use super::rate::{Meter, Writes};
 use crate::cli::TopArgs;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::cluster::LiveReport;
 use crate::fault::Fault;
 use crate::output::{View, record};
 
@@ -152,11 +154,13 @@ impl View for Look {
     }
 
     fn json(&self) -> Value {
-        let mut value = self.status.json();
-        value["time"] = json!(self.time());
-        value["writes"] = self.writes.as_ref().map_or(Value::Null, Writes::json);
-        value["events"] = self.events.iter().map(entry_json).collect();
-        value["notes"] = json!(self.notes);
-        value
+        LiveReport {
+            status: self.status.report(),
+            time: self.time(),
+            writes: self.writes.as_ref().map(Writes::rate),
+            events: self.events.iter().map(recorded).collect(),
+            notes: self.notes.clone(),
+        }
+        .to_json()
     }
 }

@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use kvd_timeline::{Entry, Event, Stages};
-use serde_json::{Value, json};
 use tokio::time::Instant;
+
+use crate::document::cluster::WriteRate;
 
 /// Leaders record their writes once in a second, so a shorter time would not be steady.
 const SPAN: Duration = Duration::from_secs(5);
@@ -120,12 +121,12 @@ impl Writes {
         [rate, total, queue, log, quorum, apply, slowest]
     }
 
-    pub(super) fn json(&self) -> Value {
-        json!({
-            "per_second": self.per_second,
-            "mean_us": self.mean,
-            "slowest_us": self.slowest_us,
-        })
+    pub(super) fn rate(&self) -> WriteRate {
+        WriteRate {
+            per_second: self.per_second,
+            mean_us: self.mean,
+            slowest_us: self.slowest_us,
+        }
     }
 }
 

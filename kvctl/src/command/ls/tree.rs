@@ -2,10 +2,12 @@
 
 use kvd_api::command::KeyValue;
 use kvd_api::wording::counted;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::document::Document as _;
+use crate::document::keys::{KeyTree, TreeEntry};
 use crate::escape::escape;
-use crate::json::bytes_value;
+
 use crate::output::{View, record};
 
 /// A folder or a key.
@@ -87,14 +89,13 @@ impl View for Tree {
     }
 
     fn json(&self) -> Value {
-        let entry = |entry: &Entry| {
-            json!({
-                "path": bytes_value(&entry.path),
-                "depth": entry.depth,
-                "keys": entry.keys,
-            })
+        let entry = |entry: &Entry| TreeEntry {
+            path: entry.path[..].into(),
+            depth: entry.depth,
+            keys: entry.keys,
         };
-        json!({ "entries": self.0.iter().map(entry).collect::<Vec<_>>() })
+        let entries = self.0.iter().map(entry).collect();
+        KeyTree { entries }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

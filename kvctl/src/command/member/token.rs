@@ -11,13 +11,15 @@ use kvd_api::members::MemberState;
 use kvd_api::protocol::{MemberLine, MemberRequest};
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_client::client::Client;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{change, new_node};
 use crate::cli::{Global, NewNodeArgs, TokenVerb};
 use crate::command::status::table;
 use crate::command::{Answer, name_cluster};
 use crate::connect::{Session, contexts_file};
+use crate::document::Document as _;
+use crate::document::members::{OpenToken, TokenCreated, Tokens};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::memory::Memory;
@@ -144,7 +146,12 @@ fn print(
     printer.note(format_args!(
         "This token is a secret. On the new machine, before {expires}, run kvd join --token - --start and paste it"
     ));
-    let facts = json!({ "ok": true, "node": bundle.node, "token": token, "expires": expires });
+    let facts = TokenCreated {
+        ok: true,
+        node: bundle.node.clone(),
+        token: token.clone(),
+        expires,
+    };
     Ok(Answer::done(Sentence { text: token, facts }))
 }
 
@@ -180,7 +187,7 @@ pub(super) async fn list(client: &Client) -> Result<Answer, Fault> {
     let row = |member: MemberLine| {
         let end = read_expiry(member.address.id);
         let is_over = end.is_some_and(|end| end <= SystemTime::now());
-        Open {
+        OpenToken {
             node: member.address.name,
             address: member.address.address,
             state: if is_over { "expired" } else { "waiting" },
@@ -219,16 +226,7 @@ async fn revoke(
     change(client, vec![MemberRequest::Remove { name }], dry_run, done).await
 }
 
-/// A token that was not used.
-#[derive(serde::Serialize)]
-struct Open {
-    node: String,
-    address: String,
-    state: &'static str,
-    expires: Option<String>,
-}
-
-impl Open {
+impl OpenToken {
     fn fields(&self) -> [&str; 4] {
         [
             &self.node,
@@ -239,7 +237,7 @@ impl Open {
     }
 }
 
-struct List(Vec<Open>);
+struct List(Vec<OpenToken>);
 
 impl View for List {
     fn human(&self) -> Vec<u8> {
@@ -262,7 +260,8 @@ impl View for List {
     }
 
     fn json(&self) -> Value {
-        json!({ "tokens": self.0 })
+        let tokens = self.0.clone();
+        Tokens { tokens }.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -7,12 +7,13 @@ use kvd_api::control::NodeOrder;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::Quorum;
 use kvd_client::client::{Client, ClientOptions, ClusterStatus, NodeError, NodeReport};
-use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::targets;
 use crate::cli::{Global, OutageArgs};
-use crate::command::member::quorum_json;
+use crate::document::failure::ErrorKind;
+use crate::document::members::NodeAway;
+
 use crate::command::nodes::fault_of;
 use crate::command::{Answer, context, name_cluster};
 use crate::connect::Session;
@@ -140,7 +141,12 @@ impl Outage {
                 false => "could elect no leader",
             };
             let what = format!("the cluster {lack} without {}", outage.name);
-            let fault = Fault::new(ExitCode::Refused, what).with_known(after);
+            let fault = Fault::new(ExitCode::Refused, what)
+                .with_kind(ErrorKind::QuorumAtRisk {
+                    reachable: after.reachable,
+                    quorum: after.quorum,
+                })
+                .with_known(after);
             let troubles = health.problem_lines().into_iter();
             return Err(troubles
                 .chain(health.missing_links)
@@ -182,12 +188,12 @@ impl Outage {
         let verb = if args.dry_run { "would be" } else { "is" };
         Answer::done(Sentence {
             text: format!("{} {verb} {done}; without it: {}", self.name, self.after),
-            facts: json!({
-                "ok": true,
-                "node": self.name,
-                "dry_run": args.dry_run,
-                "after": quorum_json(&self.after),
-            }),
+            facts: NodeAway {
+                ok: true,
+                dry_run: args.dry_run,
+                node: self.name,
+                after: self.after,
+            },
         })
     }
 }

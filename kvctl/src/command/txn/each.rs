@@ -3,12 +3,14 @@
 use kvd_api::transaction::Transaction;
 use kvd_client::client::Client;
 use kvd_client::text::transaction::parse;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{malformed, read_text};
 use crate::cli::TxnArgs;
 use crate::command::Answer;
 use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::keys::TransactionLine;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{Printer, View, record};
@@ -23,7 +25,8 @@ pub(crate) async fn run(args: &TxnArgs, session: &Session) -> Result<Answer, Fau
         0 => Ok(Answer::printed()),
         failed => Err(
             Fault::no(format!("a condition did not hold in {failed} of the lines"))
-                .with_known("all lines have run"),
+                .with_known("all lines have run")
+                .after_result(),
         ),
     }
 }
@@ -35,7 +38,9 @@ fn parse_lines(name: &str, text: &[u8]) -> Result<Vec<(usize, Transaction)>, Fau
     let lines = lines.filter(|(_, line)| !is_comment(line));
     let parsed = lines.map(|(number, line)| match parse(line) {
         Ok(transaction) => Ok((number, transaction)),
-        Err(error) => Err(malformed(format!("{name}, line {number}: {}", error.why))),
+        Err(error) => {
+            Err(malformed(format!("{name}, line {number}: {}", error.why)).with_line(number as u64))
+        }
     });
     parsed.collect()
 }
@@ -72,6 +77,7 @@ fn stopped_at(line: usize, fault: Fault) -> Fault {
         false => format!("fix the cause, then: {}", rest(line)),
     };
     fault
+        .with_line(line as u64)
         .with_known(format!(
             "that concerns line {line}; the lines before it have run, those after it have not"
         ))
@@ -100,6 +106,11 @@ impl View for RanLine {
     }
 
     fn json(&self) -> Value {
-        json!({ "line": self.line, "succeeded": self.succeeded, "revision": self.revision })
+        TransactionLine {
+            line: self.line,
+            succeeded: self.succeeded,
+            revision: self.revision,
+        }
+        .to_json()
     }
 }

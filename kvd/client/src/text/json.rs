@@ -8,9 +8,11 @@ use kvd_api::command::KeyValue;
 use kvd_api::history::KeyChange;
 use serde_json::{Value, json};
 
+use super::documents::{Change, Item, Key, Text};
+
 /// Writes padding. Also reads base64 without padding and with stray bits in the last digit, as
 /// other programs write it.
-const BASE64: GeneralPurpose = GeneralPurpose::new(
+pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new()
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
@@ -36,10 +38,7 @@ pub fn text(value: &Value) -> String {
 /// Bytes as a JSON value.
 #[must_use]
 pub fn bytes_value(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Value::from(text),
-        Err(_) => json!({ "b64": BASE64.encode(bytes) }),
-    }
+    json!(Text::from(bytes))
 }
 
 /// The bytes of a JSON value made by [`bytes_value`].
@@ -102,24 +101,13 @@ fn is_base64(value: &Value) -> bool {
 /// A key with its value, version and revisions.
 #[must_use]
 pub fn key_value(item: &KeyValue) -> Value {
-    json!({
-        "key": bytes_value(&item.key),
-        "value": bytes_value(&item.value),
-        "version": item.version,
-        "create_revision": item.create_revision,
-        "mod_revision": item.mod_revision,
-    })
+    json!(Item::from(item))
 }
 
 /// The same without the value.
 #[must_use]
 pub fn key_only(item: &KeyValue) -> Value {
-    json!({
-        "key": bytes_value(&item.key),
-        "version": item.version,
-        "create_revision": item.create_revision,
-        "mod_revision": item.mod_revision,
-    })
+    json!(Key::from(item))
 }
 
 /// What has happened to a key: `put` or `delete`.
@@ -134,18 +122,7 @@ pub fn change_event(change: &KeyChange) -> &'static str {
 /// A change of a key, as a watcher receives it.
 #[must_use]
 pub fn change_json(change: &KeyChange, shows_previous: bool) -> Value {
-    let mut value = match &change.now {
-        Some(item) => key_value(item),
-        None => json!({ "key": bytes_value(&change.key) }),
-    };
-    value["event"] = json!(change_event(change));
-    value["revision"] = json!(change.revision);
-    value["v"] = json!(1);
-    if shows_previous {
-        let previous = change.previous.as_ref();
-        value["previous"] = previous.map_or(Value::Null, key_value);
-    }
-    value
+    json!(Change::new(change, shows_previous))
 }
 
 #[cfg(test)]

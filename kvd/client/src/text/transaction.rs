@@ -11,8 +11,8 @@ use kvd_api::transaction::{Condition, Step, Transaction};
 use serde_json::{Value, json};
 
 use self::words::Word;
+use super::documents::TransactionResult;
 use super::escape::escape_into;
-use super::json::key_value;
 
 pub use self::document::from_json;
 
@@ -326,28 +326,7 @@ fn push_line(text: &mut String, fields: &[&[u8]]) {
 /// The result of a transaction as JSON, with one object for each step.
 #[must_use]
 pub fn result_json(result: &CommandResult) -> Value {
-    let results: Vec<Value> = result.results.iter().map(step_json).collect();
-    json!({
-        "succeeded": result.succeeded,
-        "revision": result.revision,
-        "results": results,
-    })
-}
-
-fn step_json(result: &OpResult) -> Value {
-    if let OpResult::Put { version, .. } = result {
-        json!({ "put": { "version": version } })
-    } else if let OpResult::Deleted { count, .. } = result {
-        json!({ "del": { "count": count } })
-    } else if let OpResult::Incremented { value, .. } = result {
-        json!({ "incr": { "value": value, "text": value.to_string() } })
-    } else if let OpResult::Range(range) = result {
-        let items: Vec<Value> = range.items.iter().map(key_value).collect();
-        json!({ "get": { "items": items, "more": range.more } })
-    } else {
-        // No other step has a result of its own.
-        Value::Null
-    }
+    json!(TransactionResult::from(result))
 }
 
 #[cfg(test)]

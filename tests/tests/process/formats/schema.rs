@@ -1,207 +1,220 @@
-//! Checks JSON against the schemas in `docs/schema`. With `UPDATE=1`, adds new fields to them.
+//! Validates output against `docs/schema.json`, and checks that file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::process::Command;
+use std::sync::LazyLock;
 
-use serde_json::{Map, Value, json};
+use boon::{Compiler, SchemaIndex, Schemas};
+use kvd_tests::{binaries, run_command};
+use serde_json::{Value, json};
 
-const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/schema");
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/schema.json");
 
-/// Fields whose content depends on the names of nodes, or on what happened.
-pub(super) const OPEN: [&str; 4] = ["next_index", "match_index", "events", "records"];
-/// Lists of events that are never empty. Only the fields that every event has are described.
-const EVENT_LISTS: [&str; 2] = ["events.events", "timeline.events"];
-const EVENT_FIELDS: [&str; 6] = ["at", "boot", "event", "n", "node", "t"];
-/// An object whose fields have names of the user, and all the same form.
-const MAP: &str = "context list.contexts";
-/// Fields with text of users, which need not be UTF-8.
-const TEXT: [&str; 2] = ["key", "value"];
+/// The content of the file. With `UPDATE=1` it is written first.
+pub(super) static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
+    if super::is_updating() {
+        fs::write(FILE, generated()).expect("the checkout can be written");
+    }
+    let text = fs::read(FILE).expect("the checkout can be read");
+    serde_json::from_slice(&text).expect("the schema is JSON")
+});
 
-/// The schemas of all that the commands have printed.
-#[derive(Default)]
-pub(super) struct Printed(BTreeMap<String, Value>);
+fn generated() -> String {
+    let mut command = Command::new(&binaries().kvctl);
+    command.arg("schema");
+    run_command(command, b"").ok()
+}
 
-impl Printed {
-    /// Records one JSON object of a command.
-    pub(super) fn add(&mut self, command: &str, object: &str) {
-        let value: Value = serde_json::from_str(object).expect("checked before");
-        extend(
-            self.0.entry(command.to_owned()).or_default(),
-            &value,
-            command,
+/// The elements of an array, or none.
+pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+/// The fields of an object, or none.
+pub(super) fn fields(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// The name in `$defs` that a schema refers to.
+pub(super) fn referred(schema: &Value) -> Option<&str> {
+    schema["$ref"].as_str()?.strip_prefix("#/$defs/")
+}
+
+/// The names of the schemas of whole outputs, such as `get`, `get.jsonl` and `failure`.
+pub(super) fn outputs() -> impl Iterator<Item = &'static str> {
+    elements(&SCHEMA["anyOf"]).filter_map(referred)
+}
+
+/// The names of the types that an output can have.
+fn forms_of(output: &str) -> impl Iterator<Item = &'static str> + use<> {
+    elements(&SCHEMA["$defs"][output]["anyOf"]).filter_map(referred)
+}
+
+/// The compiled schemas. Unlike the published ones, they refuse fields that they do not declare.
+pub(super) struct Validator {
+    schemas: Schemas,
+    by_name: BTreeMap<&'static str, SchemaIndex>,
+    printed_forms: BTreeSet<&'static str>,
+}
+
+impl Validator {
+    pub(super) fn new() -> Validator {
+        let names = outputs().chain(outputs().flat_map(forms_of));
+        let names: BTreeSet<&str> = names.collect();
+        let mut schema = SCHEMA.clone();
+        let definitions = schema["$defs"].as_object_mut().expect("definitions");
+        definitions.values_mut().for_each(close_inner_objects);
+        for name in &names {
+            let closed = json!({
+                "$ref": format!("#/$defs/{name}"),
+                "properties": { "v": true },
+                "unevaluatedProperties": false,
+            });
+            definitions.insert(format!("closed-{name}"), closed);
+        }
+        let (mut compiler, mut schemas) = (compiler(schema), Schemas::new());
+        let by_name = names.into_iter().map(|name| {
+            let index = compiler.compile(&format!("urn:kvctl#/$defs/closed-{name}"), &mut schemas);
+            (name, index.unwrap_or_else(|why| panic!("{name}: {why:#}")))
+        });
+        Validator {
+            by_name: by_name.collect(),
+            schemas,
+            printed_forms: BTreeSet::new(),
+        }
+    }
+
+    /// The name of the schema for a command line.
+    pub(super) fn command(&self, line: &str) -> &'static str {
+        let line = if line == "leader" {
+            "leader show"
+        } else {
+            line
+        };
+        let names = outputs().filter(|name| super::begins_with(line, &name.replace('-', " ")));
+        let longest = names.max_by_key(|name| name.len());
+        longest.unwrap_or_else(|| panic!("`{line}` has no schema"))
+    }
+
+    /// Validates what a command line has printed in this format, and returns the objects.
+    pub(super) fn check(&mut self, line: &str, format: &str, text: &str) -> Vec<Value> {
+        let command = self.command(line);
+        let of_format = outputs().find(|name| *name == format!("{command}.{format}"));
+        let name = of_format.unwrap_or(command);
+        let objects = text.lines().map(|it| self.parse(name, it, line));
+        let objects: Vec<Value> = objects.collect();
+        assert!(
+            format == "jsonl" || !objects.is_empty(),
+            "`{line}` printed nothing"
         );
-    }
-
-    /// Checks that each command has printed exactly the fields of its file, at every depth.
-    pub(super) fn check(&self) {
-        let mut found = Vec::new();
-        for (command, printed) in &self.0 {
-            let file = format!("{DIR}/{}", file_name(command));
-            let mut schema = match fs::read(&file) {
-                Ok(text) => serde_json::from_slice(&text).expect("a schema is JSON"),
-                Err(_) => json!({ "$schema": "https://json-schema.org/draft/2020-12/schema" }),
-            };
-            if super::is_updating() {
-                add_new(&mut schema, printed);
-                fs::write(file, format!("{}\n", layout(&schema, "")))
-                    .expect("the checkout can be written");
-            }
-            compare(&schema, printed, command, &mut found);
-        }
-        for file in fs::read_dir(DIR).expect("the checkout can be read") {
-            let file = file.expect("the checkout can be read").file_name();
-            let is_its = |command: &String| file == *file_name(command);
-            if file != "README.md" && !self.0.keys().any(is_its) {
-                found.push(format!("no command was run for {}", file.display()));
+        for form in forms_of(name) {
+            if objects.iter().any(|it| self.validate(form, it).is_ok()) {
+                self.printed_forms.insert(form);
             }
         }
-        assert!(found.is_empty(), "docs/schema:\n{}", found.join("\n"));
+        objects
     }
-}
 
-fn file_name(command: &str) -> String {
-    format!("{}.json", command.replace(' ', "-"))
-}
-
-/// Lists how the schema of what was printed differs from the documented one.
-fn compare(documented: &Value, printed: &Value, path: &str, found: &mut Vec<String>) {
-    // A value that was always null has no type.
-    if !printed["type"].is_null() && printed["type"] != documented["type"] {
-        let (printed, documented) = (&printed["type"], &documented["type"]);
-        return found.push(format!("{path} is {printed}, not {documented}"));
-    }
-    if !documented["type"].is_null() && printed["type"].is_null() {
-        return found.push(format!("{path} was never printed with a value"));
-    }
-    for each in ["items", "additionalProperties"] {
-        if !documented[each].is_null() || !printed[each].is_null() {
-            compare(
-                &documented[each],
-                &printed[each],
-                &format!("{path}[]"),
-                found,
-            );
+    /// Validates one object that a command line has printed against the schema of this name.
+    pub(super) fn parse(&self, name: &str, text: &str, line: &str) -> Value {
+        let object = serde_json::from_str(text);
+        let object = object.unwrap_or_else(|why| panic!("`{line}`: {why}: {text}"));
+        if let Err(why) = self.validate(name, &object) {
+            panic!("`{line}` printed {text}\n{why}");
         }
+        object
     }
-    let (old, new) = (&documented["properties"], &printed["properties"]);
-    let names = [old, new].into_iter().filter_map(Value::as_object);
-    for name in names.flat_map(Map::keys).collect::<BTreeSet<_>>() {
-        let path = format!("{path}.{name}");
-        match (old.get(name), new.get(name)) {
-            (Some(old), Some(new)) => compare(old, new, &path, found),
-            (Some(_), None) => found.push(format!("{path} is missing in the output")),
-            (None, _) => found.push(format!("{path} is missing in the schema")),
-        }
+
+    fn validate(&self, name: &str, object: &Value) -> Result<(), String> {
+        let result = self.schemas.validate(object, self.by_name[name]);
+        result.map_err(|why| format!("{why:#}"))
+    }
+
+    /// Checks that the schema has no form of output that was not tested.
+    pub(super) fn check_all_forms_were_printed(&self) {
+        let forms = outputs().filter(|it| *it != "failure").flat_map(forms_of);
+        let missing: BTreeSet<&str> = forms
+            .filter(|it| !self.printed_forms.contains(it))
+            .collect();
+        assert!(missing.is_empty(), "no command has printed {missing:?}");
     }
 }
 
-/// Adds to a schema what it lacks. Nothing is removed or changed, because programs rely on it.
-fn add_new(schema: &mut Value, printed: &Value) {
-    match printed.as_object() {
-        Some(fields) if schema.is_object() => {
-            for (name, field) in fields {
-                add_new(&mut schema[name], field);
-            }
-        }
-        _ if schema.is_null() => *schema = printed.clone(),
-        _ => {}
-    }
+fn compiler(schema: Value) -> Compiler {
+    let mut compiler = Compiler::new();
+    compiler
+        .add_resource("urn:kvctl", schema)
+        .expect("a valid address");
+    compiler
 }
 
-/// Adds the fields of a value to a schema, and checks the types of those that it has.
-fn extend(schema: &mut Value, value: &Value, path: &str) {
-    if schema.is_null() {
-        *schema = json!({});
-    }
-    let name = path.rsplit('.').next().unwrap_or(path);
-    let types = match value {
-        Value::Null => return,
-        Value::Bool(_) => json!(["boolean", "null"]),
-        Value::Number(_) => json!(["number", "null"]),
-        Value::String(_) if TEXT.contains(&name) => json!(["string", "object", "null"]),
-        Value::String(_) => json!(["string", "null"]),
-        Value::Array(_) => json!(["array", "null"]),
-        Value::Object(_) => json!(["object", "null"]),
+/// Forbids undeclared fields in all objects within a value of this schema.
+fn close_inner_objects(schema: &mut Value) {
+    let close = |inner: &mut Value| {
+        close_inner_objects(inner);
+        inner["unevaluatedProperties"] = false.into();
     };
-    assert_eq!(
-        schema.get("type").unwrap_or(&types),
-        &types,
-        "the type of {path}"
-    );
-    schema["type"] = types;
-    if EVENT_LISTS.contains(&path) {
-        for event in value.as_array().into_iter().flatten() {
-            let mut common = event.as_object().expect("an event").clone();
-            common.retain(|name, _| EVENT_FIELDS.contains(&name.as_str()));
-            extend(&mut schema["items"], &common.into(), &format!("{path}[]"));
+    for (keyword, inner) in schema.as_object_mut().into_iter().flatten() {
+        match (keyword.as_str(), inner) {
+            ("properties", Value::Object(fields)) => fields.values_mut().for_each(close),
+            ("items" | "additionalProperties", inner) => close(inner),
+            ("anyOf" | "oneOf" | "allOf", Value::Array(all)) => {
+                all.iter_mut().for_each(close_inner_objects)
+            }
+            _ => {}
         }
-        return;
     }
-    if path == MAP {
-        for field in value.as_object().into_iter().flat_map(Map::values) {
-            extend(
-                &mut schema["additionalProperties"],
-                field,
-                &format!("{path}[]"),
-            );
-        }
-        return;
-    }
-    if OPEN.contains(&name) && name != path {
-        return;
-    }
-    for item in value.as_array().into_iter().flatten() {
-        extend(&mut schema["items"], item, path);
-    }
-    for (name, field) in value.as_object().into_iter().flatten() {
-        extend(
-            &mut schema["properties"][name],
-            field,
-            &format!("{path}.{name}"),
-        );
-    }
-}
-
-/// JSON with one line for each simple field.
-fn layout(value: &Value, indent: &str) -> String {
-    let Some(fields) = value
-        .as_object()
-        .filter(|it| it.values().any(Value::is_object))
-    else {
-        return value.to_string();
-    };
-    let inner = format!("{indent}  ");
-    let lines = fields
-        .iter()
-        .map(|(name, it)| format!("{inner}{name:?}: {}", layout(it, &inner)));
-    format!("{{\n{}\n{indent}}}", lines.collect::<Vec<_>>().join(",\n"))
 }
 
 #[test]
-fn every_difference_is_found_at_every_depth() {
-    let schema_of = |value: Value| {
-        let mut schema = Value::Null;
-        extend(&mut schema, &value, "c");
-        schema
-    };
-    let documented = schema_of(json!({ "a": 1, "b": [{ "x": true }] }));
-    let differences = |value: Value| {
-        let mut found = Vec::new();
-        compare(&documented, &schema_of(value), "c", &mut found);
-        found.join("; ")
-    };
-    assert_eq!(differences(json!({ "a": 2, "b": [{ "x": false }] })), "");
-    assert_eq!(
-        differences(json!({ "b": [{ "x": true }] })),
-        "c.a is missing in the output"
+fn the_file_is_what_kvctl_schema_prints() {
+    let generated: Value = serde_json::from_str(&generated()).expect("the schema is JSON");
+    assert!(
+        *SCHEMA == generated,
+        "docs/schema.json is outdated; UPDATE=1 writes it"
     );
-    assert_eq!(
-        differences(json!({ "a": 1, "b": [{ "y": true }] })),
-        "c.b[].x is missing in the output; c.b[].y is missing in the schema"
-    );
-    assert_eq!(
-        differences(json!({ "a": 1, "b": [] })),
-        "c.b[] was never printed with a value"
-    );
-    assert!(differences(json!({ "a": "1", "b": [{ "x": true }] })).starts_with("c.a is [\"string"));
+}
+
+#[test]
+fn no_schema_accepts_an_empty_object_or_null() {
+    let (mut compiler, mut schemas) = (compiler(SCHEMA.clone()), Schemas::new());
+    let places = fields(&SCHEMA["$defs"]).map(|(name, _)| format!("/$defs/{name}"));
+    for place in places.chain([String::new()]) {
+        let index = compiler.compile(&format!("urn:kvctl#{place}"), &mut schemas);
+        let index = index.unwrap_or_else(|why| panic!("{place}: {why:#}"));
+        for empty in [json!({}), json!(null), json!({ "v": 1 })] {
+            let result = schemas.validate(&empty, index);
+            assert!(result.is_err(), "#{place} accepts {empty}");
+        }
+    }
+}
+
+#[test]
+fn undeclared_missing_and_mistyped_fields_are_found_at_every_depth() {
+    let validator = Validator::new();
+    let item =
+        json!({ "key": { "b64": "/w==" }, "version": 1, "create_revision": 1, "mod_revision": 1 });
+    let good = json!({ "v": 1, "items": [item], "revision": 1, "local": false });
+    assert_eq!(validator.validate("ls", &good), Ok(()));
+    for (place, name) in [
+        ("", "revision"),
+        ("/items/0", "version"),
+        ("/items/0/key", "b64"),
+    ] {
+        for (name, value) in [
+            ("new", Some(json!(1))),
+            (name, Some(json!([]))),
+            (name, None),
+        ] {
+            let mut bad = good.clone();
+            let object = bad.pointer_mut(place).and_then(Value::as_object_mut);
+            let object = object.expect("an object");
+            match value {
+                Some(value) => object.insert(name.to_owned(), value),
+                None => object.remove(name),
+            };
+            assert!(validator.validate("ls", &bad).is_err(), "{bad}");
+        }
+    }
 }

@@ -1,0 +1,185 @@
+//! What the commands for certificates and contexts print.
+
+use std::collections::BTreeMap;
+
+use kvd_client::contexts::Context;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+/// A new certificate.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct CertificateIssued {
+    /// Always true.
+    pub(crate) ok: bool,
+    /// The name of its owner.
+    pub(crate) name: String,
+    /// The owner is an administrator.
+    pub(crate) admin: bool,
+    /// Its serial number.
+    pub(crate) serial: String,
+    /// When it expires, as RFC 3339 in UTC.
+    pub(crate) expires: String,
+    /// The path of the certificate.
+    pub(crate) certificate: String,
+    /// The path of its private key.
+    pub(crate) key: String,
+    /// The path of the certificates of the authority.
+    pub(crate) ca: String,
+}
+
+/// Certificates.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Certificates {
+    /// Those of the files first, then those of the nodes.
+    pub(crate) certificates: Vec<Certificate>,
+}
+
+/// A certificate. If there is an `error`, all other fields but `where` are null.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Certificate {
+    /// The file, or the node that uses it.
+    #[serde(rename = "where")]
+    pub(crate) place: String,
+    /// The name of its owner.
+    pub(crate) name: Option<String>,
+    /// `authority`, `node`, `admin`, `client` or `other`.
+    pub(crate) role: Option<&'static str>,
+    /// The identity in it; null if it has none.
+    pub(crate) identity: Option<String>,
+    /// Its serial number.
+    pub(crate) serial: Option<String>,
+    /// When it begins to be valid, as RFC 3339 in UTC.
+    pub(crate) valid_from: Option<String>,
+    /// When it expires, as RFC 3339 in UTC.
+    pub(crate) expires: Option<String>,
+    /// Why it could not be read.
+    pub(crate) error: Option<String>,
+}
+
+/// Certificates were renewed. It is printed with exit code 1 too.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Renewals {
+    /// The result for each certificate.
+    pub(crate) certificates: Vec<Renewal>,
+}
+
+/// The result for one certificate.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Renewal {
+    /// The node that uses it; null for a file.
+    pub(crate) node: Option<String>,
+    /// The path of its file; null for a node.
+    pub(crate) file: Option<String>,
+    /// It was renewed.
+    pub(crate) renewed: bool,
+    /// When the new one expires, as RFC 3339 in UTC.
+    pub(crate) expires: Option<String>,
+    /// Why it was not renewed.
+    pub(crate) error: Option<String>,
+}
+
+/// The nodes refuse the certificates of replaced authorities.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct AuthoritiesRetired {
+    /// Always true.
+    pub(crate) ok: bool,
+    /// Nothing was changed, because of `--dry-run`.
+    pub(crate) dry_run: bool,
+    /// The names of these authorities.
+    pub(crate) retired: Vec<String>,
+    /// The names of the nodes.
+    pub(crate) nodes: Vec<String>,
+}
+
+/// A client was revoked. It is printed with exit code 1 too.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Revocation {
+    /// The name or serial number that was given.
+    pub(crate) revoked: String,
+    /// Nothing was changed, because of `--dry-run`.
+    pub(crate) dry_run: bool,
+    /// Such a client has connected since the nodes started; null if no node can tell.
+    pub(crate) seen: Option<bool>,
+    /// The result on each node.
+    pub(crate) nodes: Vec<NodeRevocation>,
+}
+
+/// The result of a revocation on one node.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NodeRevocation {
+    /// The name of the node.
+    pub(crate) name: String,
+    /// The node refuses the client.
+    pub(crate) ok: bool,
+    /// Why the node was not told.
+    pub(crate) error: Option<String>,
+}
+
+/// The contexts of this user.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContextList {
+    /// The name of the default context, if there is one.
+    pub(crate) default: Option<String>,
+    /// The contexts by name.
+    pub(crate) contexts: BTreeMap<String, ContextFacts>,
+}
+
+/// One context.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContextShown {
+    /// Its name.
+    pub(crate) name: String,
+    /// Its content.
+    pub(crate) context: ContextFacts,
+}
+
+/// How to reach one cluster.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContextFacts {
+    #[serde(flatten)]
+    pub(crate) context: Context,
+    /// The addresses of the members, as `kvctl` learned them from the cluster.
+    pub(crate) members: Vec<String>,
+}
+
+/// A context was made the default, or removed.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContextChanged {
+    /// Always true.
+    pub(crate) ok: bool,
+    /// Its name.
+    pub(crate) context: String,
+}
+
+/// What `--dry-run` found.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct WouldRemoveContext {
+    /// Nothing was changed, because of `--dry-run`.
+    pub(crate) dry_run: bool,
+    /// The name of the context that would be removed.
+    pub(crate) context: String,
+}
+
+/// A new context.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContextAdded {
+    /// Always true.
+    pub(crate) ok: bool,
+    /// Its name.
+    pub(crate) context: String,
+    /// It is the default context.
+    pub(crate) default: bool,
+    /// The identity in its certificate.
+    pub(crate) identity: String,
+}
+
+/// A context was written to a file.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContextExported {
+    /// Always true.
+    pub(crate) ok: bool,
+    /// Its name.
+    pub(crate) context: String,
+    /// The path of the file, which holds a secret key.
+    pub(crate) file: String,
+}

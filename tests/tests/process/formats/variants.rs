@@ -1,0 +1,66 @@
+//! Runs the variants of commands that print other fields than their usual form.
+
+use std::fs;
+
+use kvd_tests::{Background, Cluster};
+
+/// Like the lines for all formats. `gone` is written before each, and deleted by some.
+pub(super) const LINES: &[&str] = &[
+    "set gone new --prev",
+    "set fresh-N new --prev",
+    "set gone new --ttl 1h",
+    "get absent --default none",
+    "get gone --prefix",
+    "get gone --prefix --keys",
+    "get binary",
+    "del gone",
+    "del gone --prefix",
+    "history deleted",
+    "watch deleted --rev FIRST --count 3",
+    "watch deleted --rev FIRST --count 3 --prev",
+    "txn all-steps",
+    "member list --tokens",
+    "debug -",
+    "context remove spare-N",
+];
+
+/// Commands that run until they are stopped.
+const ENDLESS: [&str; 3] = ["elect chief me", "timeline --follow", "status --watch"];
+
+/// Runs each line as JSON and as lines of JSON. `take` gets the line, the format and the output.
+pub(super) fn run_all(cluster: &Cluster, take: &mut impl FnMut(&str, &str, &str)) {
+    let first = prepare(cluster);
+    for (number, format) in ["json", "jsonl"].into_iter().enumerate() {
+        cluster
+            .kvctl_line(&format!("context import shared --name spare-{number}"))
+            .ok();
+        for line in LINES {
+            cluster.kvctl_line("set gone old").ok();
+            let ran = super::run(cluster, &line.replace("FIRST", &first), format, number);
+            take(line, format, &ran.ok());
+        }
+    }
+    for line in ENDLESS {
+        let mut command = cluster.kvctl_command(&["-o", "json"]);
+        command.args(line.split(' '));
+        take(line, "json", &Background::start(command).line());
+    }
+    take("member update --local", "json", &update_local(cluster));
+}
+
+/// Writes what the lines need. Returns the first revision of the key `deleted`.
+fn prepare(cluster: &Cluster) -> String {
+    let steps = "put a 1\nincr b 2\nget a\ndel gone\n";
+    fs::write(cluster.home().join("all-steps"), steps).expect("a file");
+    cluster.kvctl_with(&["set", "binary"], b"\xff").ok();
+    let first = cluster.kvctl_line("-o json set deleted 1").json();
+    cluster.kvctl_line("set deleted 2").ok();
+    cluster.kvctl_line("del deleted").ok();
+    first["revision"].to_string()
+}
+
+fn update_local(cluster: &Cluster) -> String {
+    let place = format!("n2={}", cluster.nodes[1].address);
+    let words = ["-o", "json", "member", "update", "--local", &place];
+    cluster.kvctl_at(0, &words).ok()
+}
