@@ -49,9 +49,13 @@ fn for_second_join(failure: &Failure, task: &Task) -> Option<String> {
 
 fn for_cause(failure: &Failure, cause: ErrorKind, task: &Task) -> Option<&'static str> {
     let is_http = failure.what.contains("http listener");
+    let is_input = failure.file.as_deref().is_some_and(|file| task.reads(file));
     Some(match (cause, task) {
-        (ErrorKind::PermissionDenied, Task::Join { dir: None, .. }) => {
+        (ErrorKind::PermissionDenied, Task::Join { dir: None, .. }) if !is_input => {
             "run it with sudo, or keep the node in a directory of your own with --dir DIR"
+        }
+        (ErrorKind::PermissionDenied, Task::Join { .. } | Task::Restore { .. }) if !is_input => {
+            "choose a --dir that you may write to"
         }
         (ErrorKind::PermissionDenied, _) if failure.file.is_some() => {
             "run it as the owner of the file; the files of the service need sudo -u kvd"
