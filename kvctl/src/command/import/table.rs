@@ -144,8 +144,8 @@ impl Table {
             ))),
             _ => {
                 let why = format!(
-                    "has {} fields, not a key and a value: {}",
-                    row.width(),
+                    "has {}, not a key and a value: {}",
+                    counted(row.width(), "field"),
                     row.shown()
                 );
                 Err(InputError::new(why).with_help(names_help))

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use kvd_api::command::{CmpOp, CommandResult, Compare, KeyRange, Op, OpResult, RangeQuery, Test};
 use kvd_api::transaction::{Condition, Step, Transaction};
+use kvd_api::wording::counted;
 use serde_json::{Value, json};
 
 use self::words::Word;
@@ -177,7 +178,8 @@ fn step(verb: &Word, words: &[Word]) -> Result<Step, String> {
         },
         _ => {
             let verb = words::join(&verb.bytes);
-            return Err(format!("{verb} with {} words is not a step", words.len()));
+            let words = counted(words.len(), "word");
+            return Err(format!("{verb} with {words} is not a step"));
         }
     };
     Ok(Step::Op(op))
