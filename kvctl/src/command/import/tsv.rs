@@ -63,10 +63,12 @@ impl Tsv {
     }
 
     /// Removes the carriage return of a Windows line end. If only some lines have one, it may as
-    /// well end their values: `export -o raw` and older releases write it without an escape.
+    /// well end their values: `export -o raw` and older releases write it without an escape. They
+    /// write no header.
     fn end_line(&mut self, line: &mut Line, report: &mut FileReport) -> Result<(), InputError> {
         let has_return = line.text.ends_with(b"\r");
-        let treatment = self.options.carriage_returns();
+        let by_header = self.has_header.then_some(Treatment::Drop);
+        let treatment = self.options.carriage_returns().or(by_header);
         let differs = *self.has_returns.get_or_insert(has_return) != has_return;
         if treatment.is_none() && differs && (has_return || line.end.is_some()) {
             return Err(InputError::new(

@@ -248,6 +248,13 @@ fn mixed_line_ends_in_tsv_need_an_option() {
         &[("a", "b\t1\r")],
         "carriage returns",
     );
+    assert_read(
+        "a.tsv",
+        "key\tvalue\r\ncolor\tred\nsize\t10\r\n",
+        &[],
+        &TWO,
+        "carriage return",
+    );
     assert_read("a.tsv", "color\tred\rsize\t10\r", &[], &TWO, "as line ends");
     assert_read(
         "a.tsv",
