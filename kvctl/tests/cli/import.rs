@@ -102,7 +102,7 @@ fn an_encoding_without_a_mark_is_not_guessed() {
             name,
             content,
             &options,
-            &[("color", "grün €")],
+            &[("color", "gr\u{fc}n \u{20ac}")],
             "Windows-1252",
         );
     }

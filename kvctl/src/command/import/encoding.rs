@@ -66,7 +66,12 @@ pub(super) fn decode(
 const DECODED_BYTES: usize = 8 << 10;
 
 /// The characters of the bytes 0x80 to 0x9f in Windows-1252. Every other byte is its code point.
-const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+const WINDOWS_1252: [char; 32] = [
+    '\u{20ac}', '\u{81}', '\u{201a}', '\u{192}', '\u{201e}', '\u{2026}', '\u{2020}', '\u{2021}',
+    '\u{2c6}', '\u{2030}', '\u{160}', '\u{2039}', '\u{152}', '\u{8d}', '\u{17d}', '\u{8f}',
+    '\u{90}', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}', '\u{2022}', '\u{2013}', '\u{2014}',
+    '\u{2dc}', '\u{2122}', '\u{161}', '\u{203a}', '\u{153}', '\u{9d}', '\u{17e}', '\u{178}',
+];
 
 struct Decoder<R> {
     input: BufReader<R>,
@@ -82,9 +87,9 @@ impl<R: Read> Decoder<R> {
             return self.next_utf16();
         }
         let byte = self.input.by_ref().bytes().next().transpose()?;
-        Ok(byte.and_then(|byte| match byte {
-            0x80..0xa0 => WINDOWS_1252.chars().nth(usize::from(byte - 0x80)),
-            _ => Some(char::from(byte)),
+        Ok(byte.map(|byte| match byte {
+            0x80..0xa0 => WINDOWS_1252[usize::from(byte - 0x80)],
+            _ => char::from(byte),
         }))
     }
 
