@@ -61,6 +61,10 @@ fn check_line(line: &str, command: &str, mut expected: Vec<&str>) {
     if command == "events" {
         expected.push("list=true");
     }
+    if command == "export" {
+        // The command applies this default itself, because `-o` can choose the format too.
+        expected.retain(|argument| *argument != "format=tsv");
+    }
     let given = arguments(matches, ValueSource::CommandLine);
     for argument in &given {
         assert!(
