@@ -412,8 +412,7 @@ impl Cluster {
     #[must_use]
     pub fn status(&self) -> Option<ClusterStatus> {
         let ran = self.kvctl(&["status", "-o", "json", "--timeout", "2s"]);
-        let json = serde_json::from_slice(&ran.stdout).ok()?;
-        Some(ClusterStatus::parse(json))
+        (ran.code == 0).then(|| ClusterStatus::parse(ran.json()))
     }
 
     /// The status that one node reports at its HTTP endpoint.
