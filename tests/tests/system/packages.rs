@@ -7,7 +7,10 @@ use std::process::Command;
 use kvd_tests::{Cluster, build_tool, long, run_build, run_command, scratch_root};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// An archive above its limit probably has files that do not belong in it.
 const ARCHIVE_BYTES_MAX: u64 = 500 << 10;
+/// The sources of the daemon alone take 500 KiB.
+const DAEMON_ARCHIVE_BYTES_MAX: u64 = 600 << 10;
 const UNPUBLISHED: [&str; 3] = ["kvd-sim", "kvd-tests", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.
@@ -65,7 +68,11 @@ fn unpack(name: &str, builds: &Path, dir: &Path) {
     let archive = builds.join(format!("package/{name}-{VERSION}.crate"));
     let bytes = archive.metadata().expect("it was packaged").len();
     println!("{name}: {} KiB", bytes >> 10);
-    assert!(bytes <= ARCHIVE_BYTES_MAX, "{name} has {bytes} bytes");
+    let limit = match name {
+        "kvd" => DAEMON_ARCHIVE_BYTES_MAX,
+        _ => ARCHIVE_BYTES_MAX,
+    };
+    assert!(bytes <= limit, "{name} has {bytes} bytes");
     run_build(
         Command::new("tar")
             .arg("-xmf")
