@@ -108,8 +108,10 @@ fn build_first_program(name: &str, dir: &Path, builds: &Path) {
             .expect("a block of code")
             .1
     };
-    let dependencies =
-        block("toml").replace("git = \"ADDRESS\"", &format!("version = '={VERSION}'"));
+    let dependencies = block("toml").replace(
+        "git = \"file:///src/kvd\"",
+        &format!("version = '={VERSION}'"),
+    );
     let patches = LIBRARIES
         .map(|(it, _)| format!("{it}.path = '../{it}-{VERSION}'\n"))
         .concat();

@@ -48,29 +48,24 @@ fn install(blocks: &[String]) -> PathBuf {
 }
 
 /// Runs a script as a user who has these programs and a home directory.
-fn run_script(script: &str, programs: &Path, home: &Path) -> String {
+fn run_script(shell: &str, script: &str, programs: &Path, home: &Path) -> String {
     let path = std::env::var("PATH").expect("a path");
     // Nodes that a failed script leaves behind end with its namespace of processes.
-    let mut shell = Command::new("unshare");
-    shell.args([
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--mount-proc",
-        "bash",
-        "-exc",
-        script,
-    ]);
-    shell.env_clear().env("HOME", home).env("TMPDIR", home);
-    shell.env("PATH", format!("{}:{path}", programs.display()));
-    shell.env("KVCTL_TIMEOUT", "60s");
-    run_command(shell, b"").ok()
+    let mut command = Command::new("unshare");
+    command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
+    command.args([shell, "-exc", script]).current_dir(home);
+    command
+        .env_clear()
+        .env("HOME", home)
+        .env("KVCTL_TIMEOUT", "60s");
+    command.env("PATH", format!("{}:{path}", programs.display()));
+    run_command(command, b"").ok()
 }
 
 /// The short form takes the programs under test instead of building them again. The README has
 /// fixed ports, so the test has a network of its own.
 #[test]
-fn commands_work_in_their_order_twice() {
+fn commands_work_in_their_order_in_one_shell_after_the_other() {
     let (installs, usage) = blocks();
     let [from_checkout, by_address] = &installs[..] else {
         panic!("the README has two ways to install: {installs:?}");
@@ -81,11 +76,11 @@ fn commands_work_in_their_order_twice() {
         false => binaries().kvd.with_file_name(""),
     };
     with_namespaces(
-        || need_programs(&["bash", "curl"]),
+        || need_programs(&["bash", "zsh", "curl"]),
         || {
             let home = tempfile::tempdir_in(scratch_root()).expect("a directory for a test");
-            for _ in 0..2 {
-                let printed = run_script(&usage.concat(), &programs, home.path());
+            for shell in ["bash", "zsh", "sh"] {
+                let printed = run_script(shell, &usage.concat(), &programs, home.path());
                 assert!(printed.contains("color\nhosts/host7\nred"), "{printed}");
             }
         },
