@@ -249,7 +249,7 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
             fault.with_help("ask for less at once; a watch of large values cannot have --prev")
         }
         Refusal::TooLarge { what, .. } if what == "time to live" => {
-            fault.with_help("both numbers are milliseconds; give a shorter --ttl")
+            fault.with_help("give a shorter --ttl")
         }
         Refusal::TooLarge { .. } => {
             fault.with_help("the limits are [limits] in the nodes' configuration (kvd config show)")
@@ -363,7 +363,7 @@ if a majority is lost for good: kvd recover plan DIR, on a machine that is left
         };
         let text = Fault::from(ClientError::Refused(refusal)).render(false);
         assert!(
-            text.contains("refused: value of 9 is beyond the limit of 8 (limits.value_bytes)\n  nothing was written\n"),
+            text.contains("refused: value of 9 bytes is beyond the limit of 8 bytes (limits.value_bytes)\n  nothing was written\n"),
             "{text}"
         );
     }

@@ -354,11 +354,12 @@ impl Endpoint {
         alpn: &[u8],
     ) -> io::Result<SecureStream<S>> {
         let config = tls::rustls_server(&self.credentials()).map_err(io::Error::other)?;
-        self.secure_with(stream, config, alpn).await
+        self.secure_with(stream, config, &[alpn]).await
     }
 
     /// As [`Endpoint::secure`], but a client may show no certificate at all. Its
-    /// [`chain`](SecureStream::chain) is then empty, and it can be anybody.
+    /// [`chain`](SecureStream::chain) is then empty, and it can be anybody. `alpn` lists the
+    /// protocols that may follow, the preferred one first.
     ///
     /// # Errors
     ///
@@ -366,7 +367,7 @@ impl Endpoint {
     pub async fn secure_or_anonymous<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
-        alpn: &[u8],
+        alpn: &[&[u8]],
     ) -> io::Result<SecureStream<S>> {
         let config = tls::rustls_server_for_anonymous(&self.credentials());
         let config = config.map_err(io::Error::other)?;
@@ -377,7 +378,7 @@ impl Endpoint {
         &self,
         stream: S,
         config: rustls::ServerConfig,
-        alpn: &[u8],
+        alpn: &[&[u8]],
     ) -> io::Result<SecureStream<S>> {
         let secured = SecureStream::accept(stream, config, alpn).await?;
         if let Some(certificate) = secured.chain().first() {

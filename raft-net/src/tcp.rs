@@ -22,13 +22,13 @@ pub struct SecureStream<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
-    /// Takes the handshake of a client that speaks the protocol `alpn` or names none.
+    /// Takes the handshake of a client that speaks one of the protocols `alpn` or names none.
     pub(crate) async fn accept(
         stream: S,
         mut config: rustls::ServerConfig,
-        alpn: &[u8],
+        alpn: &[&[u8]],
     ) -> io::Result<SecureStream<S>> {
-        config.alpn_protocols = vec![alpn.to_vec()];
+        config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let stream = match acceptor.accept(stream).into_fallible().await {
             Ok(stream) => stream,

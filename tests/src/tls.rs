@@ -58,9 +58,22 @@ impl Https {
     /// # Errors
     /// There is no connection. A refused certificate only shows in the first answer.
     pub fn connect(to: SocketAddr, ca: &str, presented: Presented<'_>) -> io::Result<Https> {
+        Https::connect_with(to, ca, presented, b"http/1.1")
+    }
+
+    /// As [`connect`](Https::connect), and offers only this protocol.
+    ///
+    /// # Errors
+    /// There is no connection.
+    pub fn connect_with(
+        to: SocketAddr,
+        ca: &str,
+        presented: Presented<'_>,
+        alpn: &[u8],
+    ) -> io::Result<Https> {
         let stream = TcpStream::connect_timeout(&to, TIMEOUT)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        let config = Arc::new(tls_client(ca, b"http/1.1", presented));
+        let config = Arc::new(tls_client(ca, alpn, presented));
         let name = ServerName::try_from(raft_net::ANY_NODE_NAME).expect("a DNS name");
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
         Ok(Https(StreamOwned::new(tls, stream)))
@@ -94,13 +107,13 @@ impl Https {
         Ok(text.lines().next().unwrap_or_default().to_owned())
     }
 
-    /// Finishes the handshake, and sends this text.
+    /// Sends this text. The first one arrives together with the end of the handshake.
     ///
     /// # Errors
     /// The node has closed the connection.
     pub fn send(&mut self, text: &str) -> io::Result<()> {
         use std::io::Write as _;
-        self.0.write_all(text.as_bytes())?;
+        self.0.conn.writer().write_all(text.as_bytes())?;
         self.0.flush()
     }
 

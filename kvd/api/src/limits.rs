@@ -8,6 +8,7 @@ use super::command::{
 };
 use super::lease::{LEASE_TTL_MS_MAX, LeaseChange};
 use super::transaction::{Condition, Step, Transaction};
+use super::wording::{counted, spelled_time};
 
 /// Longest name of a state machine, in bytes.
 pub const MACHINE_NAME_BYTES_MAX: usize = 64;
@@ -55,7 +56,7 @@ pub enum LimitError {
     #[error("a key needs at least one byte")]
     EmptyKey,
     /// A part of the command is too large.
-    #[error("{what} of {size} is beyond the limit of {limit}")]
+    #[error("{}", beyond_the_limit(what, *.size, *.limit))]
     TooLarge {
         /// `key`, `value`, `transaction`, `command`, `name of a state machine` or `time to live`.
         what: &'static str,
@@ -65,6 +66,16 @@ pub enum LimitError {
         /// The limit.
         limit: u64,
     },
+}
+
+/// The sentence for something that is too large, with the units.
+pub(crate) fn beyond_the_limit(what: &str, size: u64, limit: u64) -> String {
+    let [size, limit] = [size, limit].map(|amount| match what {
+        "transaction" => counted(amount, "step"),
+        "time to live" => spelled_time(amount),
+        _ => counted(amount, "byte"),
+    });
+    format!("{what} of {size} is beyond the limit of {limit}")
 }
 
 /// Checks a command. Higher limits than the ceilings have no effect, because the command would be

@@ -19,7 +19,7 @@ use crate::envelope::SessionRef;
 use crate::health::{Survey, Vitals};
 use crate::history::{Changes, HistoryLimits, WatchQuery};
 use crate::lease::LeaseInfo;
-use crate::limits::LimitError;
+use crate::limits::{LimitError, SessionLimits, beyond_the_limit};
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
 use crate::wording::counted;
@@ -719,9 +719,12 @@ pub enum Refusal {
         detail: String,
     },
     /// Too few voters are reachable.
-    #[error("no quorum: {reachable} of {quorum} needed: {detail}")]
+    #[error(
+        "no quorum: {}{detail}",
+        if *.reachable == 0 { String::new() } else { format!("{} of {} needed: ", .reachable, .quorum) }
+    )]
     NoQuorum {
-        /// Reachable voters, including this node.
+        /// Reachable voters, including this node; 0 if they were not counted.
         reachable: u32,
         /// Voters that must agree.
         quorum: u32,
@@ -729,7 +732,7 @@ pub enum Refusal {
         detail: String,
     },
     /// A bounded queue is full.
-    #[error("overloaded: {what}, limit {limit}{}", setting_of(what))]
+    #[error("overloaded: {what}, limit {limit}{}{}", unit_of(what, *.limit), setting_of(what))]
     Overloaded {
         /// The queue.
         what: String,
@@ -737,7 +740,7 @@ pub enum Refusal {
         limit: u64,
     },
     /// Something is larger than its limit.
-    #[error("{what} of {bytes} is beyond the limit of {limit}{}", setting_of(what))]
+    #[error("{}{}", beyond_the_limit(what, *.bytes, *.limit), setting_of(what))]
     TooLarge {
         /// One of `key`, `value`, `request`, `transaction`, `command`, `reply` and `answer`.
         what: String,
@@ -858,6 +861,18 @@ pub enum Refusal {
 }
 
 const SESSIONS_IN_USE: &str = "sessions in use";
+
+/// The unit of the limit of a queue, unless that counts what the queue holds. Sessions have limits of
+/// both kinds under one name, which released clients compare.
+fn unit_of(what: &str, limit: u64) -> &'static str {
+    let sessions = SessionLimits::default();
+    match what {
+        "requests waiting" => " bytes",
+        SESSIONS_IN_USE if limit == sessions.total_result_bytes as u64 => " bytes of results",
+        "results kept for the session" if limit == sessions.result_bytes as u64 => " bytes",
+        _ => "",
+    }
+}
 
 /// The setting of a node that limits something, as the end of a sentence.
 fn setting_of(what: &str) -> &'static str {

@@ -23,6 +23,26 @@ pub fn agreeing<'a>(count: impl Display, of_one: &'a str, of_several: &'a str) -
     }
 }
 
+/// Milliseconds in words, without rounding: "2 days 1 hour".
+pub(crate) fn spelled_time(mut ms: u64) -> String {
+    let mut parts = Vec::new();
+    for (unit, unit_ms) in [
+        ("day", 86_400_000),
+        ("hour", 3_600_000),
+        ("minute", 60_000),
+        ("second", 1_000),
+    ] {
+        if ms >= unit_ms {
+            parts.push(counted(ms / unit_ms, unit));
+            ms %= unit_ms;
+        }
+    }
+    if ms > 0 || parts.is_empty() {
+        parts.push(counted(ms, "millisecond"));
+    }
+    parts.join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -113,6 +113,10 @@ impl Replica {
         if self.store.has_history() {
             return None;
         }
+        // Members that are away tell nothing about their release, and the log may not be applied yet.
+        if self.leader.is_none() && self.met_older_than(HISTORY_VERSION).is_empty() {
+            return Some(self.no_leader());
+        }
         let older = self.older_than(HISTORY_VERSION);
         Some(match older.is_empty() {
             // The client tries again.

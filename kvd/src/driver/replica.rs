@@ -226,6 +226,15 @@ impl Replica {
         older.map(|id| self.name_of(*id)).collect()
     }
 
+    /// The names of the members that did not understand commands of this version when this node last
+    /// met them.
+    pub(super) fn met_older_than(&self, version: u8) -> Vec<String> {
+        let members = self.node.configuration().members();
+        let met = members.iter().filter(|id| self.protocols.contains_key(id));
+        let older = met.filter(|id| !self.knows_command(**id, version));
+        older.map(|id| self.name_of(*id)).collect()
+    }
+
     /// Whether parts of the log wait for room on the disk.
     pub(super) fn is_blocked(&self) -> bool {
         self.space.is_blocked(self.syncs.age_ticks(self.now))

@@ -326,7 +326,6 @@ async fn ready(endpoint: Endpoint, RawQuery(query): RawQuery) -> HttpResponse {
     let has_ended = endpoint.site.endpoint.credentials().expires() < SystemTime::now();
     let healthy = healthy && !has_ended;
     let mut text = String::new();
-    let is_verbose = |part: &str| part == "verbose" || part.starts_with("verbose=");
     if query.unwrap_or_default().split('&').any(is_verbose) {
         let response = endpoint.ask(Request::Status).await;
         let Response::Status(status) = response else {
@@ -344,6 +343,12 @@ async fn ready(endpoint: Endpoint, RawQuery(query): RawQuery) -> HttpResponse {
     text.extend(reasons.iter().map(line));
     text.push_str(if healthy { "ok\n" } else { "not ready\n" });
     (code, text).into_response()
+}
+
+/// Whether a part of a query asks for `verbose`.
+fn is_verbose(part: &str) -> bool {
+    let (name, value) = part.split_once('=').unwrap_or((part, ""));
+    name == "verbose" && !matches!(value, "0" | "false")
 }
 
 /// The checks that a node passes. The reasons of a node that is not ready name the others.
@@ -369,7 +374,7 @@ impl Endpoint {
 
     /// As [`ask`](Endpoint::ask), for a request that needs past revisions. A new cluster keeps them
     /// from the moment on in which its members have met.
-    async fn ask_with_history(&self, request: Request) -> Response {
+    async fn ask_with_history(&self, mut request: Request) -> Response {
         let deadline = Instant::now() + Duration::from_millis(TIMEOUT_MS.into());
         loop {
             let response = self.ask(request.clone()).await;
@@ -378,8 +383,21 @@ impl Endpoint {
                 return response;
             }
             sleep(PAUSE).await;
+            if let Request::Write { timeout_ms, .. }
+            | Request::ReadAt { timeout_ms, .. }
+            | Request::Leases { timeout_ms, .. }
+            | Request::Watch { timeout_ms, .. } = &mut request
+            {
+                *timeout_ms = ms_until(deadline).min(*timeout_ms);
+            }
         }
     }
+}
+
+/// The time for a further attempt. It is never too short for an answer.
+fn ms_until(deadline: Instant) -> u32 {
+    let left = deadline.saturating_duration_since(Instant::now());
+    u32::try_from(left.max(PAUSE).as_millis()).unwrap_or(TIMEOUT_MS)
 }
 
 /// Closes the connection after this answer.

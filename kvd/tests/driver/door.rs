@@ -130,7 +130,7 @@ fn leader_checks_what_is_forwarded() {
         (corrupt, "the command does not match its checksum"),
         (
             large,
-            "key of 5 is beyond the limit of 4 (limits.key_bytes)",
+            "key of 5 bytes is beyond the limit of 4 bytes (limits.key_bytes)",
         ),
     ] {
         let mut world = small();

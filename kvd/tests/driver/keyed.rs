@@ -5,6 +5,7 @@ use kvd::kv::auth::{Principal, Role};
 use kvd::kv::limits::SessionLimits;
 use kvd::wire::client::Refusal;
 
+use crate::driver::make::{peer_up, present_peer_up};
 use crate::driver::world::{World, Write, increment};
 
 /// Three quarters of the table.
@@ -13,6 +14,18 @@ const SHARE: u32 = 49_152;
 /// The write of the HTTP endpoint for a key with this hash.
 fn keyed(hash: u32) -> Write {
     Write::named((0xff4b_4559 << 96) | u128::from(hash), 1, increment("n"))
+}
+
+/// Tells each node that the others run this release.
+fn upgraded(mut world: World) -> World {
+    let ids = world.ids();
+    for id in &ids {
+        for peer in ids.iter().filter(|peer| *peer != id) {
+            world.handle(*id, present_peer_up(*peer));
+        }
+    }
+    world.run(1);
+    world
 }
 
 fn run(world: &mut World, id: u64, write: Write) -> u64 {
@@ -30,7 +43,9 @@ fn assert_beyond_the_share(world: &World, request: u64) {
 
 #[test]
 fn keys_beyond_their_share_wait_while_repetitions_and_other_clients_are_served() {
-    let mut world = World::led(World::with(2, |options| options.hash_every = 1 << 20));
+    let mut world = upgraded(World::led(World::with(2, |options| {
+        options.hash_every = 1 << 20
+    })));
     world.checks_invariants = false;
     let first = run(&mut world, 1, keyed(0));
     for hash in 1..SHARE - 1 {
@@ -65,7 +80,7 @@ fn keys_beyond_their_share_wait_while_repetitions_and_other_clients_are_served()
 
 #[test]
 fn each_principal_has_its_own_keys() {
-    let mut world = World::led_by_n1(3);
+    let mut world = upgraded(World::led_by_n1(3));
     for name in ["shop", "bank", "shop"] {
         let principal = Principal::new(Role::Client, name);
         let request = world.ask_as(2, principal, keyed(1).request());
@@ -73,4 +88,18 @@ fn each_principal_has_its_own_keys() {
         world.written(request);
     }
     assert_eq!(world.value(1, "n").unwrap(), "2");
+}
+
+#[test]
+fn an_older_member_stops_new_keys_but_no_repetition() {
+    let mut world = upgraded(World::led_by_n1(3));
+    let first = run(&mut world, 1, keyed(1));
+    world.handle(1, peer_up(3, 1));
+    let again = run(&mut world, 1, keyed(1));
+    assert_eq!(world.written(again), world.written(first));
+    for id in [1, 2] {
+        let new = run(&mut world, id, keyed(2));
+        let older = "n3 ignores the header Idempotency-Key".into();
+        assert_eq!(world.refusal(new), &Refusal::OlderMembers { older });
+    }
 }

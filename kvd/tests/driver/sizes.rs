@@ -130,7 +130,7 @@ fn list_beyond_the_format_is_refused_with_the_limit() {
         Command::strict(transaction),
     ] {
         let request = run(&mut world, 1, Write::bare(command));
-        let text = "transaction of 513 is beyond the limit of 128 (limits.txn_ops)";
+        let text = "transaction of 513 steps is beyond the limit of 128 steps (limits.txn_ops)";
         assert_eq!(world.refusal(request).to_string(), text);
     }
 }

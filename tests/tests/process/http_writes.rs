@@ -173,3 +173,24 @@ fn every_key_that_can_be_read_can_be_written_and_deleted() {
         call(&format!("PUT /set/{wrong}")).expect(to, 400);
     }
 }
+
+#[test]
+fn a_body_that_would_be_ignored_is_refused() {
+    let (_cluster, to) = one_node();
+    let lease = &call("POST /lease?ttl=1h").json(to)["id"];
+    for line in [
+        "DELETE /del/a/?prefix",
+        &format!("POST /lease/{lease}/renew"),
+        &format!("DELETE /lease/{lease}"),
+    ] {
+        call(line).body(r#"{"if": 1}"#).expect(to, 400);
+    }
+}
+
+#[test]
+fn founders_that_have_not_met_are_not_taken_for_an_older_release() {
+    let mut cluster = Cluster::builder().not_started().build();
+    cluster.nodes[0].start();
+    let refused = call("POST /lease?ttl=1h").expect(cluster.nodes[0].http, 503);
+    assert!(refused.text().contains("must meet"), "{}", refused.text());
+}

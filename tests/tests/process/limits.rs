@@ -135,7 +135,7 @@ fn request_bytes(cluster: &Cluster, limit: usize) -> String {
         post(cluster, "/txn", body.to_string().as_bytes())
     };
     let refusal = format!(
-        "request of {} is beyond the limit of {limit} (limits.request_bytes)",
+        "request of {} bytes is beyond the limit of {limit} bytes (limits.request_bytes)",
         limit + 1
     );
     post_both(&refusal, limit, send);

@@ -164,6 +164,7 @@ fn verbose_readiness_lists_each_check() {
     assert_eq!(read("/readyz"), (200, "ok\n".into()));
     let checks = "[+] member ok\n[+] leader ok\n[+] disk ok\n[+] log ok\n[+] state ok\nok\n";
     assert_eq!(read("/readyz?verbose"), (200, checks.into()));
+    assert_eq!(read("/readyz?verbose=0"), (200, "ok\n".into()));
     for other in (0..3).filter(|other| *other != node) {
         cluster.nodes[other].pause();
     }

@@ -322,40 +322,36 @@ fn cut_read_is_reported_beside_an_old_member_and_undone_after_its_upgrade() {
     });
 }
 
-/// The old node leads in the second round.
+/// The old node would run a repetition again. It leads in the second round.
 #[test]
-fn http_write_with_a_key_happens_once_beside_an_old_member() {
+fn http_write_with_a_key_is_refused_until_the_last_member_is_upgraded() {
     with_each_release(|release| {
         let builder = Cluster::builder().nodes(2);
         let mut cluster = builder.programs(&release.programs).build();
         upgrade(&mut cluster, 0);
         cluster.programs = binaries().clone();
-        let count = r#"{"then": [{"incr": {"key": "n"}}, {"get": {"key": "n"}}]}"#;
-        let needs_leases = if release.is_first() { 501 } else { 200 };
-        let writes = [
-            ("/set/plain?if-absent", 200),
-            ("/set/leased?if-absent&ttl=1h", needs_leases),
-            ("/lease?ttl=1h", needs_leases),
-            ("/txn", needs_leases),
-        ];
         let to = cluster.nodes[0].http;
+        let send = |path: &str| {
+            let count = r#"{"then": [{"incr": {"key": "n"}}, {"get": {"key": "n"}}]}"#;
+            let body = if path == "/txn" { count } else { "" };
+            let headers = [("Idempotency-Key", path)];
+            let answer = kvd_tests::http_request(to, "POST", path, &headers, body.as_bytes());
+            answer.map(|it| (it.code, it.text())).expect("an answer")
+        };
+        let paths = ["/set/a?if-absent", "/set/b?ttl=1h", "/lease?ttl=1h", "/txn"];
         for leader in ["n1", "n2"] {
             cluster.kvctl(&["leader", "transfer", leader]).ok();
-            for (path, code) in writes {
-                let key = format!("{leader}{path}");
-                let path = path.replace("/set/", &format!("/set/{leader}/"));
-                let body = if path == "/txn" { count } else { "" };
-                let send = |path: &str| {
-                    let headers = [("Idempotency-Key", &*key)];
-                    let answer =
-                        kvd_tests::http_request(to, "POST", path, &headers, body.as_bytes());
-                    answer.map(|it| (it.code, it.text())).expect("an answer")
-                };
-                let first = send(&path);
-                assert_eq!(first.0, code, "{key}: {}", first.1);
-                assert_eq!(send(&path), first, "{key}");
-                assert!(code != 200 || send("/set/other").0 == 422, "{key}");
+            for (code, text) in paths.map(send) {
+                assert_eq!(code, 501, "{text}");
+                assert!(text.contains("n2 ignores"), "{text}");
+                assert!(text.contains("an earlier attempt"), "{text}");
             }
         }
+        upgrade(&mut cluster, 1);
+        for path in paths {
+            eventually(path, || send(path).0 == 200);
+            assert_eq!(send(path), send(path));
+        }
+        assert_eq!(cluster.kvctl(&["get", "n"]).ok().trim_end(), "1");
     });
 }

@@ -455,3 +455,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_refusal_for_a_limit_names_its_unit() {
+    let ttl = Refusal::TooLarge {
+        what: "time to live".into(),
+        bytes: 172_801_500,
+        limit: 86_400_000,
+    };
+    assert_eq!(
+        ttl.to_string(),
+        "time to live of 2 days 1 second 500 milliseconds is beyond the limit of 1 day"
+    );
+    let full = |limit| Refusal::sessions_full(limit).to_string();
+    assert!(full(256 << 20).ends_with("limit 268435456 bytes of results"));
+    assert!(full(65_536).ends_with("limit 65536"));
+}

@@ -5,8 +5,8 @@ use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::Applied;
-use raft_core::NodeId;
 
+use super::keyed::check_members;
 use super::{Ticket, TicketId, Writes};
 use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
@@ -35,6 +35,7 @@ impl Writes {
         }
         let command = decode(&write.command, &replica.options.limits)?;
         check_issuer(&command)?;
+        check_members(write, replica)?;
         if command.needs_history()
             && let Some(refusal) = replica.without_history()
         {
@@ -74,11 +75,7 @@ impl Writes {
         }
         let is_newer = |id: &TicketId| self.tickets[id].write.command[0] >= STRICT_VERSION;
         let newer: Vec<TicketId> = self.waiting.iter().copied().filter(is_newer).collect();
-        let members = replica.node.configuration().members();
-        let is_met_and_older = |id: &NodeId| {
-            replica.protocols.contains_key(id) && !replica.knows_command(*id, STRICT_VERSION)
-        };
-        let may_all_be_new = !members.iter().any(is_met_and_older);
+        let may_all_be_new = replica.met_older_than(STRICT_VERSION).is_empty();
         for id in newer {
             let cut = may_all_be_new.then(|| cut_read(&self.tickets[&id], replica));
             let refusal = cut

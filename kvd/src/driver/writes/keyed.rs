@@ -2,9 +2,11 @@
 //! leave room for the sessions of other clients (design note 002).
 
 use kvd_api::auth::Principal;
+use kvd_api::command::STRICT_VERSION;
 use kvd_api::envelope::SessionRef;
 use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::{Refusal, Response};
+use kvd_api::wording::agreeing;
 
 use super::{Writes, envelope, response_of};
 use crate::driver::replica::Replica;
@@ -30,7 +32,8 @@ pub(super) fn opens_session(write: &ForwardedWrite) -> bool {
 }
 
 /// The answer to a repetition, if this replica has applied the first attempt. It needs no log entry,
-/// so no limit refuses it, and it does not count as a use of the session.
+/// so no limit refuses it, and it does not count as a use of the session. A write without
+/// any time asks only for this answer, and is refused if there is none.
 pub(super) fn first_answer(
     principal: &Principal,
     write: &ForwardedWrite,
@@ -40,7 +43,23 @@ pub(super) fn first_answer(
         return None;
     }
     let envelope = envelope(principal, write, replica.log_time_ms());
-    replica.store.earlier_result(&envelope).map(response_of)
+    let earlier = replica.store.earlier_result(&envelope).map(response_of);
+    earlier.or_else(|| (write.timeout_ms == 0).then(|| Response::Refused(replica.no_leader())))
+}
+
+/// Refuses a new key while a member is known to ignore the header, and so would run a repetition
+/// again. The header came with the release that has strict transactions.
+pub(super) fn check_members(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
+    if !opens_session(write) {
+        return Ok(());
+    }
+    let names = replica.met_older_than(STRICT_VERSION);
+    if names.is_empty() {
+        return Ok(());
+    }
+    let verb = agreeing(names.len(), "ignores", "ignore");
+    let older = format!("{} {verb} the header Idempotency-Key", names.join(", "));
+    Err(Refusal::OlderMembers { older })
 }
 
 impl Writes {

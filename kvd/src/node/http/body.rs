@@ -28,8 +28,9 @@ impl FromRequest<Arc<Site>> for WholeBody {
             Ok(body) => Ok(WholeBody(body)),
             Err(rejection) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
                 let limit = site.request_bytes;
-                let text =
-                    format!("request is beyond the limit of {limit} (limits.request_bytes)\n");
+                let text = format!(
+                    "request is beyond the limit of {limit} bytes (limits.request_bytes)\n"
+                );
                 Err((rejection.status(), text).into_response())
             }
             Err(rejection) => Err(rejection.into_response()),

@@ -95,6 +95,7 @@ pub(super) async fn admit(
     let checked = check_headers(request.headers(), is_local);
     match checked.and_then(|()| caller.principal(&site)) {
         Ok(principal) => {
+            caller.place.note_request();
             request.extensions_mut().insert(principal);
             let Some(refusal) = caller.place.refusal() else {
                 return next.run(request).await;

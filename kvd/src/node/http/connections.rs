@@ -81,6 +81,8 @@ pub(super) struct Place(Arc<Mutex<Taken>>);
 struct Taken {
     permit: Option<OwnedSemaphorePermit>,
     kind: Kind,
+    /// Something was asked and nothing written since: a request is being handled.
+    is_asked: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -95,7 +97,17 @@ enum Kind {
 
 impl Place {
     fn new(permit: Option<OwnedSemaphorePermit>, kind: Kind) -> Place {
-        Place(Arc::new(Mutex::new(Taken { permit, kind })))
+        Place(Arc::new(Mutex::new(Taken {
+            permit,
+            kind,
+            is_asked: false,
+        })))
+    }
+
+    /// Keeps the connection from counting as idle until it answers. The connection cannot tell by
+    /// itself if it has read the request together with the handshake, or with an earlier request.
+    pub(super) fn note_request(&self) {
+        self.taken().is_asked = true;
     }
 
     /// The refusal of requests on a connection beyond the limit.
@@ -120,12 +132,13 @@ impl Place {
         *self.taken() = Taken {
             permit: Some(permit),
             kind: Kind::Watcher,
+            is_asked: true,
         };
         Ok(())
     }
 
     fn taken(&self) -> MutexGuard<'_, Taken> {
-        // The value is replaced as a whole, so a panic cannot leave half of it.
+        // Each change is one assignment, so a panic cannot leave half of it.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -202,8 +215,6 @@ pub(super) struct Connection {
     stream: TcpStream,
     pub(super) place: Place,
     seat: Option<Seat>,
-    /// Something was read and nothing written since: a request is being handled.
-    is_asked: bool,
     /// When something was last read or written.
     active: Instant,
     check: Pin<Box<Sleep>>,
@@ -215,7 +226,6 @@ impl Connection {
             stream,
             place,
             seat: None,
-            is_asked: false,
             active: Instant::now(),
             check: Box::pin(sleep(CHECK_EVERY)),
         }
@@ -260,14 +270,14 @@ impl Connection {
     }
 
     fn note(&mut self, is_asked: bool) {
-        self.is_asked = is_asked;
+        self.place.taken().is_asked = is_asked;
         self.active = Instant::now();
     }
 
     fn has_idled(&self) -> bool {
         let taken = self.place.taken();
         let places = taken.permit.as_ref().map(OwnedSemaphorePermit::semaphore);
-        let is_crowded = places.is_some_and(|it| it.available_permits() == 0) && !self.is_asked;
+        let is_crowded = places.is_some_and(|it| it.available_permits() == 0) && !taken.is_asked;
         let limit = match taken.kind {
             Kind::Usual if is_crowded => CROWDED_IDLE_MAX,
             Kind::Lobby | Kind::Usual | Kind::Watcher => IDLE_MAX,

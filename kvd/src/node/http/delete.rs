@@ -7,6 +7,7 @@ use kvd_api::command::{KeyRange, Op, OpResult};
 use serde_json::json;
 
 use super::absent;
+use super::body::WholeBody;
 use super::conditions::{Parsed, conditions};
 use super::target::Target;
 use super::writer::{WriteError, Writer};
@@ -17,6 +18,7 @@ pub(super) async fn delete(
     mut writer: Writer,
     uri: Uri,
     headers: HeaderMap,
+    WholeBody(body): WholeBody,
 ) -> Result<HttpResponse, WriteError> {
     let mut target = Target::parse_write(&uri, PARAMETERS)?;
     let range = take_range(&mut target)?;
@@ -26,11 +28,16 @@ pub(super) async fn delete(
         let why = "a condition is on one key; to delete a prefix on a condition, use /txn";
         return Err(why.to_owned().into());
     }
+    // One key may come with a body, which released programs ignore.
+    if !is_one_key && !body.is_empty() {
+        let why = "the deletion of a prefix takes no body; for conditions, use /txn";
+        return Err(why.to_owned().into());
+    }
     let op = Op::Delete {
         range,
         want_previous: false,
     };
-    let compare = writer.compare(&target.key, &[], &conditions).await?;
+    let compare = writer.compare(&target.key, &body, &conditions).await?;
     let result = writer.run_if(compare, op).await?;
     let Some(OpResult::Deleted { count, .. }) = result.results.first() else {
         return Err(WriteError::of(&result, &conditions));

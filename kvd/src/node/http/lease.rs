@@ -16,7 +16,7 @@ use super::body::WholeBody;
 use super::conditions::{Parsed, has_conditions, number, parameters, unknown};
 use super::target::limit;
 use super::writer::{WriteError, Writer};
-use super::{Endpoint, PAUSE, TIMEOUT_MS, bad_request, refused};
+use super::{Endpoint, PAUSE, TIMEOUT_MS, bad_request, ms_until, refused};
 use crate::config::unit::parse_duration;
 
 const LIMIT_MAX: u32 = ANSWER_ITEMS_CEILING as u32;
@@ -29,7 +29,9 @@ pub(super) fn ttl_ms(value: &str) -> Parsed<u64> {
     };
     let ms = duration.and_then(|duration| u64::try_from(duration.as_millis()).ok());
     ms.filter(|ms| (1..=LEASE_TTL_MS_MAX).contains(ms))
-        .ok_or_else(|| format!("ttl takes a duration like 30s, up to ten years, found {value:?}"))
+        .ok_or_else(|| {
+            format!("ttl takes a duration like 30s, from 1ms to ten years, found {value:?}")
+        })
 }
 
 /// `POST /lease?ttl=30s`.
@@ -39,11 +41,11 @@ pub(super) async fn grant(
     headers: HeaderMap,
     WholeBody(body): WholeBody,
 ) -> Result<HttpResponse, WriteError> {
-    refuse_conditions(&headers)?;
+    refuse_extras(&headers, &body)?;
     let ttl_ms = match &parameters(query.as_deref())?[..] {
-        [(name, value)] if name == "ttl" && body.is_empty() => ttl_ms(value)?,
+        [(name, value)] if name == "ttl" => ttl_ms(value)?,
         _ => {
-            let why = "a lease takes one parameter, such as ?ttl=30s, and no body";
+            let why = "a lease takes one parameter, such as ?ttl=30s";
             return Err(why.to_owned().into());
         }
     };
@@ -90,8 +92,9 @@ pub(super) async fn renew(
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
+    WholeBody(body): WholeBody,
 ) -> Result<HttpResponse, WriteError> {
-    refuse_conditions(&headers)?;
+    refuse_extras(&headers, &body)?;
     let id = id_of(&id, query.as_deref())?;
     Ok(match keep(&writer.endpoint, id).await {
         Ok(ttl_ms) => Json(json!({ "id": id, "ttl_ms": ttl_ms })).into_response(),
@@ -105,8 +108,9 @@ pub(super) async fn revoke(
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
+    WholeBody(body): WholeBody,
 ) -> Result<HttpResponse, WriteError> {
-    refuse_conditions(&headers)?;
+    refuse_extras(&headers, &body)?;
     let id = id_of(&id, query.as_deref())?;
     let command = Command::Lease(LeaseChange::Revoke { id });
     let result = writer.run(&command).await?;
@@ -133,10 +137,7 @@ pub(super) async fn create(writer: &mut Writer, ttl_ms: u64) -> Result<(u64, u64
 pub(super) async fn keep(endpoint: &Endpoint, id: u64) -> Result<u64, Response> {
     let deadline = Instant::now() + Duration::from_millis(TIMEOUT_MS.into());
     loop {
-        let left = deadline
-            .saturating_duration_since(Instant::now())
-            .max(PAUSE);
-        let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(TIMEOUT_MS);
+        let timeout_ms = ms_until(deadline);
         let response = endpoint.ask(Request::KeepLease { id, timeout_ms }).await;
         if let Response::LeaseKept { ttl_ms } = response {
             return Ok(ttl_ms);
@@ -202,11 +203,14 @@ fn id_of(id: &str, query: Option<&str>) -> Parsed<u64> {
     number.map_err(|_| format!("the id of a lease is a number, found {id:?}"))
 }
 
-fn refuse_conditions(headers: &HeaderMap) -> Parsed<()> {
-    match has_conditions(headers) {
-        true => Err("a lease has no ETag for If-Match or If-None-Match".to_owned()),
-        false => Ok(()),
+fn refuse_extras(headers: &HeaderMap, body: &[u8]) -> Parsed<()> {
+    if has_conditions(headers) {
+        return Err("a lease has no ETag for If-Match or If-None-Match".to_owned());
     }
+    if !body.is_empty() {
+        return Err("a lease takes no body; POST /lease?ttl=30s grants one".to_owned());
+    }
+    Ok(())
 }
 
 fn lease_json(lease: &LeaseInfo) -> Value {

@@ -17,7 +17,8 @@ use super::connections::{Connection, Places};
 use super::lobby::Lobby;
 use crate::node::known_problems::KnownProblems;
 
-const PROTOCOL: &[u8] = b"http/1.1";
+/// Health checkers often speak HTTP/1.0.
+const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];
 
 /// Clients that wait for a place outside of the lobby, and so leave its seats to probes.
 const WAITING_MAX: usize = 64;
@@ -73,7 +74,7 @@ impl Reception {
     }
 
     async fn receive(self, connection: Connection, remote: SocketAddr) {
-        let handshake = self.endpoint.secure_or_anonymous(connection, PROTOCOL);
+        let handshake = self.endpoint.secure_or_anonymous(connection, PROTOCOLS);
         let mut stream = match handshake.await {
             Ok(stream) => stream,
             Err(error) => return self.log_refusal(remote, &error.to_string()),

@@ -51,7 +51,7 @@ impl Writer {
 
     /// Runs the next command. A refusal does not use up its place in the session.
     pub(super) async fn run(&mut self, command: &Command) -> Result<CommandResult, WriteError> {
-        let request = self.request(command);
+        let request = self.request(command, TIMEOUT_MS);
         let response = match command.needs_history() {
             true => self.endpoint.ask_with_history(request).await,
             false => self.endpoint.ask(request).await,
@@ -63,7 +63,16 @@ impl Writer {
         Ok(result)
     }
 
-    fn request(&self, command: &Command) -> Request {
+    /// Whether this node has the result of the next command from an earlier attempt with the key.
+    /// The command does not run, because it gets no time.
+    pub(super) async fn has_run(&self, command: &Command) -> bool {
+        self.has_key() && {
+            let response = self.endpoint.ask(self.request(command, 0)).await;
+            matches!(response, Response::Written { .. })
+        }
+    }
+
+    fn request(&self, command: &Command, timeout_ms: u32) -> Request {
         let command = command.encode();
         let (session, sequence, done_below) = match &self.keyed {
             Some(keyed) => (SessionRef::Named(keyed.session), self.done + 1, 1),
@@ -75,7 +84,7 @@ impl Writer {
             done_below,
             crc: command_crc(&command),
             command,
-            timeout_ms: TIMEOUT_MS,
+            timeout_ms,
         }
     }
 

@@ -126,6 +126,7 @@ fn a_key_is_refused_for_any_other_request() {
         call("PUT /set/k?ttl=2h"),
         call("POST /lease?ttl=1h"),
         call("DELETE /del/k"),
+        call("DELETE /del/k").body("other"),
         call("POST /txn").body(r#"{"then": [{"put": {"key": "k", "value": ""}}]}"#),
     ];
     for (number, first) in requests.iter().enumerate() {
@@ -200,4 +201,20 @@ fn an_interrupted_write_is_completed_with_its_whole_time_to_live() {
     let left = left_ms(to, lease);
     long.json(to);
     assert!(left_ms(to, lease) <= left, "the repetition renewed it");
+}
+
+#[test]
+fn a_finished_write_with_a_time_to_live_is_repeated_without_a_quorum() {
+    let mut cluster = Cluster::builder().nodes(2).build();
+    let leader = cluster.leader();
+    let to = cluster.nodes[leader].http;
+    let set = call("PUT /set/k?ttl=1h").key("set");
+    let first = seen(&set.send_patiently(to));
+    assert_eq!(first.0, 200, "{first:?}");
+    call("DELETE /del/k").send_patiently(to);
+    cluster.nodes[1 - leader].kill();
+    eventually("the loss of the quorum", || {
+        call("GET /readyz").send(to).code == 503
+    });
+    assert_eq!(seen(&set.send(to)), first);
 }

@@ -199,3 +199,38 @@ fn probes_are_answered_while_clients_take_all_places() {
     assert_eq!(stranger.get("/livez"), (200, "ok\n".into()));
     assert_eq!(stranger.get("/readyz"), (200, "ok\n".into()));
 }
+
+#[test]
+fn a_probe_may_speak_http_1_0() {
+    let (cluster, to) = node();
+    let stranger = Stranger::new(&cluster, to);
+    let connection = Https::connect_with(to, &stranger.ca, Presented::Nothing, b"http/1.0");
+    let mut connection = connection.expect("it listens");
+    connection
+        .send("GET /livez HTTP/1.0\r\n\r\n")
+        .expect("a handshake");
+    let head = connection.read_until("\r\n\r\n").expect("an answer");
+    assert!(head.starts_with("HTTP/1.0 200"), "{head}");
+}
+
+/// The writes wait for a quorum, longer than an idle connection may keep its place.
+#[test]
+fn requests_that_take_all_places_are_not_closed_as_idle() {
+    let (mut cluster, to) = first_node_of(2);
+    let stranger = Stranger::new(&cluster, to);
+    cluster.nodes[1].kill();
+    eventually("the loss of the quorum", || {
+        stranger.get("/readyz").0 == 503
+    });
+    let client = client(&cluster, to);
+    let connections = [(); CLIENTS].map(|()| {
+        let mut connection = client.connect().expect("a connection");
+        let write = "PUT /set/a HTTP/1.1\r\nHost: node.kvd\r\n\r\n";
+        connection.send(write).expect("a handshake");
+        connection
+    });
+    for mut connection in connections {
+        let head = connection.read_until("\r\n\r\n").expect("an answer");
+        assert!(head.starts_with("HTTP/1.1 50"), "{head}");
+    }
+}

@@ -50,10 +50,11 @@ async fn check_and_put(mut writer: Writer, put: Put, ttl_ms: u64) -> Result<Writ
 
 /// Writes the key with a new lease, or revokes that.
 async fn attach(writer: &mut Writer, put: &Put, id: u64) -> Result<CommandResult, WriteError> {
-    if writer.has_key() {
+    let write = put.with_lease(id);
+    if writer.has_key() && !writer.has_run(&write).await {
         refresh(writer, id).await?;
     }
-    let outcome = writer.run(&put.with_lease(id)).await;
+    let outcome = writer.run(&write).await;
     let is_unused = match &outcome {
         Ok(result) => !result.succeeded && !lacks_its_lease(result),
         Err(WriteError::Refused(refusal)) => refusal.outcome() == Outcome::Definite,
