@@ -52,6 +52,9 @@ pub(crate) fn parse(
     let matches = matches(&mut root, words.into_iter().collect(), warn)?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?;
     cli.global.has_timeout = matches.value_source("timeout") != Some(ValueSource::DefaultValue);
+    if matches.value_source("output") == Some(ValueSource::EnvVariable) {
+        export_format::override_variable(&mut cli);
+    }
     Ok(cli)
 }
 

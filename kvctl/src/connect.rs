@@ -8,7 +8,6 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::Consistency as WireConsistency;
-use kvd_api::wording::agreeing;
 use kvd_client::client::{CertificateFiles, Client, ClientOptions, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
 use raft_net::{CredentialError, Credentials};
@@ -115,13 +114,7 @@ impl Session {
         let member = greeting.members.iter().find(|member| member.name == name);
         let Some(member) = member else {
             let names: Vec<&str> = greeting.members.iter().map(|m| m.name.as_str()).collect();
-            return Err(
-                Fault::usage(format!("there is no node {name}")).with_known(format!(
-                    "the {} {}",
-                    agreeing(names.len(), "only member is", "members are"),
-                    names.join(", ")
-                )),
-            );
+            return Err(Fault::no_such_node(name, &names));
         };
         Ok(self.client_without_seeds(ClientOptions {
             endpoints: vec![member.address.clone()],

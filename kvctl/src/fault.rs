@@ -63,6 +63,17 @@ impl Fault {
         Fault::new(ExitCode::No, what)
     }
 
+    /// The command line names a node that is none of these members.
+    pub(crate) fn no_such_node(node: &str, members: &[&str]) -> Fault {
+        let are = agreeing(members.len(), "only member is", "members are");
+        Fault::usage(format!("there is no node {node}"))
+            .with_known(format!("the {are} {}", members.join(", ")))
+            .with_kind(ErrorKind::NoSuchNode {
+                node: node.to_owned(),
+                members: members.iter().map(ToString::to_string).collect(),
+            })
+    }
+
     pub(crate) fn with_known(mut self, known: impl fmt::Display) -> Fault {
         self.known.push(known.to_string());
         self

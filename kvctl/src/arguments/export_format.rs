@@ -1,10 +1,27 @@
-//! Lets `export` take `-o csv` and `-o tsv`, which no other command has, as its `--format`.
+//! Lets `export` take `-o csv` and `-o tsv`, which no other command has, as its `--format`, and
+//! lets that option win over `KVCTL_OUTPUT`.
 
 use std::ffi::OsString;
 
 use clap::Command;
 
 use super::command_places;
+use crate::cli::{Cli, ExportArgs, FileFormat, Format, Verb};
+
+/// Replaces an output format that comes from the variable by the one that `--format` asks for.
+pub(super) fn override_variable(cli: &mut Cli) {
+    if let Verb::Export(ExportArgs {
+        format: Some(format),
+        ..
+    }) = &cli.verb
+    {
+        cli.global.output = match format {
+            FileFormat::Tsv | FileFormat::Csv => Format::Plain,
+            FileFormat::Json => Format::Json,
+            FileFormat::Jsonl => Format::Jsonl,
+        };
+    }
+}
 
 pub(super) fn from_output(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
     let command = command_places(root, &words).first().copied();

@@ -58,7 +58,7 @@ pub(crate) struct ReadingArgs {
     /// Ignore the first N lines, such as a title.
     #[arg(long, value_name = "N")]
     pub(crate) skip_lines: Option<u32>,
-    /// Backslashes are text in tsv and env, and so are $ and # in a value of env.
+    /// Backslashes are text in tsv and env, and so are $, ` and a#b in a value of env.
     #[arg(long)]
     pub(crate) raw: bool,
     /// Spaces around a cell of csv or tsv.

@@ -48,10 +48,11 @@ impl Layout {
             Format::Auto | Format::Table | Format::Plain => None,
         };
         match (by_output, format) {
-            (Some(_), Some(FileFormat::Csv)) => Err(Fault::usage(
-                "--format csv and -o ask for different formats",
-            )
-            .with_help("leave out -o, or write -o plain if KVCTL_OUTPUT is set")),
+            (Some(Layout::Json), Some(FileFormat::Json)) => Ok(Layout::Json),
+            (Some(_), Some(FileFormat::Csv | FileFormat::Json)) => {
+                Err(Fault::usage("--format and -o ask for different formats")
+                    .with_help("leave out -o"))
+            }
             (Some(layout), _) => Ok(layout),
             (None, None | Some(FileFormat::Tsv)) => Ok(Layout::Tsv),
             (None, Some(FileFormat::Csv)) => Ok(Layout::Csv),

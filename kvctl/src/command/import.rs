@@ -3,6 +3,7 @@
 //! Every batch is one write of the client's session. So a batch that is retried after a change of
 //! leader takes effect once, and batches take effect in the order of the file.
 
+mod apostrophes;
 mod csv;
 mod dotenv;
 mod encoding;
@@ -305,7 +306,7 @@ impl<'a> Import<'a> {
         while self.is_full(&batch) {
             self.wait_for_oldest().await?;
         }
-        self.keep_to_rate().await;
+        self.keep_to_rate().await?;
         let (keys, bytes, file_bytes) = (batch.pairs.len(), batch.bytes, batch.file_bytes);
         let write = self.client.submit(command(batch.pairs)).await?;
         self.keys_in_flight += keys;
@@ -345,11 +346,17 @@ impl<'a> Import<'a> {
         Ok(())
     }
 
-    async fn keep_to_rate(&self) {
-        if let Some(rate) = self.rate {
-            let due = Duration::from_secs_f64(self.keys_sent as f64 / f64::from(rate));
-            tokio::time::sleep(due.saturating_sub(self.began.elapsed())).await;
+    /// Takes results while it waits, so that the progress does not fall behind.
+    async fn keep_to_rate(&mut self) -> Result<(), Fault> {
+        let Some(rate) = self.rate else {
+            return Ok(());
+        };
+        let due = Duration::from_secs_f64(self.keys_sent as f64 / f64::from(rate));
+        while !self.in_flight.is_empty() && self.began.elapsed() < due {
+            self.wait_for_oldest().await?;
         }
+        tokio::time::sleep(due.saturating_sub(self.began.elapsed())).await;
+        Ok(())
     }
 
     /// Stores the progress of an import that has failed, and adds it to the error.

@@ -8,6 +8,7 @@ use kvd_client::client::{Client, ClientError, Concerns};
 use tokio::time::{Instant, timeout_at};
 
 use super::Answer;
+use super::nodes::name_unknown;
 use crate::cli::{LeaderArgs, LeaderVerb};
 use crate::connect::Session;
 use crate::document::cluster::{CurrentLeader, LeaderChanged};
@@ -89,7 +90,7 @@ async fn hand_over(client: &Client, to: Option<&str>, deadline: Instant) -> Resu
         // because the answer got lost and the client repeated the request.
         return match leader_known(client).await {
             Ok(Some(leader)) if may_lead_already && is_new(&leader) => Ok(leader),
-            Ok(leader) => Err(refused(error, to, leader)),
+            Ok(leader) => Err(name_unknown(client, refused(error, to, leader)).await),
             Err(_) => Err(error.into()),
         };
     }

@@ -15,6 +15,7 @@ use raft_net::ClusterId;
 use serde_json::Value;
 
 use self::remaining::check_remaining;
+use super::nodes::name_unknown;
 use super::{Answer, context};
 use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
 use crate::connect::Session;
@@ -75,6 +76,10 @@ pub(super) async fn run(
             nodes, local: true, ..
         } => update_local(&client, session, &nodes).await,
         MemberVerb::Update { nodes, dry_run, .. } => update(&client, &nodes, dry_run).await,
+    };
+    let answer = match answer {
+        Ok(answer) => Ok(answer),
+        Err(fault) => Err(name_unknown(&client, fault).await),
     };
     client.close().await;
     answer

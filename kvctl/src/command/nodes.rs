@@ -1,13 +1,29 @@
 //! Selects the nodes that a command is for.
 
 use kvd_api::protocol::Refusal;
-use kvd_api::wording::agreeing;
-use kvd_client::client::{ClientError, ClusterStatus, NodeError, NodeReport};
+use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
 
 use crate::document::failure::ErrorKind;
 use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+
+/// Gives the name `no_such_node` to a leader's refusal of an unknown member. Only its sentence
+/// tells that refusal from others.
+pub(super) async fn name_unknown(client: &Client, fault: Fault) -> Fault {
+    let Some((_, node)) = fault.what.split_once("no member is called ") else {
+        return fault;
+    };
+    // The refusal is the error to report, also if the members cannot be told.
+    let Ok(greeting) = client.connect().await else {
+        return fault;
+    };
+    let kind = ErrorKind::NoSuchNode {
+        node: node.to_owned(),
+        members: greeting.members.iter().map(|it| it.name.clone()).collect(),
+    };
+    fault.with_kind(kind)
+}
 
 /// The members with these names, or all members.
 pub(super) fn chosen<'a>(
@@ -19,17 +35,7 @@ pub(super) fn chosen<'a>(
     let is_member = |name: &String| members.iter().any(|(member, _)| member == name);
     if let Some(unknown) = names.iter().find(|name| !is_member(name)) {
         let known: Vec<&str> = members.iter().map(|(member, _)| *member).collect();
-        let kind = ErrorKind::NoSuchNode {
-            node: unknown.clone(),
-            members: known.iter().map(ToString::to_string).collect(),
-        };
-        return Err(Fault::usage(format!("there is no node {unknown}"))
-            .with_kind(kind)
-            .with_known(format!(
-                "the {} {}",
-                agreeing(known.len(), "only member is", "members are"),
-                known.join(", ")
-            )));
+        return Err(Fault::no_such_node(unknown, &known));
     }
     members.retain(|(member, _)| names.is_empty() || names.iter().any(|name| name == member));
     Ok(members)

@@ -55,6 +55,14 @@ fn assert_refused(name: &str, content: impl AsRef<[u8]>, options: &[&str], parts
     }
 }
 
+/// Checks that a file gives this many keys, and a warning with the text `said`.
+#[track_caller]
+fn assert_warned(name: &str, content: &str, keys: u64, said: &str) {
+    let preview = preview(name, content.as_bytes(), &[]);
+    assert_eq!(preview["keys"], keys, "{content}");
+    assert!(preview["warnings"].to_string().contains(said), "{preview}");
+}
+
 const TWO: [(&str, &str); 2] = [("color", "red"), ("size", "10")];
 
 #[test]

@@ -20,8 +20,9 @@ fn killed_import_continues_only_with_the_same_pairs() {
             .json()
     };
     write("a");
+    // At this rate, minutes pass before the most batches are in flight.
     let mut slow = cluster
-        .kvctl_command(&["import", "pairs.tsv", "--batch=1", "--rate=100"])
+        .kvctl_command(&["import", "pairs.tsv", "--batch=1", "--rate=1"])
         .spawn()
         .expect("kvctl starts");
     eventually("some progress", || {

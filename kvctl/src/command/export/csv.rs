@@ -8,20 +8,33 @@ pub(in crate::command) const HEADER: &str = "key,value\n";
 
 /// The row of a key and its value.
 pub(in crate::command) fn row(key: &str, value: &str) -> String {
-    // Without quotes, `import` would take this row for the header of a second file.
-    match (key, value) {
-        ("key", "value") => "\"key\",\"value\"\n".to_owned(),
-        _ => format!("{},{}\n", cell(key), cell(value)),
-    }
+    let [quotes_key, quotes_value] = quotes(key, value);
+    format!("{},{}\n", cell(key, quotes_key), cell(value, quotes_value))
 }
 
-fn cell(text: &str) -> String {
+/// Whether the key and the value of a row get quotes.
+///
+/// Both get them if the row looks like a header, or if a cell with an apostrophe needs quotes
+/// anyway. Other programs write such a row with fewer quotes, so `import` can tell it from theirs.
+pub(in crate::command) fn quotes(key: &str, value: &str) -> [bool; 2] {
+    let cells = [key, value];
+    let has = |name: &str| cells.iter().any(|it| it.trim().eq_ignore_ascii_case(name));
+    let is_marked = |text: &str| needs_apostrophe(text.as_bytes());
+    let quotes_both =
+        has("key") && has("value") || cells.iter().any(|it| is_marked(it) && needs_quotes(it));
+    cells.map(|text| quotes_both || is_marked(text) || needs_quotes(text))
+}
+
+/// Spreadsheets also split at semicolons and tabs. Some readers remove spaces and byte order marks.
+fn needs_quotes(text: &str) -> bool {
+    text.contains([',', ';', '\t', '"', '\r', '\n', '\u{feff}']) || text.trim() != text
+}
+
+fn cell(text: &str, is_quoted: bool) -> String {
     let quoted = |mark| format!("\"{mark}{}\"", text.replace('"', "\"\""));
-    // Spreadsheets also split at semicolons and tabs, and some readers trim spaces.
-    let needs_quotes = text.contains([',', ';', '\t', '"', '\r', '\n']) || text.trim() != text;
     if needs_apostrophe(text.as_bytes()) {
         quoted("'")
-    } else if needs_quotes {
+    } else if is_quoted {
         quoted("")
     } else {
         text.to_owned()
@@ -61,7 +74,7 @@ mod tests {
             ("'tis", "'tis"),
             ("say \"hi\"", "\"say \"\"hi\"\"\""),
         ] {
-            assert_eq!(cell(text), expected);
+            assert_eq!(row(text, text), format!("{expected},{expected}\n"));
         }
     }
 }

@@ -7,6 +7,7 @@ use super::error::{InputError, shown};
 use super::lines::{Line, Lines, RECORD_BYTES_MAX};
 use super::pairs::Pair;
 use super::report::{Change, FileReport};
+use super::row::MARK;
 
 const RAW_HELP: &str = "--raw takes values as they are written, and so do single quotes";
 
@@ -14,16 +15,11 @@ pub(super) struct Dotenv {
     pub(super) lines: Lines,
     /// Backslashes, `$` and `#` within a value are text.
     is_raw: bool,
-    has_warned_of_escapes: bool,
 }
 
 impl Dotenv {
     pub(super) fn new(lines: Lines, is_raw: bool) -> Dotenv {
-        Dotenv {
-            lines,
-            is_raw,
-            has_warned_of_escapes: false,
-        }
+        Dotenv { lines, is_raw }
     }
 
     pub(super) fn next(&mut self, report: &mut FileReport) -> Result<Option<Pair>, InputError> {
@@ -42,6 +38,11 @@ impl Dotenv {
         };
         while line.text.pop_if(|last| *last == b'\r').is_some() {
             report.note(Change::ReturnsRemoved, line.number);
+        }
+        if line.text.starts_with(MARK) {
+            let why = "begins with a byte order mark, as where two files were joined";
+            let help = "import the files one by one";
+            return Err(InputError::new(why).with_help(help).at(line.number));
         }
         if line.text.contains(&b'\r') {
             let why = "has a carriage return, which may end a line, or be text";
@@ -117,7 +118,7 @@ impl Dotenv {
     }
 
     fn double_quoted(
-        &mut self,
+        &self,
         text: Vec<u8>,
         line: u64,
         report: &mut FileReport,
@@ -125,9 +126,9 @@ impl Dotenv {
         if self.is_raw {
             return Ok(text);
         }
-        check_no_variable(&text)?;
+        check_no_expansion(&text)?;
         let value = unescape(&text)?;
-        if value != text && !std::mem::replace(&mut self.has_warned_of_escapes, true) {
+        if value != text {
             let why = format!(
                 "the backslashes of {} may be escapes, or text",
                 shown(&text)
@@ -198,18 +199,18 @@ fn check_unquoted(value: &[u8]) -> Result<(), InputError> {
             "separate a key from its value in tsv",
         ));
     }
-    if value.starts_with(b"`") {
+    check_no_expansion(value)
+}
+
+fn check_no_expansion(text: &[u8]) -> Result<(), InputError> {
+    if text.contains(&b'`') {
         return Err(two_readings(
-            value,
+            text,
             "the backtick",
             "a quote, or begin a command",
         ));
     }
-    check_no_variable(value)
-}
-
-fn check_no_variable(text: &[u8]) -> Result<(), InputError> {
-    let begins_variable = |byte: u8| byte.is_ascii_alphabetic() || b"_{($".contains(&byte);
+    let begins_variable = |byte: u8| byte.is_ascii_alphanumeric() || b"_{($@*#?!-".contains(&byte);
     match text
         .windows(2)
         .any(|it| it[0] == b'$' && begins_variable(it[1]))

@@ -3,7 +3,7 @@
 use super::error::InputError;
 use super::options::{ReadOptions, is_named};
 use super::report::{Change, FileReport};
-use super::row::Row;
+use super::row::{Cell, Row};
 use crate::cli::ImportFormat;
 
 /// A header is looked for in this many rows that are not blank.
@@ -24,6 +24,8 @@ const KEY_WORDS: [&str; 12] = [
     "item",
 ];
 const VALUE_WORDS: [&str; 5] = ["value", "values", "val", "content", "data"];
+/// What a warning says of a row that may be a header.
+pub(super) const AS_PAIR: &str = "it is read as a key and its value";
 
 /// Where the keys and values of a table are.
 #[derive(Debug)]
@@ -41,10 +43,15 @@ const NO_HEADER: Columns = Columns {
 
 /// The first row that names the columns of keys and values.
 pub(super) fn named<'a>(rows: &'a [Row], options: &ReadOptions) -> Option<&'a Row> {
-    let has = |row: &Row, name| row.cells.iter().any(|cell| is_named(&cell.text, name));
     let mut rows = rows.iter().filter(|row| !row.is_blank()).take(FIRST_ROWS);
-    let found = rows.find(|row| has(row, options.key_name()) && has(row, options.value_name()));
+    let found = rows.find(|row| has_names(row, options));
     found.filter(|_| !options.given.no_header)
+}
+
+/// Whether a row names the columns of keys and values.
+pub(super) fn has_names(row: &Row, options: &ReadOptions) -> bool {
+    let has = |name| row.cells.iter().any(|cell| is_named(&cell.text, name));
+    has(options.key_name()) && has(options.value_name())
 }
 
 /// The columns of a table with these first rows. `is_export`: `kvctl export` may have written them.
@@ -67,17 +74,16 @@ pub(super) fn columns(
     match named(rows, options) {
         Some(row) if is_export && !options.names_columns() => {
             if row.line == first.line {
-                check_exported(row, options, report)?;
+                check_exported(row, options)?;
             }
-            Ok(NO_HEADER)
+            check_first_pair(first, rows, is_export, options, report).map(|()| NO_HEADER)
         }
         Some(header) => {
             skip_titles(rows, header, report)?;
             from_header(header, options, report)
         }
         None if options.names_columns() => Err(missing_columns(first, options)),
-        None if is_export => Ok(NO_HEADER),
-        None => check_first_pair(first, rows, report).map(|()| NO_HEADER),
+        None => check_first_pair(first, rows, is_export, options, report).map(|()| NO_HEADER),
     }
 }
 
@@ -96,7 +102,9 @@ fn from_header(
         (Some(key), Some(value)) => (key, value),
         (Some(key), None) if has_two => (key, 1 - key),
         (None, Some(value)) if has_two => (1 - value, value),
-        (None, None) if has_two => (0, 1),
+        (None, None) if has_two => {
+            by_usual_names(header).ok_or_else(|| missing_columns(header, options))?
+        }
         _ => return Err(missing_columns(header, options)),
     };
     report.note(Change::Header, header.line);
@@ -109,6 +117,18 @@ fn from_header(
         key,
         value,
     })
+}
+
+/// The columns of keys and values among two. `None` if one name suggests that values come first,
+/// and the other does not confirm it.
+fn by_usual_names(header: &Row) -> Option<(usize, usize)> {
+    let is_value_first = is_one_of(&header.cells[0], &VALUE_WORDS);
+    let is_key_second = is_one_of(&header.cells[1], &KEY_WORDS);
+    match (is_value_first, is_key_second) {
+        (false, false) => Some((0, 1)),
+        (true, true) => Some((1, 0)),
+        (true, false) | (false, true) => None,
+    }
 }
 
 fn position(header: &Row, name: &str) -> Result<Option<usize>, InputError> {
@@ -140,31 +160,31 @@ fn missing_columns(row: &Row, options: &ReadOptions) -> InputError {
 
 fn header_or_pair(row: &Row) -> InputError {
     let why = format!("{} may be a header, or a key and its value", row.shown());
-    let help = "--header or --no-header decides";
+    let help = match row.line - 1 {
+        0 => "--header or --no-header decides".to_owned(),
+        above => format!("--skip-lines {above} with --header, or --no-header decides"),
+    };
     InputError::new(why).with_help(help).at(row.line)
 }
 
 /// An export has no header, but may begin with the key `key` and the value `value`. It is read as
 /// it was written. Another spelling in a file is more likely a header above sorted rows.
-fn check_exported(
-    first: &Row,
-    options: &ReadOptions,
-    report: &mut FileReport,
-) -> Result<(), InputError> {
+fn check_exported(first: &Row, options: &ReadOptions) -> Result<(), InputError> {
     let is_lower_case = first.cells[0].text == b"key" && first.cells[1].text == b"value";
     let is_named_csv = options.format_by_name == Some(ImportFormat::Csv);
     if !options.is_pipe && (is_named_csv || !is_lower_case) {
         return Err(header_or_pair(first));
     }
-    report.warn(&header_or_pair(first), "it is read as a key and its value");
     Ok(())
 }
 
 /// The rows above a header are titles, unless one of them may be a pair.
 fn skip_titles(rows: &[Row], header: &Row, report: &mut FileReport) -> Result<(), InputError> {
-    let above = rows.iter().take_while(|row| row.line < header.line);
-    for row in above.filter(|row| !row.is_blank()) {
-        if row.filled().count() > 1 {
+    let above = &rows[..rows.partition_point(|row| row.line < header.line)];
+    // Without a blank row before the header, a title may be a key with an empty value.
+    let adjoins = header.is_pair() && above.last().is_some_and(|row| !row.is_blank());
+    for row in above.iter().filter(|row| !row.is_blank()) {
+        if row.filled().count() > 1 || adjoins && row.is_pair() && row.width() == 1 {
             let (line, skipped) = (header.line, header.line - 1);
             let why = format!(
                 "{} may be a title above the header in line {line}, or data",
@@ -178,12 +198,36 @@ fn skip_titles(rows: &[Row], header: &Row, report: &mut FileReport) -> Result<()
     Ok(())
 }
 
-/// Checks a first row that is no header with the expected names, but may be no pair either.
-fn check_first_pair(first: &Row, rows: &[Row], report: &mut FileReport) -> Result<(), InputError> {
-    if is_header_like(first) {
-        return Err(header_or_pair(first));
+/// Checks the beginning of a table that is read without a header. An export gets only warnings.
+fn check_first_pair(
+    first: &Row,
+    rows: &[Row],
+    is_export: bool,
+    options: &ReadOptions,
+    report: &mut FileReport,
+) -> Result<(), InputError> {
+    let below_titles = rows.iter().position(|row| row.width() > 1);
+    if let Some([row, later @ ..]) = below_titles.map(|at| &rows[at..])
+        && (is_header_like(row) || has_one_name(row, later, options))
+    {
+        match is_export {
+            true => report.warn(&header_or_pair(row), AS_PAIR),
+            false => return Err(header_or_pair(row)),
+        }
     }
-    report.note(Change::NoHeader, first.line);
+    if !is_export {
+        report.note(Change::NoHeader, first.line);
+    }
+    check_title(first, rows, is_export, report)
+}
+
+/// Checks a first row without a value.
+fn check_title(
+    first: &Row,
+    rows: &[Row],
+    is_export: bool,
+    report: &mut FileReport,
+) -> Result<(), InputError> {
     let later = &rows[rows.partition_point(|row| row.line <= first.line)..];
     if !first.is_pair() || first.width() > 1 || later.iter().all(|row| row.width() < 2) {
         return Ok(());
@@ -194,7 +238,7 @@ fn check_first_pair(first: &Row, rows: &[Row], report: &mut FileReport) -> Resul
     );
     let help = format!("--skip-lines {} or --no-header decides", first.line);
     let doubt = InputError::new(why).with_help(help).at(first.line);
-    if later[0].is_blank() {
+    if later[0].is_blank() && !is_export {
         return Err(doubt);
     }
     report.warn(&doubt, "it is read as a key");
@@ -203,8 +247,22 @@ fn check_first_pair(first: &Row, rows: &[Row], report: &mut FileReport) -> Resul
 
 /// Whether a row has two usual names of columns.
 pub(super) fn is_header_like(row: &Row) -> bool {
-    let is_one_of =
-        |at: usize, words: &[&str]| words.iter().any(|word| is_named(&row.cells[at].text, word));
-    let has_names = |key, value| is_one_of(key, &KEY_WORDS) && is_one_of(value, &VALUE_WORDS);
-    row.is_pair() && (has_names(0, 1) || has_names(1, 0))
+    let has_words = |key: usize, value: usize| {
+        is_one_of(&row.cells[key], &KEY_WORDS) && is_one_of(&row.cells[value], &VALUE_WORDS)
+    };
+    row.is_pair() && (has_words(0, 1) || has_words(1, 0))
+}
+
+/// Whether `key` or `value` may name a column, as in `value,path`. It does not if the column has
+/// the word again, as generated data does, or if the file has no further row.
+fn has_one_name(row: &Row, later: &[Row], options: &ReadOptions) -> bool {
+    let is_name = |(at, cell): (usize, &Cell)| {
+        is_one_of(cell, &["key", "value"]) && later.iter().all(|it| it.cells.get(at) != Some(cell))
+    };
+    let may_go_on = options.is_pipe || !later.is_empty();
+    row.is_pair() && may_go_on && row.cells.iter().enumerate().any(is_name)
+}
+
+fn is_one_of(cell: &Cell, words: &[&str]) -> bool {
+    words.iter().any(|word| is_named(&cell.text, word))
 }

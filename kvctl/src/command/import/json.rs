@@ -29,6 +29,9 @@ pub(super) struct Json {
     format: ImportFormat,
     options: ReadOptions,
     place: Place,
+    /// The first member beside `items`, and whether `kvctl` has printed their object.
+    beside_items: Option<InputError>,
+    is_of_kvctl: bool,
 }
 
 /// Where the scanner is.
@@ -66,6 +69,8 @@ impl Json {
             format,
             options: options.clone(),
             place: Place::Outside { is_first: true },
+            beside_items: None,
+            is_of_kvctl: false,
         }
     }
 
@@ -101,6 +106,9 @@ impl Json {
             return Ok(None);
         }
         let (members, stop) = self.members(takes_records)?;
+        if takes_records {
+            members::check_no_failure(&members, line)?;
+        }
         if stop == Stop::Items {
             members
                 .iter()
@@ -140,7 +148,7 @@ impl Json {
             return Ok(stop == Stop::Limit || self.scanner.peek()?.is_none());
         }
         // `kvctl get` prints a record with further numbers, among them "v".
-        let is_of_kvctl = others.iter().any(|member| member.name == "v");
+        let is_of_kvctl = others.iter().any(|member| member.is_version());
         match others.first() {
             Some(other)
                 if of_record.len() > 1 && !is_of_kvctl && self.scanner.peek()?.is_none() =>
@@ -166,6 +174,9 @@ impl Json {
         if !self.scanner.has_element(b']', is_first)? {
             while is_items && let Some(member) = self.next_member()? {
                 self.ignore(&member, report)?;
+            }
+            if let Some(doubt) = self.beside_items.take().filter(|_| !self.is_of_kvctl) {
+                report.warn(&doubt, "only the items are read");
             }
             return Ok(None);
         }
@@ -216,11 +227,16 @@ impl Json {
     }
 
     /// Passes over a member beside `items`.
-    fn ignore(&self, member: &Member, report: &mut FileReport) -> Result<(), InputError> {
+    fn ignore(&mut self, member: &Member, report: &mut FileReport) -> Result<(), InputError> {
         if member.is_of_record(&self.options) {
             let why = "the object has \"items\", and also a key or value of its own";
             return Err(InputError::new(why).at(member.value.line));
         }
+        self.is_of_kvctl |= member.is_version();
+        self.beside_items.get_or_insert_with(|| {
+            let name = shown(member.name.as_bytes());
+            InputError::new(format!("{name} beside \"items\" may be a key")).at(member.value.line)
+        });
         report.ignore(member.name.as_bytes());
         member.value.parse().map(drop)
     }

@@ -50,6 +50,17 @@ impl ReadOptions {
         }
     }
 
+    /// Refuses one column for both keys and values, as `--key-column value` alone gives.
+    pub(super) fn check_columns(&self) -> Result<(), InputError> {
+        let name = self.key_name();
+        if is_named(name.as_bytes(), self.value_name()) {
+            let why = format!("keys and values would both come from the column {name}");
+            let help = "--key-column and --value-column name two different columns";
+            return Err(InputError::new(why).with_help(help));
+        }
+        Ok(())
+    }
+
     /// Refuses an option that has no meaning in this format.
     pub(super) fn check(&self, format: ImportFormat) -> Result<(), InputError> {
         use ImportFormat::{Csv, Env, Json, Jsonl, Tsv};
@@ -98,6 +109,8 @@ pub(super) fn format_by_name(file: &Path) -> Option<ImportFormat> {
 
 /// Whether a column or field has this name. Case and the spaces around it do not count.
 pub(super) fn is_named(text: &[u8], name: &str) -> bool {
-    let lower = |text: &str| text.trim().to_lowercase();
-    text == name.as_bytes() || str::from_utf8(text).is_ok_and(|text| lower(text) == lower(name))
+    fn lower(text: &str) -> impl Iterator<Item = char> {
+        text.trim().chars().flat_map(char::to_lowercase)
+    }
+    text == name.as_bytes() || str::from_utf8(text).is_ok_and(|text| lower(text).eq(lower(name)))
 }

@@ -2,6 +2,7 @@
 
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
 
+use super::apostrophes::Apostrophes;
 use super::dotenv::Dotenv;
 use super::encoding::{Encoding, Input, decode};
 use super::error::InputError;
@@ -46,6 +47,7 @@ impl Pairs {
     /// # Errors
     /// The input cannot be read, or its beginning can be read in two ways.
     pub(super) fn begin(input: Input, options: &ReadOptions) -> Result<Pairs, InputError> {
+        options.check_columns()?;
         let (input, encoding) = decode(input, options.given.encoding)?;
         let mut report = FileReport::new(encoding);
         let start = Start::read(input, options, &mut report)?;
@@ -202,12 +204,13 @@ fn with_columns(
 ) -> Result<Table, InputError> {
     if let Some(delimiter) = report.delimiter {
         let columns = header::columns(&csv::rows(sample, delimiter), false, options, report)?;
-        return Ok(Table::new(
-            lines,
-            Syntax::Csv { delimiter },
-            columns,
-            options,
-        ));
+        let may_be_export = exported.is_possible && columns.header.is_some();
+        let first = sample.first().filter(|_| may_be_export);
+        let syntax = Syntax::Csv {
+            delimiter,
+            apostrophes: Apostrophes::new(first, options),
+        };
+        return Ok(Table::new(lines, syntax, columns, options));
     }
     report.format = ImportFormat::Tsv;
     let columns = header::columns(&tsv::rows(sample), exported.fits(sample), options, report)?;

@@ -86,7 +86,8 @@ pub(super) struct FileReport {
     changes: BTreeMap<Change, u64>,
     /// Names of columns and fields that are neither key nor value; one more than are shown.
     ignored: Vec<Vec<u8>>,
-    doubts: Vec<String>,
+    /// The reading that was chosen, and the warning about its first line.
+    doubts: Vec<(&'static str, String)>,
 }
 
 impl FileReport {
@@ -136,11 +137,13 @@ impl FileReport {
         }
     }
 
-    /// Notes a line with two readings, and the one that was `chosen`. Call it once for each kind.
-    pub(super) fn warn(&mut self, doubt: &InputError, chosen: &str) {
-        let help = doubt.help.iter().map(|help| format!(" ({help})"));
-        self.doubts
-            .push(format!("{doubt}; {chosen}{}", help.collect::<String>()));
+    /// Notes a line with two readings, and the one that was `chosen`, unless that is noted already.
+    pub(super) fn warn(&mut self, doubt: &InputError, chosen: &'static str) {
+        if self.doubts.iter().all(|(known, _)| *known != chosen) {
+            let help: String = doubt.help.iter().map(|help| format!(" ({help})")).collect();
+            self.doubts
+                .push((chosen, format!("{doubt}; {chosen}{help}")));
+        }
     }
 
     /// Says how the file was read.
@@ -177,6 +180,7 @@ impl FileReport {
         let repeat = self.first_repeat.iter();
         let repeat = repeat
             .map(|first| format!("{first}; the last value of a key stays ({repeats} in all)"));
-        self.doubts.iter().cloned().chain(repeat).collect()
+        let doubts = self.doubts.iter().map(|(_, warning)| warning.clone());
+        doubts.chain(repeat).collect()
     }
 }

@@ -5,6 +5,9 @@ use super::error::{InputError, shown};
 /// The most columns of a table, as in common spreadsheets. This bounds the memory of a row.
 pub(super) const COLUMNS_MAX: usize = 16_384;
 
+/// The byte order mark of UTF-8. Within a file, it shows where another file was appended.
+pub(super) const MARK: &[u8] = b"\xef\xbb\xbf";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cell {
     /// The text between the quotes of CSV, or else between the separators.

@@ -2,22 +2,35 @@
 
 use kvd_api::wording::counted;
 
+use super::apostrophes::Apostrophes;
 use super::csv;
 use super::error::{InputError, shown};
-use super::header::Columns;
+use super::header::{self, Columns};
 use super::lines::Lines;
 use super::options::ReadOptions;
 use super::pairs::Pair;
 use super::report::{Change, FileReport};
-use super::row::{Cell, Row};
+use super::row::{Cell, MARK, Row};
 use super::tsv::{self, Tsv};
 use crate::cli::Treatment;
-use crate::command::export::csv::needs_apostrophe;
 
 /// How the lines of a table are split into cells.
 pub(super) enum Syntax {
     Tsv(Box<Tsv>),
-    Csv { delimiter: u8 },
+    Csv {
+        delimiter: u8,
+        apostrophes: Apostrophes,
+    },
+}
+
+impl Syntax {
+    /// Whether `export` may have written the rows so far.
+    fn is_export(&self) -> bool {
+        match self {
+            Syntax::Tsv(tsv) => tsv.is_export(),
+            Syntax::Csv { apostrophes, .. } => apostrophes.is_export(),
+        }
+    }
 }
 
 pub(super) struct Table {
@@ -63,18 +76,19 @@ impl Table {
                 return pair.map(Some).map_err(|error| error.at(row.line));
             }
         }
-        if let Syntax::Tsv(tsv) = &mut self.syntax {
-            tsv.finish(report)?;
-            if let Some(doubt) = self.padded.take().filter(|_| !tsv.is_export()) {
-                report.warn(&doubt, "the spaces are kept");
-            }
+        match &mut self.syntax {
+            Syntax::Tsv(tsv) => tsv.finish(report)?,
+            Syntax::Csv { apostrophes, .. } => apostrophes.finish(report)?,
+        }
+        if let Some(doubt) = self.padded.take().filter(|_| !self.syntax.is_export()) {
+            report.warn(&doubt, "the spaces are kept");
         }
         Ok(None)
     }
 
     fn next_row(&mut self, report: &mut FileReport) -> Result<Option<Row>, InputError> {
         match &mut self.syntax {
-            Syntax::Csv { delimiter } => csv::next_row(&mut self.lines, *delimiter),
+            Syntax::Csv { delimiter, .. } => csv::next_row(&mut self.lines, *delimiter),
             Syntax::Tsv(tsv) => self
                 .lines
                 .next()?
@@ -92,6 +106,11 @@ impl Table {
     }
 
     fn pair(&mut self, row: &Row, report: &mut FileReport) -> Result<Pair, InputError> {
+        if let Syntax::Csv { apostrophes, .. } = &mut self.syntax {
+            apostrophes.see(row);
+        }
+        self.check_mark(row, report)?;
+        self.check_second_header(row, report)?;
         match &self.columns.header {
             Some(header) => self.check_below_header(row, header)?,
             None => self.check_without_header(row, report.keys == 0)?,
@@ -118,9 +137,48 @@ impl Table {
                 Syntax::Csv { .. } | Syntax::Tsv(_) => InputError::new(why),
             });
         }
-        if row.cells == header.cells && !self.options.given.header {
-            let why = "repeats the header; it may begin a second table, or be a key and its value";
-            return Err(InputError::new(why).with_help("remove the line; --header imports it"));
+        Ok(())
+    }
+
+    fn check_mark(&self, row: &Row, report: &mut FileReport) -> Result<(), InputError> {
+        if row.cells[0].is_quoted || !row.cells[0].text.starts_with(MARK) {
+            return Ok(());
+        }
+        let why = "begins with a byte order mark, as where two files were joined";
+        let doubt = InputError::new(why).with_help("import the files one by one");
+        if !self.syntax.is_export() {
+            return Err(doubt);
+        }
+        report.warn(&doubt.at(row.line), "the mark is read as part of the key");
+        Ok(())
+    }
+
+    /// A row with the names of the columns may begin a table that was appended, in another order.
+    fn check_second_header(&self, row: &Row, report: &mut FileReport) -> Result<(), InputError> {
+        let given = &self.options.given;
+        let header = self.columns.header.as_ref();
+        let is_repeated = header.is_some_and(|header| header.cells == row.cells);
+        if given.no_header || !is_repeated && !header::has_names(row, &self.options) {
+            return Ok(());
+        }
+        let doubt = |what: &str, help: &str| {
+            let why = format!("{what}; it may begin a second table, or be a key and its value");
+            InputError::new(why).with_help(help).at(row.line)
+        };
+        let (like, repeats) = ("is like a header", "repeats the header");
+        match header {
+            None => report.warn(&doubt(like, "--no-header confirms it"), header::AS_PAIR),
+            Some(_) if self.syntax.is_export() => {}
+            Some(_) if given.header => {
+                report.warn(
+                    &doubt(repeats, "or import the tables one by one"),
+                    header::AS_PAIR,
+                );
+            }
+            Some(_) => {
+                let help = "import the tables one by one; --header imports the line";
+                return Err(doubt(repeats, help));
+            }
         }
         Ok(())
     }
@@ -161,31 +219,9 @@ impl Table {
         report: &mut FileReport,
     ) -> Result<Vec<u8>, InputError> {
         let text = self.without_spaces(cell, line, report)?;
-        if let Syntax::Tsv(tsv) = &mut self.syntax {
-            return tsv.text(text, line, report);
-        }
-        let Some(rest) = text
-            .strip_prefix(b"'")
-            .filter(|rest| needs_apostrophe(rest))
-        else {
-            return Ok(text.to_vec());
-        };
-        let by_export = (cell.is_quoted && self.has_header_of_export()).then_some(Treatment::Drop);
-        match self.options.given.apostrophes.or(by_export) {
-            Some(Treatment::Keep) => Ok(text.to_vec()),
-            Some(Treatment::Drop) => {
-                report.note(Change::Apostrophes, line);
-                Ok(rest.to_vec())
-            }
-            None => {
-                let why = format!(
-                    "{} may be this text, or {} marked as text for a spreadsheet",
-                    shown(text),
-                    shown(rest)
-                );
-                Err(InputError::new(why)
-                    .with_help("--apostrophes keep or --apostrophes drop decides"))
-            }
+        match &mut self.syntax {
+            Syntax::Tsv(tsv) => tsv.text(text, line, report),
+            Syntax::Csv { apostrophes, .. } => apostrophes.text(text, line, report),
         }
     }
 
@@ -216,14 +252,6 @@ impl Table {
             }
         }
         Ok(&cell.text)
-    }
-
-    fn has_header_of_export(&self) -> bool {
-        let names = [Cell::unquoted(b"key"), Cell::unquoted(b"value")];
-        self.columns
-            .header
-            .as_ref()
-            .is_some_and(|header| header.cells == names)
     }
 }
 

@@ -2,8 +2,8 @@
 //! backslashes and quotes.
 //!
 //! `export` writes one tab per line, no carriage return, and keys in ascending order. Lines of that
-//! form are read by its rules. In other files, text that another program would mean differently is
-//! refused or reported.
+//! form are read by its rules. Text that another program would mean differently is reported, and in
+//! other files it may be refused.
 
 use super::error::{InputError, shown};
 use super::lines::Line;
@@ -144,7 +144,7 @@ impl Tsv {
             }
             report.warn(&doubt, "the quotes are kept");
         }
-        if let Some(doubt) = self.escaped.take().filter(|_| !self.is_export()) {
+        if let Some(doubt) = self.escaped.take() {
             report.warn(&doubt, "they are read as escapes");
         }
         Ok(())

@@ -52,6 +52,8 @@ fn a_value_that_dialects_read_differently_needs_raw() {
         "\"${HOME}/a\"",
         "$(date)",
         "`date`",
+        "pa$5word",
+        "\"`id`\"",
         "a#b",
         "C:\\new",
         "\"C:\\temp\"",

@@ -93,3 +93,25 @@ fn an_error_names_its_line() {
         assert_refused("a.json", content, &[], &[why]);
     }
 }
+
+#[test]
+fn the_output_of_a_failed_export_is_no_key() {
+    let dir = tempdir();
+    for format in ["json", "jsonl"] {
+        let export = ["--context", "nope", "export", "-o", format];
+        let failure = kvctl(dir.path(), &export).assert().failure();
+        let failure = String::from_utf8_lossy(&failure.get_output().stdout);
+        let parts = ["a failure of kvctl", "nope"];
+        assert_refused("input", &*failure, &[], &parts);
+        let cut = format!("{{\"key\":\"a\",\"value\":\"1\"}}\n{failure}");
+        assert_refused("a.jsonl", cut, &[], &parts);
+    }
+}
+
+#[test]
+fn only_the_fields_of_kvctl_are_ignored_without_a_warning() {
+    assert_warned("a.json", r#"{"host":"h","items":[]}"#, 0, "`host` beside");
+    assert_read("a.json", r#"{"count":0,"items":[],"v":1}"#, &[], &[], "[]");
+    let content = r#"{"key":"k","value":"v","v":"2","port":"80"}"#;
+    assert_refused("a.json", content, &[], &["--format json-object"]);
+}

@@ -362,3 +362,122 @@ fn a_row_that_is_not_a_pair_is_refused_with_its_line() {
         assert_refused(name, content, &[], &[why]);
     }
 }
+
+#[test]
+fn an_apostrophe_is_removed_only_from_what_export_would_have_written() {
+    for content in [
+        "key,value\r\nadmins,\"'@ann','@bob'\"\r\n",
+        "key,value\nadmins,\"'@ann','@bob'\"\n",
+        "key,value\r\na,\"'=1\"\r\n",
+        "key,value\nb,\"'=1\"\na,1\n",
+        "key,value\na,\"'=1\"\nb,\"1\"\n",
+    ] {
+        assert_refused("a.csv", content, &[], &["line 2", "--apostrophes"]);
+    }
+    let exported = "key,value\na,\"'=1\"\n\"b\",\"'=SUM(1,2)\"\n";
+    assert_read(
+        "a.csv",
+        exported,
+        &[],
+        &[("a", "=1"), ("b", "=SUM(1,2)")],
+        "",
+    );
+    assert_warned("a.csv", exported, 2, "the apostrophe is removed");
+}
+
+#[test]
+fn a_sorted_table_that_may_be_no_export_gets_a_warning() {
+    for (content, keys, said) in [
+        (
+            "Settings\t\nValue\tKey\ngreen\tdrink\n",
+            3,
+            "--skip-lines 1 with --header",
+        ),
+        ("Settings\t\nkey\tvalue\nport\t80\n", 3, "may be a header"),
+        ("Settings\t\nport\t80\n", 2, "may be a title"),
+        ("Name\tValue\ncolor\tred\n", 2, "may be a header"),
+        ("Path\tValue\ncolor\tred\n", 2, "may be a header"),
+        (
+            "A\t1\nValue\tKey\nred\tcolor\n",
+            3,
+            "line 2: is like a header",
+        ),
+        ("dir\tC:\\new\\table\nport\t80\n", 2, "read as escapes"),
+    ] {
+        assert_warned("a.tsv", content, keys, said);
+    }
+    assert_warned("a.csv", "Name\tValue\ncolor\tred\n", 2, "may be a header");
+}
+
+#[test]
+fn a_header_with_other_names_is_not_swapped() {
+    assert_read(
+        "a.csv",
+        "Values,Keys\n1,a\n",
+        &["--header"],
+        &[("a", "1")],
+        "",
+    );
+    assert_refused("a.csv", "val,path\n1,a\n", &["--header"], &["--key-column"]);
+    for header in [
+        "value,path",
+        "Key Name,Value",
+        "#key,value",
+        "Title,\nname,value",
+    ] {
+        assert_refused(
+            "a.csv",
+            format!("{header}\n1,a\n"),
+            &[],
+            &["may be a header"],
+        );
+    }
+    let generated = [("b", "value"), ("a", "value")];
+    assert_read("a.csv", "b,value\na,value\n", &[], &generated, "[]");
+}
+
+#[test]
+fn joined_files_are_refused() {
+    for (content, why) in [
+        ("key,value\na,1\nvalue,key\n2,b\n", "repeats the header"),
+        ("key,value\na,1\nKey,Value\nb,2\n", "repeats the header"),
+        (
+            "\u{feff}key,value\na,1\n\u{feff}key,value\n",
+            "byte order mark",
+        ),
+        ("a,1\nb,2\n\u{feff}c,3\n", "byte order mark"),
+    ] {
+        assert_refused("a.csv", content, &[], &["line 3", why]);
+    }
+    assert_refused(
+        ".env",
+        "A=1\n\u{feff}B=2\n",
+        &[],
+        &["line 2", "byte order mark"],
+    );
+}
+
+#[test]
+fn a_key_without_a_value_above_a_header_is_not_dropped() {
+    for (name, content) in [
+        ("a.tsv", "z\t\nkey\tvalue\nb\t2\n"),
+        ("a.csv", "a,\nkey,value\nb,1\n"),
+    ] {
+        assert_refused(name, content, &[], &["may be a title", "--skip-lines 1"]);
+    }
+}
+
+#[test]
+fn one_column_is_not_both_key_and_value() {
+    for (name, content) in [
+        ("a.csv", "key,value\na,1\n"),
+        ("a.json", r#"[{"key":"a","value":"1"}]"#),
+    ] {
+        assert_refused(
+            name,
+            content,
+            &["--key-column", "value"],
+            &["both come from"],
+        );
+    }
+}

@@ -118,6 +118,24 @@ fn a_failure_has_a_name_and_its_facts() {
             "no_such_node",
             json!({ "members": ["n1"] }),
         ),
+        (
+            "get k --node n7",
+            2,
+            "no_such_node",
+            json!({ "node": "n7", "members": ["n1"] }),
+        ),
+        (
+            "member remove n7",
+            7,
+            "no_such_node",
+            json!({ "node": "n7", "members": ["n1"] }),
+        ),
+        (
+            "leader transfer n7",
+            7,
+            "no_such_node",
+            json!({ "node": "n7", "members": ["n1"] }),
+        ),
         ("txn steps", 2, "usage", json!({ "line": 2 })),
         ("import pairs.tsv", 2, "usage", json!({ "line": 2 })),
         (

@@ -1,6 +1,8 @@
 //! Tests `kvctl import` with a cluster: the imported values, and that a file with an error imports
 //! nothing.
 
+use kvd_tests::run_command;
+
 use super::cluster;
 
 #[test]
@@ -102,5 +104,23 @@ fn csv_has_a_header_keeps_formulas_as_text_and_refuses_binary_values() {
     assert!(refused.stderr.contains("imp-out/b"), "{refused:?}");
     cluster
         .kvctl_line("export --format csv -o json")
+        .expect_code(2);
+}
+
+#[test]
+fn the_format_of_export_wins_over_the_variable() {
+    let cluster = cluster();
+    cluster.kvctl_line("set imp-var/a 1").ok();
+    for (option, expected) in [
+        ("-ocsv", "key,value\nimp-var/a,1\n"),
+        ("--format=csv", "key,value\nimp-var/a,1\n"),
+        ("--format=tsv", "imp-var/a\t1\n"),
+    ] {
+        let mut export = cluster.kvctl_command(&["export", "imp-var/", option]);
+        export.env("KVCTL_OUTPUT", "json");
+        assert_eq!(run_command(export, b"").ok(), expected);
+    }
+    cluster
+        .kvctl_line("export --format json -o raw")
         .expect_code(2);
 }

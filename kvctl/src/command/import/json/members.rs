@@ -22,9 +22,29 @@ impl Member {
         self.is_named(options.key_name()) || self.is_named(options.value_name())
     }
 
+    /// Whether this is the `"v": 1` of all that `kvctl` prints.
+    pub(super) fn is_version(&self) -> bool {
+        self.name == "v" && self.value.bytes == b"1"
+    }
+
     fn is_named(&self, name: &str) -> bool {
         is_named(self.name.as_bytes(), name)
     }
+}
+
+/// Refuses the object that a failed `kvctl export -o json` prints in place of its keys.
+pub(super) fn check_no_failure(members: &[Member], line: u64) -> Result<(), InputError> {
+    let value = |name: &str| Some(&members.iter().find(|it| it.name == name)?.value);
+    let is_failure = members.iter().any(Member::is_version)
+        && value("ok").is_some_and(|ok| ok.bytes == b"false")
+        && value("exit_code").is_some();
+    let Some(message) = value("message").filter(|_| is_failure) else {
+        return Ok(());
+    };
+    let message = shown(message.parse()?.as_str().unwrap_or_default().as_bytes());
+    let why = format!("is a failure of kvctl, not a key: {message}");
+    let help = "run the command that wrote the input again";
+    Err(InputError::new(why).with_help(help).at(line))
 }
 
 /// The pair of an object such as `{"key": "color", "value": "red"}`, which begins in `line`.
