@@ -42,6 +42,11 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("nodes", &["member"]),
 ];
 
+/// The commands of `kvd` that `kvctl` does not have, besides `restore`.
+const OF_KVD: [&str; 8] = [
+    "config", "demo", "dev", "install", "join", "recover", "run", "wal",
+];
+
 /// Parses a command line, whose first word is the program's name. `warn` is told if the line may
 /// not do what it seems to.
 pub(crate) fn parse(
@@ -65,13 +70,30 @@ fn matches(
 ) -> Result<ArgMatches, clap::Error> {
     // The subcommands know the global options only once the tree is built.
     root.build();
-    let words = spellings::current(root, without_help_command(root, words)?);
+    let words = without_help_command(root, with_help_first(root, words))?;
+    let words = spellings::current(root, words);
+    let first = command_places(root, &words)
+        .first()
+        .map(|at| words[*at].clone());
     let sorted = sort(root, export_format::from_output(root, words));
     if let Some(warning) = &sorted.warning {
         warn(warning);
     }
     root.try_get_matches_from_mut(sorted.words)
-        .map_err(|error| with_advice(error, &sorted.suggestions))
+        .map_err(|error| with_advice(error, first.as_deref(), &sorted.suggestions))
+}
+
+/// Turns `member help` into `help member`. A command that takes a key keeps `help` as that key.
+fn with_help_first(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
+    if let [group, help] = command_places(root, &words)[..]
+        && words[help] == "help"
+    {
+        let command = root.find_subcommand(&words[group]);
+        if command.is_some_and(Command::has_subcommands) || spellings::was_group(&words[group]) {
+            words.swap(group, help);
+        }
+    }
+    words
 }
 
 /// Turns `help COMMAND` into `COMMAND --help`. The help of a topic is returned as clap returns any
@@ -118,14 +140,23 @@ fn command_places(root: &Command, words: &[OsString]) -> Vec<usize> {
     places
 }
 
-/// Replaces clap's guess for an unknown command where the user's intent is known.
-fn with_advice(mut error: clap::Error, suggestions: &[&str]) -> clap::Error {
+/// Replaces clap's guess for an unknown command where the user's intent is known. `first` is the
+/// first word of the command.
+fn with_advice(mut error: clap::Error, first: Option<&OsStr>, suggestions: &[&str]) -> clap::Error {
     if error.kind() != ErrorKind::InvalidSubcommand {
         return error;
     }
     let unknown = error.get(ContextKind::InvalidSubcommand);
-    if unknown.is_some_and(|name| name.to_string() == "restore") {
-        let tip = "kvd restore makes a new cluster from a backup: kvd help restore";
+    let tip = match unknown.map(ToString::to_string).as_deref() {
+        Some("restore") => {
+            Some("kvd restore makes a new cluster from a backup: kvd help restore".to_owned())
+        }
+        Some(name) if OF_KVD.contains(&name) && first == Some(OsStr::new(name)) => Some(format!(
+            "{name} is a command of kvd, not of kvctl: kvd help {name}"
+        )),
+        Some(_) | None => None,
+    };
+    if let Some(tip) = tip {
         error.remove(ContextKind::SuggestedSubcommand);
         error.insert(
             ContextKind::Suggested,

@@ -158,7 +158,7 @@ pub(crate) enum Verb {
     Ls(LsArgs),
     /// Open a value in $EDITOR and write it back.
     Edit {
-        /// The key; it is created if it does not exist.
+        /// The key; it is created if it does not exist. A change removes its time to live.
         #[arg(value_parser = a_key())]
         key: OsString,
     },
@@ -282,7 +282,8 @@ pub(crate) struct SetArgs {
     /// Delete the key when this lease ends; see kvctl lease.
     #[arg(long, value_name = "ID")]
     pub(crate) lease: Option<u64>,
-    /// Delete the key after this time, at least a second, unless it is written again before.
+    /// Delete the key after this time, at least a second. A later set, cas or edit replaces or
+    /// removes the time; incr keeps it.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "lease")]
     pub(crate) ttl: Option<Duration>,
     /// Write only while the lock with this fencing number is held; see kvctl lock.

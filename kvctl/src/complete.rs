@@ -11,7 +11,6 @@ use std::process::exit;
 use clap::{Arg, Command, CommandFactory as _};
 use clap_complete::env::Shells;
 use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, Shell};
-use kvd_client::text::words;
 
 use crate::arguments::spellings;
 use crate::cli::{Cli, help};
@@ -78,9 +77,10 @@ fn answer_line(arguments: &[OsString]) -> String {
     };
     let words = split_unfinished(&line.to_string_lossy());
     let last = words.last().map_or("", String::as_str);
-    let kept = last
-        .strip_suffix(&*replaced.to_string_lossy())
-        .unwrap_or_default();
+    let replaced = replaced.to_string_lossy();
+    let kept = last.strip_suffix(&*replaced);
+    let kept = kept.or_else(|| last.strip_suffix(&replaced.replace('\\', "")));
+    let kept = kept.unwrap_or_default();
     let found = candidates(
         words.iter().map(OsString::from).collect(),
         Inherited::default(),
@@ -89,15 +89,25 @@ fn answer_line(arguments: &[OsString]) -> String {
     ends.map(|end| format!("{end}\n")).collect()
 }
 
-/// The words of a line that is being typed. The last one may be empty, or lack its closing quote.
+/// The words of a line of bash that is being typed. The last one may be empty, or lack its closing
+/// quote.
 fn split_unfinished(line: &str) -> Vec<String> {
-    // The added letter makes a word of what follows a last space.
-    let mut endings = ["x", "x\"", "x'"].into_iter();
-    let split = endings.find_map(|ending| words::split(&format!("{line}{ending}")).ok());
-    let mut words = split.unwrap_or_default();
-    if let Some(last) = words.last_mut() {
-        last.pop();
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut chars = line.chars();
+    while let Some(next) = chars.next() {
+        if quote.is_none() && next.is_whitespace() {
+            words.extend(word.take());
+            continue;
+        }
+        let word = word.get_or_insert_default();
+        match (quote, next) {
+            (None, '"' | '\'') => quote = Some(next),
+            (Some(open), _) if open == next => quote = None,
+            (None | Some('"'), '\\') => word.extend(chars.next()),
+            _ => word.push(next),
+        }
     }
+    words.push(word.unwrap_or_default());
     words
 }
 

@@ -3,13 +3,13 @@
 mod facts;
 
 use std::fmt::{self, Write as _};
-use std::time::Duration;
 
 use kvd_api::protocol::Refusal;
 use kvd_api::wording::agreeing;
 use kvd_client::client::{ClientError, Evidence};
 
 use crate::document::failure::{Circumstances, ErrorKind, Failure};
+use crate::duration::rounded;
 use crate::exit::ExitCode;
 
 /// What is known after a refused request.
@@ -205,7 +205,7 @@ fn asked(evidence: &Evidence) -> Option<String> {
     Some(format!(
         "asked {} for {}: {}",
         names.join(", "),
-        seconds(evidence.waited),
+        rounded(evidence.waited),
         found.join(", ")
     ))
 }
@@ -217,14 +217,6 @@ fn arithmetic(evidence: &Evidence) -> Option<String> {
     Some(format!(
         "quorum is {quorum} of {voters}; {reachable} {verb} reachable"
     ))
-}
-
-/// Whole seconds, or milliseconds below one.
-fn seconds(duration: Duration) -> String {
-    match duration.as_millis() {
-        millis @ 0..1000 => format!("{millis} ms"),
-        millis => format!("{} s", (millis + 500) / 1000),
-    }
 }
 
 fn no_quorum(code: ExitCode, detail: &str, evidence: &Evidence) -> Fault {
@@ -306,6 +298,8 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use kvd_api::status::NodeRole;
     use kvd_client::client::{Finding, Reachability};
 
@@ -342,7 +336,7 @@ mod tests {
             Fault::from(error).render(false),
             "\
 error: no quorum: too few voters are reachable
-  asked n1, n2, n3 for 5 s: n1 answered (follower, term 7), n2 connection refused, n3 timed out
+  asked n1, n2, n3 for 4.9 s: n1 answered (follower, term 7), n2 connection refused, n3 timed out
   quorum is 2 of 3; 1 is reachable
 help: start kvd on n2 or n3 (the last line of its log says why it stopped); read old data with --consistency local; \
 if a majority is lost for good: kvd recover plan DIR, on a machine that is left

@@ -22,6 +22,7 @@ mod terminal;
 mod text;
 mod watcher;
 
+use std::fs::File;
 use std::io::{BufReader, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -56,6 +57,7 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
 /// # Errors
 /// As for [`run`]; or the drawing could not be written.
 pub fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Failure> {
+    let script = open_script(args.script.as_deref())?;
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
     let delay = conditions.latency.unwrap_or_default();
@@ -71,7 +73,7 @@ pub fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Fai
         Err(why) => Err(Failure::new(ExitCode::CannotStart, why)),
         Ok(()) if args.no_shell => output::check().map(|()| signals.wait()),
         Ok(()) if is_typed => converse(&mut shell, signals),
-        Ok(()) => run_script(&mut shell, signals, args.script.as_deref()),
+        Ok(()) => run_script(&mut shell, signals, script),
     };
     let drawing = conditions.timeline_out.as_deref();
     let drawn = drawing.map_or(Ok(()), |file| draw(&shell, file));
@@ -158,16 +160,21 @@ fn on_disk_temporary_directory() -> PathBuf {
     }
 }
 
+/// `None` stands for standard input.
+fn open_script(script: Option<&Path>) -> Result<Option<File>, Failure> {
+    let open = |path: &Path| {
+        File::open(path).map_err(|error| Failure::new(ExitCode::Usage, error).in_file(path))
+    };
+    let file = script.filter(|path| *path != Path::new("-"));
+    file.map(open).transpose()
+}
+
 /// Executes the lines of a file or of standard input, until one fails.
-fn run_script(shell: &mut Shell, signals: Signals, script: Option<&Path>) -> Result<(), Failure> {
+fn run_script(shell: &mut Shell, signals: Signals, script: Option<File>) -> Result<(), Failure> {
     let (sender, inputs) = mpsc::channel();
     signals.forward(sender.clone());
-    match script.filter(|path| *path != Path::new("-")) {
-        Some(path) => {
-            let file = std::fs::File::open(path)
-                .map_err(|error| Failure::new(ExitCode::Usage, error).in_file(path))?;
-            input::read_lines(sender, || BufReader::new(file));
-        }
+    match script {
+        Some(file) => input::read_lines(sender, || BufReader::new(file)),
         None => input::read_lines(sender, || std::io::stdin().lock()),
     }
     let failed = |what: String| Err(Failure::new(ExitCode::ScriptFailed, what));

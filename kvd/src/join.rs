@@ -378,14 +378,14 @@ fn report(bundle: &Bundle, outcome: &Outcome, args: &JoinArgs) -> String {
         );
     }
     if !args.start {
-        let _ = writeln!(text, "Next: {}", next_step(places, args));
+        let _ = writeln!(text, "Next: {}", next_step(args));
     }
     text
 }
 
-fn next_step(places: &Places, args: &JoinArgs) -> String {
-    match args.dir {
-        Some(_) => format!("kvd run --config {}", places.config.display()),
+fn next_step(args: &JoinArgs) -> String {
+    match &args.dir {
+        Some(dir) => format!("kvd run {}", dir.display()),
         None => "systemctl enable --now kvd".to_owned(),
     }
 }

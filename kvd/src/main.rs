@@ -5,6 +5,7 @@
 mod install;
 mod logging;
 mod manual;
+mod node_files;
 mod program;
 mod report;
 mod service;
@@ -82,8 +83,7 @@ fn run(program: Program, logging: &Logging) -> Result<Ended, Failure> {
     };
     match verb {
         Verb::Run(args) => {
-            let sources = sources(args);
-            let loaded = load(&sources, logging)?;
+            let (sources, loaded) = load(args, logging)?;
             return service::run(sources, loaded, program.wait_for_data, logging);
         }
         Verb::Demo(args) => kvd::demo::run_under(&args, &program.conditions)?,
@@ -131,16 +131,15 @@ fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-fn sources(args: RunArgs) -> Sources {
-    Sources::from_process(&args.config, args.settings.given)
-}
-
-fn load(sources: &Sources, logging: &Logging) -> Result<Loaded, Failure> {
-    let loaded = Config::load(sources).map_err(|error| explain(&error, logging))?;
+fn load(args: RunArgs, logging: &Logging) -> Result<(Sources, Loaded), Failure> {
+    node_files::refuse_data_dir(&args.config)?;
+    let sources = Sources::from_process(&args.config, args.settings.given);
+    let loaded = Config::load(&sources).map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
         logging.say(Level::WARN, &warning.to_string());
     }
-    Ok(loaded)
+    node_files::refuse_two_data_dirs(&args.config, &loaded.config)?;
+    Ok((sources, loaded))
 }
 
 /// Shows all problems with file, line and caret. The failure sums them up.
@@ -168,10 +167,14 @@ fn config(verb: ConfigVerb, logging: &Logging) -> Result<(), Failure> {
     match verb {
         ConfigVerb::Check(args) => {
             let file = config_file(&args.config);
-            load(&sources(args), logging)?;
+            let (_, loaded) = load(args, logging)?;
+            node_files::check_key_mode(&loaded.config)?;
             print(&format!("{}: ok\n", file.display()))
         }
-        ConfigVerb::Show(args) => print(&load(&sources(args), logging)?.show()),
+        ConfigVerb::Show(args) => {
+            let (_, loaded) = load(args, logging)?;
+            print(&loaded.show())
+        }
         ConfigVerb::Default => print(&kvd::config::default_file()),
     }
 }

@@ -17,8 +17,18 @@ const SECTION: &str = "8";
 
 pub(crate) fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Program::command(), "kvd", &mut script);
+    let root = Program::command();
+    let subjects: Vec<Command> = root.get_subcommands().map(only_names).collect();
+    let mut root = root.mut_subcommand("help", |help| only_names(&help).subcommands(subjects));
+    clap_complete::generate(shell, &mut root, "kvd", &mut script);
     String::from_utf8_lossy(&script).into_owned()
+}
+
+/// A command and those below it without their arguments: the words that can follow `help`.
+fn only_names(command: &Command) -> Command {
+    Command::new(command.get_name().to_owned())
+        .about(command.get_about().cloned().unwrap_or_default())
+        .subcommands(command.get_subcommands().map(only_names))
 }
 
 /// Writes the manual pages into a directory, and reports how many.

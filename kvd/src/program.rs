@@ -6,6 +6,7 @@
 mod help;
 mod kvctl;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -171,15 +172,15 @@ impl Program {
     /// Parses the arguments of this process. Ends it with a message if they are invalid or ask for
     /// help.
     pub(crate) fn parse() -> Program {
-        let matches = Program::command()
-            .try_get_matches()
-            .unwrap_or_else(|error| {
-                if error.kind() == ErrorKind::InvalidSubcommand {
-                    let first = std::env::args_os().nth(1);
-                    kvctl::refer(first.and_then(|word| word.into_string().ok()).as_ref());
-                }
-                error.exit()
-            });
+        let root = Program::command();
+        let words = with_help_first(&root, std::env::args_os().collect());
+        let matches = root.try_get_matches_from(words).unwrap_or_else(|error| {
+            if error.kind() == ErrorKind::InvalidSubcommand {
+                let first = std::env::args_os().nth(1);
+                kvctl::refer(first.and_then(|word| word.into_string().ok()).as_ref());
+            }
+            error.exit()
+        });
         let mut command = AnyVerb::from_arg_matches(&matches).unwrap_or_else(fail);
         if let Some(config) = command.config_mut()
             && let Some(file) = file_of(&matches).unwrap_or_else(fail)
@@ -207,6 +208,19 @@ impl Program {
             log_format: format.expect("it has a default"),
         }
     }
+}
+
+/// Turns `kvd wal help` into `kvd help wal`.
+fn with_help_first(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
+    if let [_, group, help, ..] = &mut words[..]
+        && *help == "help"
+        && root
+            .find_subcommand(&*group)
+            .is_some_and(Command::has_subcommands)
+    {
+        std::mem::swap(group, help);
+    }
+    words
 }
 
 /// The argument `FILE` of a command that has one. It overrides `KVD_CONFIG`, as `--config` does.

@@ -33,6 +33,11 @@ pub(crate) fn run(verb: WalVerb, format: DumpFormat) -> Result<(), Failure> {
         WalVerb::Verify(dir) => (dir, What::Verify),
         WalVerb::Dump { dir, from, to } => (dir, What::Dump { from, to }),
     };
+    if dir.is_file() {
+        let what = format!("{} is a file, not a directory", dir.display());
+        return Err(Failure::new(ExitCode::StorageIo, what)
+            .with_help("give a node's directory, or its data directory: node.data in kvd.toml"));
+    }
     let dir = node_dir::data_dir(&dir)?;
     let (data, log) = match log_dir(&dir) {
         log if log.is_dir() => (dir, log),

@@ -1,7 +1,7 @@
 //! Rewrites older spellings of commands. They work for good, but they are not in the command tree,
 //! so neither the help nor completion offers them.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::Command;
 
@@ -41,6 +41,12 @@ pub(crate) fn current(root: &Command, mut words: Vec<OsString>) -> Vec<OsString>
     }
     words.splice(places[0]..places[0], present.split(' ').map(OsString::from));
     words
+}
+
+/// Whether `word` begins an older spelling of two words, or stands for a group of commands.
+pub(super) fn was_group(word: &OsStr) -> bool {
+    let mut groups = OLDER.iter().filter_map(|(older, _)| older.split_once(' '));
+    word == "snapshot" || groups.any(|(group, _)| word == group)
 }
 
 fn asks_for_help(words: &[OsString]) -> bool {

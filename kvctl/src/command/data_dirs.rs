@@ -33,8 +33,9 @@ pub(super) fn read_all(paths: &[PathBuf], printer: &Printer) -> Result<Vec<DataD
 
 impl DataDir {
     fn read(path: &Path, printer: &Printer) -> Result<DataDir, Fault> {
-        let data = node_dir::data_dir(path)
-            .map_err(|error| Fault::usage(error).with_help("give the data directory itself"))?;
+        let data = node_dir::data_dir(path).map_err(|error| {
+            Fault::usage(error).with_help("give the path of the data directory that you mean")
+        })?;
         let records = read_records(&data)?;
         let (file, magic) = IDENTITY;
         let binding = MirroredFile::binding_of(&OsFs, &data.join(file), magic);

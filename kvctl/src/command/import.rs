@@ -45,7 +45,7 @@ use crate::cli::ImportArgs;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::files::{self, Imported, Reading, WouldImport};
-use crate::duration::format_elapsed;
+use crate::duration::rounded;
 use crate::fault::{Fault, NOTHING_WRITTEN};
 
 use crate::output::{Sentence, View, record, write_stderr};
@@ -377,7 +377,7 @@ impl<'a> Import<'a> {
                 "imported {}, {} in {} ({per_second:.0}/s)\n{}",
                 counted(self.keys_written, "key"),
                 HumanBytes(self.bytes_written),
-                format_elapsed(elapsed),
+                rounded(elapsed),
                 report.understood(),
             ),
             facts: Imported {

@@ -16,7 +16,7 @@ use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::failure::ErrorKind;
 use crate::document::leases::{Lease, LeaseGranted, LeaseList, LeaseRenewed, LeaseRevoked};
-use crate::duration::format_duration;
+use crate::duration::{format_duration, rounded};
 use crate::fault::Fault;
 use crate::output::{Sentence, View, record};
 use crate::signals::Signals;
@@ -160,7 +160,7 @@ impl View for Leases {
     fn human(&self) -> Vec<u8> {
         let row = |lease: &LeaseInfo| {
             let [ttl, left] =
-                [lease.ttl_ms, lease.left_ms].map(|ms| format_duration(Duration::from_millis(ms)));
+                [lease.ttl_ms, lease.left_ms].map(|ms| rounded(Duration::from_millis(ms)));
             vec![lease.id.to_string(), ttl, left, lease.keys.to_string()]
         };
         let rows: Vec<_> = self.0.iter().map(row).collect();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use indicatif::BinaryBytes;
 use kvd_api::status::NodeStatus;
 use kvd_client::client::{ClientOptions, ClusterStatus, NodeReport};
 use serde_json::Value;
@@ -165,15 +166,16 @@ impl View for Discarded {
     fn human(&self) -> Vec<u8> {
         let line = |node: &Node| {
             let [first_before, first, snapshot, bytes_before, bytes] = node.numbers();
+            let (size, size_before) = (BinaryBytes(bytes), BinaryBytes(bytes_before));
             let (name, state) = (&node.name, node.state.as_str());
             match node.state {
                 State::Unreachable(_) => format!("{name}: {state}\n"),
                 State::Planned => format!(
-                    "{name}: would write a snapshot of entry {} and discard the log before it; the log has {bytes} bytes\n",
+                    "{name}: would write a snapshot of entry {} and discard the log before it; the log has {size}\n",
                     node.now.last_applied
                 ),
                 State::Ordered | State::Done => format!(
-                    "{name}: {state}; snapshot of entry {snapshot}, log from {first} on (was {first_before}), {bytes} bytes (were {bytes_before})\n"
+                    "{name}: {state}; snapshot of entry {snapshot}, log from {first} on (was {first_before}), {size} (was {size_before})\n"
                 ),
             }
         };

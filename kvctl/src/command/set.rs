@@ -50,12 +50,16 @@ pub(super) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
         Some(test) => conditional(&key, test, put),
     };
     let client = session.client();
+    let mut lease = args.lease;
     let result = match args.ttl {
         Some(ttl) => {
             ttl::write(
                 &client,
                 ttl,
-                |lease| command(Some(lease)),
+                |granted| {
+                    lease = Some(granted);
+                    command(lease)
+                },
                 request_id,
                 &session.printer,
             )
@@ -70,6 +74,7 @@ pub(super) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
             Ok(Answer::done(Written {
                 version,
                 revision: result.revision,
+                lease,
                 previous: prev.then_some(previous),
                 quiet: session.printer.quiet,
             }))
@@ -132,6 +137,7 @@ pub(super) fn answer(key: &Bytes, result: CommandResult, quiet: bool) -> Result<
         Some(OpResult::Put { version, .. }) if result.succeeded => Ok(Answer::done(Written {
             version,
             revision: result.revision,
+            lease: None,
             previous: None,
             quiet,
         })),
@@ -275,6 +281,7 @@ fn read(input: impl Read, fault: impl Fn(io::Error) -> Fault) -> Result<Bytes, F
 struct Written {
     version: u64,
     revision: u64,
+    lease: Option<u64>,
     /// The previous value, if it was requested.
     previous: Option<Option<KeyValue>>,
     /// With `--quiet`, a write prints nothing.
@@ -307,6 +314,7 @@ impl View for Written {
             ok: true,
             version: self.version,
             revision: self.revision,
+            lease: self.lease,
             previous: previous.map(|it| it.as_ref().map(Item::from)),
         }
         .to_json()

@@ -3,6 +3,11 @@
 _kvctl() {
     local word
     COMPREPLY=()
+    # bash itself completes the file of a redirection, and a path with a variable.
+    if [[ $3 == *[\<\>] || $2 == \$* ]]; then
+        compopt -o default 2>/dev/null
+        return 0
+    fi
     # COMP_WORDS is split at each : and =, so kvctl gets the line itself.
     while IFS= read -r word; do
         COMPREPLY+=("$word")

@@ -7,3 +7,6 @@ function __kvctl_complete
 end
 
 complete --command kvctl --keep-order --no-files --arguments '(__kvctl_complete)'
+# fish itself completes a path with a variable.
+complete --command kvctl --force-files \
+    --condition 'string match --quiet -- \'$*\' (commandline --current-token)'

@@ -5,6 +5,11 @@ _kvctl() {
     local line word about result=1
     local -a folders others
     local -a typed=("${(@Q)words[1,CURRENT-1]}" "${(Q)PREFIX}")
+    # zsh itself completes a path with a variable.
+    if [[ $PREFIX == \$* ]]; then
+        _files
+        return
+    fi
     for line in ${(f)"$(KVCTL_COMPLETE=words kvctl -- "${typed[@]}" 2>/dev/null)"}; do
         word=${line%%$'\t'*}
         about=${line#*$'\t'}

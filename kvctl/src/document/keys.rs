@@ -13,6 +13,9 @@ pub(crate) struct Written {
     pub(crate) version: u64,
     /// The revision of the write.
     pub(crate) revision: u64,
+    /// Only with `--ttl` or `--lease`: the id of the lease of the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lease: Option<u64>,
     /// Only with `--prev`: the key before the write, or null if it was absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) previous: Option<Option<Item>>,

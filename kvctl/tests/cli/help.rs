@@ -34,6 +34,10 @@ fn help_is_a_command() {
         ("help help", "-h"),
         ("help put", "set --help"),
         ("-o json help member add", "member add --help"),
+        ("member help", "member --help"),
+        ("member help add", "member add --help"),
+        ("debug help", "debug --help"),
+        ("log help", "node discard-log --help"),
         ("help snapshot save", "backup save --help"),
     ] {
         assert_eq!(printed(line), printed(same), "{line}");
@@ -79,6 +83,15 @@ fn help_of_txn_shows_the_form() {
         let help = printed(line);
         assert!(help.contains("\n  if value KEY = VALUE"), "{help}");
         assert!(help.contains("\n  else\n  get stock/1\n"), "{help}");
+    }
+}
+
+#[test]
+fn commands_of_kvd_point_there() {
+    for word in ["demo", "run", "join"] {
+        let message = stderr(tempdir().path(), &[word], 2);
+        let is_referred = message.contains(&format!("kvd help {word}"));
+        assert!(is_referred && !message.contains("'del'"), "{message}");
     }
 }
 

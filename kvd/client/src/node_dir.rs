@@ -26,8 +26,8 @@ pub enum NodeDirError {
         /// The reason.
         why: String,
     },
-    /// The directory holds data, but its configuration names another place. One of the two is
-    /// probably an old copy.
+    /// The directory holds data, but its configuration names another place. The directory
+    /// may be a copy or have moved, or its data may be left over from a move to another disk.
     #[error("{} holds the data of a node, but node.data is {}", .inside.display(), .configured.display())]
     Ambiguous {
         /// The data directory in the node's directory.
@@ -50,45 +50,44 @@ pub fn config_file(path: &Path) -> PathBuf {
 /// The data directory that `path` stands for: that of the node if it is a node's directory, or else
 /// itself. The result need not exist.
 ///
-/// A node's directory that was copied or moved stands for the data in it, although its
-/// configuration still names the former place.
+/// A node's directory leads to the data that a node would run on if it were started from there.
 ///
 /// # Errors
 /// Any [`NodeDirError`]. The path of the data directory itself never fails.
 pub fn data_dir(path: &Path) -> Result<PathBuf, NodeDirError> {
-    if has_identity(path) {
+    if is_data_dir(path) {
         return Ok(path.to_owned());
     }
     let (file, inside) = (path.join(CONFIG), path.join(DATA));
-    let configured = file.is_file().then(|| configured_data(&file));
-    match (configured, inside.is_dir()) {
-        (None, false) => Ok(path.to_owned()),
-        (Some(configured), false) => configured,
-        // The data must be within reach after the configuration was lost or damaged.
-        (None | Some(Err(_)), true) => Ok(inside),
-        (Some(Ok(configured)), true) => choose(inside, configured),
+    match (file.is_file(), inside.is_dir()) {
+        (false, false) => Ok(path.to_owned()),
+        (false, true) => Ok(inside),
+        (true, false) => configured_data(&file),
+        (true, true) => choose(inside, configured_data(&file)?),
     }
 }
 
+/// Whether `dir` is a complete data directory.
+#[must_use]
+pub fn is_data_dir(dir: &Path) -> bool {
+    dir.join(IDENTITY).exists()
+}
+
+/// Whether both paths lead to one directory that exists.
+#[must_use]
+pub fn is_same(one: &Path, other: &Path) -> bool {
+    matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+}
+
+/// A `configured` that is missing decides nothing: its disk may not be mounted.
 fn choose(inside: PathBuf, configured: PathBuf) -> Result<PathBuf, NodeDirError> {
-    let resolved = |dir: &Path| dir.canonicalize().ok();
-    if resolved(&inside) == resolved(&configured) || is_former_place(&configured) {
+    if is_same(&inside, &configured) {
         return Ok(inside);
     }
-    match has_identity(&inside) {
-        true => Err(NodeDirError::Ambiguous { inside, configured }),
-        false => Ok(configured),
+    match inside.read_dir().is_ok_and(|mut it| it.next().is_none()) {
+        true => Ok(configured),
+        false => Err(NodeDirError::Ambiguous { inside, configured }),
     }
-}
-
-/// Whether `node.data` points into another node's directory, or to where one has been.
-fn is_former_place(configured: &Path) -> bool {
-    configured.ends_with(DATA)
-        && (configured.with_file_name(CONFIG).is_file() || !configured.exists())
-}
-
-fn has_identity(dir: &Path) -> bool {
-    dir.join(IDENTITY).exists()
 }
 
 /// Reads `node.data`. A relative path is relative to the directory of the file.
@@ -142,20 +141,28 @@ mod tests {
             Err(NodeDirError::Unreadable { .. })
         ));
         let inside = make_data(&node.join(DATA));
+        assert!(data_dir(&node).is_err());
+        fs::remove_file(node.join(CONFIG)).unwrap();
         assert_eq!(data_dir(&node).unwrap(), inside);
     }
 
     #[test]
-    fn a_copy_never_leads_to_its_original() {
+    fn a_copy_leads_neither_to_its_original_nor_to_itself() {
         let home = tempfile::tempdir().unwrap();
         let (node, copy) = (home.path().join("n1"), home.path().join("copy"));
         let original = make_data(&node.join(DATA));
         configure(&node, &original);
         configure(&copy, &original);
         let copied = make_data(&copy.join(DATA));
-        assert_eq!(data_dir(&copy).unwrap(), copied);
+        assert!(matches!(
+            data_dir(&copy),
+            Err(NodeDirError::Ambiguous { .. })
+        ));
         fs::remove_dir_all(&node).unwrap();
-        assert_eq!(data_dir(&copy).unwrap(), copied);
+        assert!(matches!(
+            data_dir(&copy),
+            Err(NodeDirError::Ambiguous { .. })
+        ));
         // A data directory stands for itself, whatever else was put into it.
         configure(&copied, &original);
         assert_eq!(data_dir(&copied).unwrap(), copied);

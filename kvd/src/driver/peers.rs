@@ -43,7 +43,7 @@ impl Peers {
         let refused = replica.outsiders.refused.iter().map(|(id, why)| {
             let name = replica.name_of(NodeId(*id));
             let text = format!(
-                "refused: {why}; put a new node in its place: kvctl member replace {name} NEW=ADDR --bundle NEW.kvd"
+                "refused: {why}; put a new node in its place: kvctl member replace {name} NEW=ADDR"
             );
             concern(NodeId(*id), text)
         });

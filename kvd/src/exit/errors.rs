@@ -44,7 +44,7 @@ impl Failure {
         let what = format!("{by} refuses this node: {}", refused.why);
         let help = if refused.why == Lacks::Start(Incarnation::LEFT_BEHIND) {
             "it stays refused. To use this machine again, move its data directory away and make a \
-             new node: kvctl member add NEW=ADDR --bundle NEW.kvd. If the recovery was a mistake, \
+             new node: kvctl member add NEW=ADDR. If the recovery was a mistake, \
              stop the recovered nodes and run: kvd recover readmit DIR"
                 .to_owned()
         } else if refused.why == Lacks::Start(Incarnation::SECOND_DIRECTORY) {
@@ -55,7 +55,7 @@ impl Failure {
         } else {
             format!(
                 "it may have forgotten votes and acknowledged writes, so it stays refused; put a \
-                 new node in its place: kvctl member replace {name} NEW=ADDR --bundle NEW.kvd"
+                 new node in its place: kvctl member replace {name} NEW=ADDR"
             )
         };
         Failure::new(ExitCode::NoIdentity, what).with_help(help)
@@ -156,7 +156,8 @@ impl From<BundleError> for Failure {
 
 impl From<NodeDirError> for Failure {
     fn from(error: NodeDirError) -> Self {
-        Failure::new(ExitCode::Configuration, error).with_help("give the data directory itself")
+        Failure::new(ExitCode::Configuration, error)
+            .with_help("give the path of the data directory that you mean")
     }
 }
 

@@ -190,19 +190,21 @@ fn read_config(file: &Path) -> Result<Config, Failure> {
     Ok(Config::load(&Sources::from_process(file, Vec::new()))?.config)
 }
 
-/// The setups in the nodes' directories, and that of the service. Where no configuration of the
-/// cluster can be read, the keys may still lie in their usual place.
+/// The setups in the nodes' directories, and that of the service. The keys may still lie in their
+/// usual place if no configuration can be read, or if it names the former place of a directory.
 fn usual_setups(cluster: ClusterId, dirs: &[Directory]) -> Vec<Setup> {
     let beside = dirs.iter().map(|dir| dir.home.as_path());
-    let setup = |places: Places| match read_config(&places.config) {
-        Ok(config) if config.cluster.id == cluster => Setup::of(&config),
-        Ok(_) | Err(_) => Setup {
+    let mut setups = Vec::new();
+    for places in beside.map(Places::below).chain([Places::system()]) {
+        let config = read_config(&places.config).ok();
+        let config = config.filter(|config| config.cluster.id == cluster);
+        setups.extend(config.as_ref().map(Setup::of));
+        setups.push(Setup {
             tls: places.tls,
             members: Vec::new(),
-        },
-    };
-    let all = beside.map(Places::below).chain([Places::system()]);
-    all.map(setup).collect()
+        });
+    }
+    setups
 }
 
 /// The first credentials of a node of the cluster, or the first reason why some cannot be used.

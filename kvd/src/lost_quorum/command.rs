@@ -109,7 +109,7 @@ fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> R
         "recovered\n  {name} is the only member of {cluster}; excluded for good: {}\n  \
          the former state is kept in {}\n\
          next\n{running}  {start}\n  kvctl health --wait 30s\n  \
-         kvctl member add NEW=ADDR --bundle NEW.kvd\n",
+         kvctl member add NEW=ADDR\n",
         lost.join(", "),
         kept.display(),
     ))

@@ -7,7 +7,7 @@ use kvd_client::node_dir;
 use raft_log::fs::ReadOnlyFs;
 
 use super::switch;
-use crate::config::Places;
+use crate::config::{Config, Places, Sources};
 use crate::exit::{ExitCode, Failure};
 use crate::identity::{self, IdentityError};
 
@@ -37,13 +37,56 @@ impl Directory {
         Ok(Directory { data, home })
     }
 
-    /// The command that starts the node, for messages.
+    /// The command that starts the node on this data directory, for messages.
     pub(super) fn start_command(&self) -> String {
-        let config = Places::below(&self.home).config;
-        match config.is_file() && config != Places::system().config {
-            true => format!("kvd run --config {}", config.display()),
-            false => "systemctl start kvd".to_owned(),
+        let (file, service) = (Places::below(&self.home).config, Places::system());
+        let own = Config::below(&self.home).ok();
+        let of_service = Config::load(&Sources {
+            file: Some(service.config.clone()),
+            ..Sources::default()
+        });
+        let service_data = of_service.map_or(service.data, |it| it.config.node.data);
+        let is_this = |data: &Path| node_dir::is_same(data, &self.data);
+        let run = format!("kvd run --config {}", for_shell(&file));
+        match own {
+            Some(own) if is_this(&own.node.data) && file != service.config => run,
+            _ if is_this(&service_data) => "systemctl start kvd".to_owned(),
+            Some(own) => format!(
+                "{run} {}  # or correct these paths in the file",
+                self.corrections(&own)
+            ),
+            None => format!(
+                "kvd run --config FILE --node-data {}  # FILE is the configuration of this node",
+                for_shell(&self.data)
+            ),
         }
+    }
+
+    /// The flags that lead here from a configuration that names another data directory. That of a
+    /// copied or moved node's directory also names the former places of the key and the socket.
+    fn corrections(&self, config: &Config) -> String {
+        let former = Places::below(config.node.data.parent().unwrap_or(&self.home));
+        let here = Places::below(&self.home);
+        let mut flags = vec![format!("--node-data {}", for_shell(&self.data))];
+        if config.tls.dir == former.tls && here.tls.is_dir() {
+            flags.push(format!("--tls-dir {}", for_shell(&here.tls)));
+        }
+        if config.node.socket == Some(former.socket) {
+            flags.push(format!("--node-socket {}", for_shell(&here.socket)));
+        }
+        flags.join(" ")
+    }
+}
+
+/// A path as one word of a shell.
+fn for_shell(path: &Path) -> String {
+    let text = path.display().to_string();
+    match text
+        .chars()
+        .all(|it| it.is_alphanumeric() || "/._-".contains(it))
+    {
+        true => text,
+        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 

@@ -345,8 +345,7 @@ impl Survivors {
             Obstacle::Copy => "Do not start the copy".to_owned(),
             Obstacle::Ahead => "Stop it, and give its directory too".to_owned(),
             Obstacle::Leader | Obstacle::Majority if plan.sound().is_empty() => format!(
-                "Put a new node in the place of this one: kvctl member replace {} NEW=ADDR \
-                 --bundle NEW.kvd",
+                "Put a new node in the place of this one: kvctl member replace {} NEW=ADDR",
                 newest.name
             ),
             Obstacle::Leader | Obstacle::Majority => {

@@ -39,7 +39,7 @@ fn for_second_join(failure: &Failure, task: &Task) -> Option<String> {
     let for_new_node = failure.help.as_ref();
     let for_new_node = for_new_node.filter(|_| failure.code == ExitCode::NoIdentity)?;
     let start = match dir {
-        Some(dir) => format!("kvd run --config {}", dir.display()),
+        Some(dir) => format!("kvd run {}", dir.display()),
         None => "systemctl start kvd".to_owned(),
     };
     Some(format!(
@@ -105,7 +105,7 @@ fn for_input(file: &Path, code: ExitCode, cause: Option<ErrorKind>, task: &Task)
         }
         (Task::Node { .. }, _) if cause.is_none() => CORRECT_SETTINGS,
         (Task::Node { .. }, _) => {
-            "name the configuration or a node's directory with --config; kvd join BUNDLE makes a \
+            "give a configuration file or a node's directory; kvd join BUNDLE makes a \
              node, and kvd dev runs one without a configuration"
         }
         (Task::Restore { .. }, _) => {

@@ -43,7 +43,7 @@ pub use record::{Event, Reason, Record, Role, Stages, Unfitness};
 pub use text::draw_text;
 pub use why::{Cause, Change, Explanation};
 pub use window::{Presence, Window, micros};
-pub use words::clock;
+pub use words::{clock, rounded};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

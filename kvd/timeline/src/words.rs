@@ -24,7 +24,13 @@ pub(crate) fn moment(at_us: i64, now_us: i64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + since).to_string()
 }
 
-/// A length of time, such as `540 ms`, `2.4 s` or `3 min 5 s`.
+/// A length of time for people, such as `540 ms`, `2.4 s` or `3 min 5 s`.
+#[must_use]
+pub fn rounded(time: Duration) -> String {
+    length(i64::try_from(time.as_micros()).unwrap_or(i64::MAX))
+}
+
+/// As [`rounded`], for microseconds.
 pub(crate) fn length(us: i64) -> String {
     let ms = us.max(0).unsigned_abs().div_ceil(1_000);
     let seconds = ms / 1_000;

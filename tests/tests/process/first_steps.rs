@@ -105,3 +105,18 @@ fn compact_asks_on_a_terminal() {
         assert_eq!(past.code == 0, code == 1, "{past:?}");
     }
 }
+
+#[test]
+fn set_prints_its_lease_which_incr_keeps_and_cas_leaves() {
+    let cluster = Cluster::builder().nodes(1).build();
+    for (key, write) in [("kept", "incr kept"), ("left", "cas left 1 2")] {
+        let set = cluster.kvctl_line(&format!("set {key} 1 --ttl 1h -o json"));
+        let lease = set.json()["lease"].as_u64().expect("the id of a lease");
+        cluster.kvctl_line(write).ok();
+        cluster
+            .kvctl_line(&format!("lease revoke {lease} --yes"))
+            .ok();
+    }
+    cluster.kvctl_line("get kept").expect_code(1);
+    cluster.kvctl_line("get left").ok();
+}

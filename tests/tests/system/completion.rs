@@ -9,7 +9,7 @@ use test_tier::{need_programs, skip};
 
 /// What is typed before the tab key, and the words that the shell then has. `ENDPOINT` stands for
 /// the options that name the node and the certificates. The default context does not run.
-const CASES: [(&str, &str); 16] = [
+const CASES: [(&str, &str); 19] = [
     ("hea", "health"),
     ("ENDPOINT hea", "ENDPOINT health"),
     ("ENDPOINT get col", "ENDPOINT get color"),
@@ -26,6 +26,9 @@ const CASES: [(&str, &str); 16] = [
     ("--context test ping n", "--context test ping n1"),
     ("help member upd", "help member update"),
     ("import two", "import two words.tsv"),
+    ("import my\\ dir/a", "import my dir/a b.tsv"),
+    ("import $PWD/two", "import FOLDER/two words.tsv"),
+    ("import < two", "import"),
     ("tok", "tok"),
     ("member prom", "member prom"),
     ("status --wat", "status --wat"),
@@ -49,6 +52,8 @@ fn cluster() -> Cluster {
     cluster.kvctl_line("init other n7=127.0.0.1:9").ok();
     cluster.kvctl_line("context use other").ok();
     fs::write(cluster.home().join("two words.tsv"), "").expect("our directory");
+    fs::create_dir(cluster.home().join("my dir")).expect("our directory");
+    fs::write(cluster.home().join("my dir/a b.tsv"), "").expect("our directory");
     cluster
 }
 
@@ -97,6 +102,7 @@ fn check(shell: &Shell) {
     let mut terminal = start(shell, &cluster);
     for (typed, expected) in CASES {
         let [typed, expected] = [typed, expected].map(|it| it.replace("ENDPOINT", &endpoint));
+        let expected = expected.replace("FOLDER", &cluster.home().display().to_string());
         let mut words = complete(&mut terminal, &cluster, &typed);
         // Completion waits only two seconds for a node, which a busy machine can miss.
         let asks_node = ["get ", "put ", "ping "]

@@ -73,7 +73,10 @@ pub enum BackupError {
     #[error("its header is damaged")]
     Header,
     /// The file ends within the header.
-    #[error("truncated after {}", counted(.bytes, "byte"))]
+    #[error("{}", match .bytes {
+        0 => "the file is empty".to_owned(),
+        bytes => format!("truncated after {}", counted(bytes, "byte")),
+    })]
     Truncated {
         /// The length of the file.
         bytes: u64,

@@ -28,15 +28,6 @@ pub fn format_duration(duration: Duration) -> String {
     }
 }
 
-/// Formats a measured time: in milliseconds, or in whole seconds from ten seconds on.
-#[must_use]
-pub fn format_elapsed(elapsed: Duration) -> String {
-    match elapsed.as_secs() {
-        ..10 => format!("{}ms", elapsed.as_millis().max(1)),
-        seconds => format_duration(Duration::from_secs(seconds)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,8 +43,6 @@ mod tests {
             assert_eq!(format_duration(duration), text);
             assert_eq!(parse_duration(text), Ok(duration));
         }
-        assert_eq!(format_elapsed(Duration::from_micros(12_345)), "12ms");
-        assert_eq!(format_elapsed(Duration::from_millis(61_500)), "1m 1s");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::{self, NewCluster, NewNode};
 use kvd_client::bundle::Bundle;
-use kvd_client::durable_file;
+use kvd_client::{durable_file, node_dir};
 use raft_net::pki::Authority;
 
 use super::ports::Ports;
@@ -38,6 +38,7 @@ impl Files {
     pub(super) fn open(home: &Path, count: usize, ports: Ports) -> Result<Files, Failure> {
         // Written last: a directory that has it is complete.
         if !home.join("ca.key").exists() {
+            refuse_node(home)?;
             std::fs::create_dir_all(home).map_err(|error| Failure::storage(home, &error))?;
             make(home, count, ports)?;
         }
@@ -87,6 +88,19 @@ impl Files {
     ) -> Result<(), Failure> {
         write_list(&self.home, dirs)
     }
+}
+
+/// A demo in the directory of a real node would look like that node with an empty store.
+fn refuse_node(home: &Path) -> Result<(), Failure> {
+    let has_data = node_dir::is_data_dir(home) || node_dir::is_data_dir(&home.join(node_dir::DATA));
+    if has_data || home.join(node_dir::CONFIG).is_file() {
+        let what = format!("{} belongs to a node", home.display());
+        return Err(Failure::new(ExitCode::Usage, what).with_help(
+            "kvd run starts that node; --data-dir takes a new or empty directory, or that of an \
+             earlier run",
+        ));
+    }
+    Ok(())
 }
 
 /// Makes a cluster of `count` nodes, and joins them.

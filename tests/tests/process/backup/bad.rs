@@ -51,7 +51,7 @@ fn damaged_backups_are_named_and_nothing_is_made_of_them() {
             "truncated after",
         ),
         ("damaged", changed(good.len() / 2), 65, "corrupt at offset"),
-        ("empty", Vec::new(), 65, "truncated after 0 bytes"),
+        ("empty", Vec::new(), 65, "the file is empty"),
         ("other", lines.into_bytes(), 65, "not a backup"),
         ("newer", newer, 66, "version"),
     ] {

@@ -50,7 +50,7 @@ fn a_wrong_file_is_answered_with_the_right_one() {
     let secret = |name| cluster.secrets().join(name).display().to_string();
     let (bundle, public) = (secret("n1.kvd"), secret("ca.pem"));
     let join = |file, dir| ["join", file, "--dir", dir];
-    let start = format!("kvd run --config {dir}");
+    let start = format!("kvd run {dir}");
     expect(&cluster, &join(&bundle, &dir), 76, "only once", &start);
     expect(
         &cluster,
@@ -147,4 +147,11 @@ fn what_another_program_holds_is_named_with_its_setting() {
     cluster.nodes[0].start();
     cluster.nodes[0].wait_listening();
     expect(&cluster, &run, 75, "in use", "kvctl status");
+}
+
+#[test]
+fn help_may_follow_a_group_of_commands() {
+    let (cluster, _) = joined();
+    let help = cluster.kvd(&["help", "wal"]).ok();
+    assert_eq!(cluster.kvd(&["wal", "help"]).ok(), help);
 }

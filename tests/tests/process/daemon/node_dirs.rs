@@ -1,5 +1,7 @@
 //! A node's directory stands for its configuration file and for its data directory.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use kvd_tests::{Background, Cluster, eventually, run_command};
@@ -78,4 +80,81 @@ fn readers_of_data_follow_the_configuration() {
         done.contains(&format!("kvd run --config {dir}/kvd.toml")),
         "{done}"
     );
+}
+
+#[test]
+fn a_copied_directory_is_refused_and_its_recovered_data_is_what_starts() {
+    let mut cluster = Cluster::builder().nodes(2).build();
+    cluster.kvctl(&["set", "color", "red"]).ok();
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
+    let (original, copy) = (cluster.nodes[0].dir.clone(), cluster.home().join("copy"));
+    let mut cp = Command::new("cp");
+    cp.arg("-a").args([&original, &copy]);
+    run_command(cp, b"").ok();
+    let refuse = || {
+        for verb in [
+            "recover plan",
+            "wal verify",
+            "config check",
+            "config show",
+            "run",
+        ] {
+            let words: Vec<&str> = verb.split(' ').chain(["copy"]).collect();
+            let error = cluster.kvd(&words).expect_code(78).stderr;
+            let both = format!(
+                "copy/data holds the data of a node, but node.data is {}",
+                original.display()
+            );
+            assert!(error.contains(&both), "{error}");
+        }
+    };
+    refuse();
+    // This is also what a disk looks like that is not mounted.
+    std::fs::remove_dir_all(&original).expect("the test owns the directory");
+    refuse();
+    cluster.kvd(&["config", "check", "copy/kvd.toml"]).ok();
+
+    let apply = ["recover", "apply", "copy/data", "--confirm", "test"];
+    let done = cluster.kvd(&apply).ok();
+    let start = done
+        .lines()
+        .find_map(|it| it.trim().strip_prefix("kvd run "));
+    let flags = start.expect("a start command").split(' ');
+    let flags = flags.take_while(|word| !word.is_empty());
+    let words: Vec<&str> = std::iter::once("run").chain(flags).collect();
+    let _node = Background::start(cluster.kvd_command(&words));
+    eventually("the recovered node", || {
+        cluster.kvctl(&["get", "color"]).stdout.starts_with(b"red")
+    });
+}
+
+#[test]
+fn a_path_of_the_wrong_kind_is_named() {
+    let (cluster, dir) = joined();
+    let (data, file) = (format!("{dir}/data"), format!("{dir}/kvd.toml"));
+    for (words, code, what) in [
+        (&["run", &data][..], 78, "is a data directory"),
+        (&["wal", "verify", &file], 74, "is a file"),
+        (&["dev", "--data-dir", &dir], 2, "belongs to a node"),
+        (&["demo", "--data-dir", &data], 2, "belongs to a node"),
+        (&["demo", "--script", "nope"], 2, "nope"),
+    ] {
+        let ran = cluster.kvd(words).expect_code(code);
+        assert!(ran.stderr.contains(what), "{}", ran.stderr);
+        assert_eq!(ran.stdout, b"");
+    }
+}
+
+#[test]
+fn config_check_refuses_a_key_that_others_can_read() {
+    let (cluster, dir) = joined();
+    let wide = Permissions::from_mode(0o644);
+    std::fs::set_permissions(format!("{dir}/tls/node.key"), wide).expect("the test owns the key");
+    let error = cluster
+        .kvd(&["config", "check", &dir])
+        .expect_code(77)
+        .stderr;
+    assert!(error.contains("node.key"), "{error}");
 }
