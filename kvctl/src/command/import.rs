@@ -47,9 +47,10 @@ use crate::document::Document as _;
 use crate::document::files::{self, Imported, Reading, WouldImport};
 use crate::duration::rounded;
 use crate::fault::{Fault, NOTHING_WRITTEN};
-
 use crate::output::{Sentence, View, record, write_stderr};
 
+/// Attempts to learn whether the longest key and value are within the limits.
+const PROBES_MAX: u32 = 3;
 /// Batches in flight.
 const BATCHES_IN_FLIGHT_MAX: usize = 128;
 /// Keys in flight: the cluster keeps their results until they are acknowledged.
@@ -136,7 +137,15 @@ async fn check_limits(client: &Client, report: &FileReport) -> Result<(), Fault>
         compare: vec![compare],
         ..Txn::default()
     });
-    let refusal = match client.write(nothing).await {
+    let mut outcome = client.write(nothing.clone()).await;
+    // A refusal after a slow first attempt leaves the outcome unknown. This write changes nothing,
+    // so it may be sent again for a definite answer.
+    for _ in 1..PROBES_MAX {
+        if matches!(outcome, Err(ClientError::Unknown { .. })) {
+            outcome = client.write(nothing.clone()).await;
+        }
+    }
+    let refusal = match outcome {
         Ok(_) => return Ok(()),
         Err(ClientError::Refused(refusal)) => refusal,
         Err(error) => return Err(error.into()),
