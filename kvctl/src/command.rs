@@ -1,47 +1,14 @@
-//! Runs the commands, one per file. Each returns its output as a [`View`]; only `export` and other
-//! bulk commands print while they run.
+//! Runs the commands: one per file, in the groups of the help. Each returns its output as a
+//! [`View`]; only `export` and other bulk commands print while they run.
 
-mod authorities;
-mod cas;
-mod cert;
-mod check;
-mod cluster;
-mod compact;
-mod context;
-mod data_dirs;
-mod debug;
-mod del;
-mod edit;
-mod events;
-mod export;
-mod get;
-mod health;
-mod import;
-mod incr;
-mod latency;
-mod leader;
-mod lease;
-mod live;
-mod lock;
-mod log;
-mod ls;
+mod admin;
+mod keys;
+mod locks;
 mod manual;
-mod member;
-mod node;
 mod nodes;
-mod ping;
-mod records;
-mod scrub;
-mod set;
 mod shell;
-mod snapshot;
-mod status;
-mod timeline;
-mod times;
-mod txn;
+mod state;
 mod version;
-mod watch;
-mod why;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -102,52 +69,52 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
     let global = &cli.global;
     let session = || Session::new(global, memory);
     match cli.verb {
-        Verb::Set(args) => set::run(args, &session()?).await,
-        Verb::Get(args) => get::run(args, &session()?).await,
-        Verb::Del(args) => del::run(args, global, &session()?).await,
-        Verb::Ls(args) => ls::run(args, &session()?).await,
-        Verb::Edit { key } => edit::run(key, &session()?).await,
-        Verb::Check(args) => check::run(args.verb, &session()?).await,
-        Verb::Cas(args) => cas::run(args, &session()?).await,
-        Verb::Incr(args) => incr::run(args, &session()?).await,
-        Verb::Txn(args) if args.explain => txn::explain(&args, &Printer::new(global)),
-        Verb::Txn(args) if args.each => txn::each::run(&args, &session()?).await,
-        Verb::Txn(args) => txn::run(args, &session()?).await,
-        Verb::Watch(args) => watch::run(args, &session()?).await,
-        Verb::History { key } => watch::history(key, &session()?).await,
-        Verb::Compact(args) => compact::run(&args, global, &session()?).await,
-        Verb::Lease(verb) => lease::run(verb, &session()?).await,
-        Verb::Lock(args) => lock::lock(args, global.has_timeout, &session()?).await,
-        Verb::Elect(args) => lock::elect(args, &session()?).await,
-        Verb::Import(args) if args.dry_run => import::dry_run(&args),
-        Verb::Import(args) => import::run(args, &session()?).await,
-        Verb::Export(args) => export::run(args, &session()?).await,
+        Verb::Set(args) => keys::set::run(args, &session()?).await,
+        Verb::Get(args) => keys::get::run(args, &session()?).await,
+        Verb::Del(args) => keys::del::run(args, global, &session()?).await,
+        Verb::Ls(args) => keys::ls::run(args, &session()?).await,
+        Verb::Edit { key } => keys::edit::run(key, &session()?).await,
+        Verb::Check(args) => state::check::run(args.verb, &session()?).await,
+        Verb::Cas(args) => keys::cas::run(args, &session()?).await,
+        Verb::Incr(args) => keys::incr::run(args, &session()?).await,
+        Verb::Txn(args) if args.explain => keys::txn::explain(&args, &Printer::new(global)),
+        Verb::Txn(args) if args.each => keys::txn::each::run(&args, &session()?).await,
+        Verb::Txn(args) => keys::txn::run(args, &session()?).await,
+        Verb::Watch(args) => keys::watch::run(args, &session()?).await,
+        Verb::History { key } => keys::watch::history(key, &session()?).await,
+        Verb::Compact(args) => keys::compact::run(&args, global, &session()?).await,
+        Verb::Lease(verb) => locks::lease::run(verb, &session()?).await,
+        Verb::Lock(args) => locks::lock::lock(args, global.has_timeout, &session()?).await,
+        Verb::Elect(args) => locks::lock::elect(args, &session()?).await,
+        Verb::Import(args) if args.dry_run => keys::import::dry_run(&args),
+        Verb::Import(args) => keys::import::run(args, &session()?).await,
+        Verb::Export(args) => keys::export::run(args, &session()?).await,
         Verb::Backup(BackupVerb::Save { file, force, node }) => {
-            snapshot::save(file, node.as_deref(), force, &session()?).await
+            admin::backup::save(file, node.as_deref(), force, &session()?).await
         }
-        Verb::Backup(BackupVerb::Inspect { file }) => snapshot::inspect(file),
-        Verb::Status(args) => status::run(args, &session()?).await,
-        Verb::Top(args) => live::run(args, &session()?).await,
-        Verb::Health(args) => health::run(args, &session()?).await,
-        Verb::Leader(args) => leader::run(args, &session()?).await,
+        Verb::Backup(BackupVerb::Inspect { file }) => admin::backup::inspect(file),
+        Verb::Status(args) => state::status::run(args, &session()?).await,
+        Verb::Top(args) => state::live::run(args, &session()?).await,
+        Verb::Health(args) => state::health::run(args, &session()?).await,
+        Verb::Leader(args) => admin::leader::run(args, &session()?).await,
         Verb::Timeline(args) if args.list || args.follow => {
-            events::run(args, session(), &Printer::new(global)).await
+            state::events::run(args, session(), &Printer::new(global)).await
         }
-        Verb::Timeline(args) => timeline::run(args, session(), &Printer::new(global)).await,
-        Verb::Why(verb) => why::run(verb, session(), &Printer::new(global)).await,
-        Verb::Debug(args) => debug::run(args, session()?, &Printer::new(global)).await,
+        Verb::Timeline(args) => state::timeline::run(args, session(), &Printer::new(global)).await,
+        Verb::Why(verb) => state::why::run(verb, session(), &Printer::new(global)).await,
+        Verb::Debug(args) => state::debug::run(args, session()?, &Printer::new(global)).await,
         Verb::Member(MemberCommand::InCluster(verb)) => {
-            member::run(verb, global, &session()?).await
+            admin::member::run(verb, global, &session()?).await
         }
         Verb::Member(MemberCommand::Token(args)) => {
-            member::token::of_bundle(&args.file, args.ttl, global)
+            admin::member::token::of_bundle(&args.file, args.ttl, global)
         }
-        Verb::Token(verb) => member::token::run(verb, global, memory).await,
-        Verb::Node(verb) => node::run(verb, global, &session()?).await,
+        Verb::Token(verb) => admin::member::token::run(verb, global, memory).await,
+        Verb::Node(verb) => admin::node::run(verb, global, &session()?).await,
         Verb::Shell => shell::run(&Printer::new(global)),
-        Verb::Init(args) => cluster::init(&args).map(Answer::done),
-        Verb::Cert(verb) => cert::run(verb, global, memory).await,
-        Verb::Context(verb) => context::run(verb, global),
+        Verb::Init(args) => admin::init::init(&args).map(Answer::done),
+        Verb::Cert(verb) => admin::cert::run(verb, global, memory).await,
+        Verb::Context(verb) => admin::context::run(verb, global),
         Verb::Completions { shell } => manual::completions(shell),
         Verb::Man { dir } => manual::man(&dir, &Printer::new(global)),
         Verb::Schema => manual::schema(),

@@ -22,8 +22,8 @@
 mod applying;
 mod backups;
 mod checkpoints;
+mod conflict;
 mod durations;
-mod histories;
 mod history;
 mod leases;
 mod members;
@@ -60,11 +60,11 @@ use kvd_store::store::{ApplyRefusal, Store};
 use kvd_timeline::Unfitness;
 use raft_core::{Entry, EntryId, Envelope, Fetch, LogIndex, Node, NodeId, Ready, Storage as _};
 
-use crate::lineage::Outsiders;
-use crate::log_cache::LogCache;
-use crate::log_worker::{LogJob, LogReport};
-use crate::snapshots::Divergence;
-use crate::wire::peer::PeerMessage;
+use crate::peers::lineage::Outsiders;
+use crate::peers::wire::peer::PeerMessage;
+use crate::storage::log_cache::LogCache;
+use crate::storage::log_worker::{LogJob, LogReport};
+use crate::storage::snapshots::Divergence;
 
 pub use self::applying::TURN_APPLY_BYTES;
 pub use self::backups::BackupOrder;
@@ -74,17 +74,12 @@ pub(crate) use self::requests::refuse_rights;
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
 pub(crate) use self::writes::{WriteTimes, session_of_key};
-pub use crate::snapshots::{SnapshotOrder, WrittenSnapshot};
+pub use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
+pub use crate::tick::TICK_MS;
 
 /// A stream of requests as the shell numbers them: a client connection, or one HTTP request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
-
-/// Length of one tick of the driver's clock, in milliseconds.
-///
-/// Timeouts are counted in ticks, so this is also their resolution; at 10 ms an idle node wakes a
-/// hundred times a second.
-pub const TICK_MS: u64 = 10;
 
 /// Entries between two checkpoints, at which replicas compare their state, unless a test sets
 /// another number. All members must use the same, or they have fewer checkpoints in common.
@@ -640,7 +635,7 @@ impl Driver {
     }
 
     /// Whether the log is to take the space that should stay free, see
-    /// [`LogWorker::work_in_reserve`](crate::log_worker::LogWorker::work_in_reserve). To be taken
+    /// [`LogWorker::work_in_reserve`](crate::storage::log_worker::LogWorker::work_in_reserve). To be taken
     /// after each [`Driver::turn`].
     pub fn take_reserve_order(&mut self) -> bool {
         // A snapshot that is being written needs the free space, and then gives room back.

@@ -60,9 +60,10 @@
 
 pub mod kv;
 pub mod machine;
-pub mod wire;
+mod peers;
 pub use kvd_api::names;
 pub use kvd_client::{backup, bootstrap, contexts, durable_file};
+pub use peers::wire;
 
 /// The file with which one node joins a cluster: [`kvd_client::bundle`].
 pub mod bundle {
@@ -98,45 +99,29 @@ pub mod found {
 }
 
 #[cfg(feature = "server")]
-pub mod addresses;
-#[cfg(feature = "server")]
-pub mod admission;
-#[cfg(feature = "server")]
 pub mod cli;
+#[cfg(feature = "server")]
+mod compat;
 #[cfg(feature = "server")]
 pub mod config;
 #[cfg(feature = "server")]
-pub mod data_dir;
-#[cfg(feature = "server")]
-pub mod demo;
-#[cfg(feature = "server")]
 pub mod driver;
-#[cfg(feature = "server")]
-pub mod events;
 #[cfg(feature = "server")]
 pub mod exit;
 #[cfg(feature = "server")]
-pub mod freshness;
-#[cfg(feature = "server")]
-pub mod identity;
-#[cfg(feature = "server")]
-pub mod join;
-#[cfg(feature = "server")]
-pub mod lineage;
-#[cfg(feature = "server")]
-pub mod log_cache;
-#[cfg(feature = "server")]
-pub mod log_worker;
-#[cfg(feature = "server")]
-pub mod lost_quorum;
-#[cfg(feature = "server")]
 pub mod node;
 #[cfg(feature = "server")]
-pub mod recover;
+mod offline;
 #[cfg(feature = "server")]
-pub mod restore;
+mod storage;
 #[cfg(feature = "server")]
-pub mod snapshots;
+mod tick;
+
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub use compat::*;
+#[cfg(feature = "server")]
+pub use offline::{join, lost_quorum, restore};
 
 #[cfg(all(doctest, feature = "server"))]
 #[doc = include_str!("../README.md")]

@@ -5,43 +5,18 @@
 //! more than the protocol itself. The log has a thread of its own, because a sync blocks. Nothing
 //! on the first thread waits for a disk.
 
-mod addresses;
-mod admission;
-mod backup_series;
-mod backup_streams;
+mod backup;
 mod boot;
-mod certificates;
 mod clients;
-mod disk_delay;
-mod embedded;
-mod events;
-mod expiry;
-mod facts;
-mod freshness;
-mod gathering;
+mod disk;
+mod event_loop;
 mod http;
 mod inbox;
-mod knocks;
 mod known_problems;
-mod log_thread;
-mod metrics;
-mod names;
+mod links;
+pub(crate) mod observe;
 mod orders;
-mod overview;
-mod probes;
-mod process;
-mod questions;
-mod recent;
-mod recorder;
-mod refusals;
-mod room;
-mod scheduled_backups;
-mod scrub_thread;
-mod shell;
-mod snapshot_tasks;
-mod survey;
-mod tally;
-mod unix_socket;
+mod tls;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -60,7 +35,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::config::Config;
 use crate::exit::Failure;
 
-pub use names::{name_ids, name_ids_in_json};
+pub use observe::names::{name_ids, name_ids_in_json};
 pub use orders::PendingOrder;
 
 /// A running node: its threads, and a way to talk to it in the same process.
@@ -99,9 +74,9 @@ pub(crate) enum Control {
         answer: oneshot::Sender<Response>,
     },
     /// Ask all members for reports.
-    Survey(oneshot::Sender<overview::Overview>),
+    Survey(oneshot::Sender<links::overview::Overview>),
     /// A client in the same process, over a stream of its own.
-    Connect(Box<embedded::EmbeddedClient>),
+    Connect(Box<clients::embedded::EmbeddedClient>),
     /// Drop or delay datagrams to and from these addresses.
     Impair(BTreeMap<SocketAddr, raft_net::Path>),
     /// Pause until `resume` yields a value or is closed; `paused` is sent to when the pause has
@@ -179,7 +154,7 @@ impl Node {
         let removed = Arc::new(AtomicBool::new(false));
         let (ready, started) = std::sync::mpsc::channel();
         let (alive, ended) = mpsc::channel(1);
-        let inputs = shell::Inputs {
+        let inputs = event_loop::Inputs {
             controls: inbox,
             orders: ordered,
             removed: removed.clone(),
@@ -190,7 +165,7 @@ impl Node {
             .name(format!("kvd-{}", config.node.name))
             .spawn(move || {
                 let _alive = alive;
-                shell::run(&config, machines, own, inputs, ready)
+                event_loop::run(&config, machines, own, inputs, ready)
             })
             .map_err(|error| Failure::start("a thread", &error))?;
         match started.recv() {
@@ -243,7 +218,7 @@ impl Node {
     /// Outside of a tokio runtime.
     #[must_use]
     pub fn client(&self, timeout: Duration) -> Client {
-        embedded::client(self.controls.downgrade(), timeout)
+        clients::embedded::client(self.controls.downgrade(), timeout)
     }
 
     /// Asks the node to hand leadership over and stop.

@@ -18,7 +18,7 @@ use super::{
     BackupConfig, ClusterConfig, Config, HttpConfig, LimitsConfig, LogConfig, NodeConfig,
     RaftConfig, SnapshotConfig, TlsConfig,
 };
-use crate::driver::TICK_MS;
+use crate::tick::TICK_MS;
 
 /// Followers must miss several heartbeats before they campaign. With fewer than five, one lost
 /// datagram and one slow scheduling round would be enough for an election.

@@ -9,7 +9,7 @@ use raft_core::LogIndex;
 use super::ClientId;
 use super::reads::Reads;
 use super::replica::Replica;
-use crate::snapshots::CLUSTER_VERSION;
+use crate::storage::snapshots::CLUSTER_VERSION;
 
 /// A piece of a backup that a client waits for. The shell answers with
 /// [`Event::Scrubbed`](super::Event::Scrubbed).

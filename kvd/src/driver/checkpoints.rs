@@ -17,8 +17,8 @@ use kvd_store::state_hash::STATE_HASH_ALGORITHM;
 use raft_core::{Configuration, Envelope, LogIndex, Message, NodeId, SnapshotAsk};
 
 use super::replica::Replica;
-use crate::snapshots::Divergence;
-use crate::wire::peer::PeerMessage;
+use crate::peers::wire::peer::PeerMessage;
+use crate::storage::snapshots::Divergence;
 
 /// How many recent checkpoints are kept, own and reported. The result of a majority normally
 /// arrives within two.

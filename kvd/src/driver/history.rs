@@ -5,8 +5,8 @@ use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
 use raft_core::{EntryId, LogIndex};
 
-use super::TICK_MS;
 use super::replica::{INTERNAL_ENTRY_BYTES, Replica};
+use crate::tick::TICK_MS;
 
 /// Ticks between two looks at the limits.
 const LOOK_TICKS: u64 = 1_000 / TICK_MS;

@@ -12,10 +12,11 @@ use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::{EntryId, LogIndex, NodeId, Term};
 
+use super::ClientId;
 use super::replica::Replica;
 use super::writes::Origin;
-use super::{ClientId, TICK_MS};
-use crate::wire::peer::ForwardedWrite;
+use crate::peers::wire::peer::ForwardedWrite;
+use crate::tick::TICK_MS;
 
 /// Ticks between two entries with renewals.
 const RENEW_TICKS: u64 = 100 / TICK_MS;

@@ -6,8 +6,8 @@ use raft_core::{Envelope, LogIndex, PersistId};
 
 use super::Effect;
 use super::replica::Replica;
-use crate::log_worker::LogJob;
-use crate::wire::peer::PeerMessage;
+use crate::peers::wire::peer::PeerMessage;
+use crate::storage::log_worker::LogJob;
 
 /// What is durable here, and what waits for more to be.
 #[derive(Debug)]

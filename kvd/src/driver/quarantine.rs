@@ -18,8 +18,8 @@ use raft_core::{Entry, EntryId, LogIndex, Message, NodeId, Term};
 
 use super::replica::Replica;
 use super::{Effect, StagedSnapshot};
-use crate::snapshots::Divergence;
-use crate::wire::peer::PeerMessage;
+use crate::peers::wire::peer::PeerMessage;
+use crate::storage::snapshots::Divergence;
 
 /// Ticks to wait after a mark that could not be written: the disk may be full for a while.
 const RETRY_TICKS: u64 = 100;

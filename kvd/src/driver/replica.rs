@@ -21,11 +21,12 @@ use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
 use super::voters::Laggards;
-use super::{ClientId, DriverOptions, Effect, TICK_MS};
-use crate::lineage::{Line, Outsiders};
-use crate::log_cache::LogCache;
-use crate::log_worker::LogReport;
-use crate::wire::peer::{PeerMessage, command_version};
+use super::{ClientId, DriverOptions, Effect};
+use crate::peers::lineage::{Line, Outsiders};
+use crate::peers::wire::peer::{PeerMessage, command_version};
+use crate::storage::log_cache::LogCache;
+use crate::storage::log_worker::LogReport;
+use crate::tick::TICK_MS;
 
 /// Requests that may wait for changes unless the node is told another number.
 const WATCHERS_MAX: usize = 100_000;

@@ -13,7 +13,7 @@ use super::reads::Wanted;
 use super::replica::Replica;
 use super::writes::Origin;
 use super::{ClientId, Driver, Effect};
-use crate::wire::peer::ForwardedWrite;
+use crate::peers::wire::peer::ForwardedWrite;
 
 impl Driver {
     /// Takes one request. Rights are checked here for every kind, and for writes again when they

@@ -11,7 +11,7 @@ use kvd_api::transaction::Step;
 use raft_core::{LogIndex, NodeId, PeerStatus, Storage as _, quorum_size};
 
 use super::replica::Replica;
-use crate::wire::peer::{PeerMessage, RESERVE_VERSION};
+use crate::peers::wire::peer::{PeerMessage, RESERVE_VERSION};
 
 /// Ticks between two attempts to get space from the reserve.
 const RETRY_TICKS: u64 = 10;

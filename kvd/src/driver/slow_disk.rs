@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::TICK_MS;
+use crate::tick::TICK_MS;
 
 /// A sync is slow from here on. `kvctl check disk` and the alert `KvdSlowDisk` have the same limit.
 const SLOW_MS: u64 = 100;

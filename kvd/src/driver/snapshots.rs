@@ -6,8 +6,8 @@ use raft_core::{Entry, EntryId, Envelope, LogIndex, Persist, SnapshotMeta, Stora
 
 use super::Effect;
 use super::replica::Replica;
-use crate::log_worker::LogJob;
-use crate::snapshots::{SnapshotOrder, WrittenSnapshot};
+use crate::storage::log_worker::LogJob;
+use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 
 /// A snapshot from a peer that is complete, verified and durable here, but not yet accepted by the
 /// core.

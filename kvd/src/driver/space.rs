@@ -17,7 +17,7 @@ use kvd_api::protocol::Refusal;
 use raft_core::{Persist, PersistId};
 
 use super::replica::Replica;
-use crate::log_worker::LogReport;
+use crate::storage::log_worker::LogReport;
 
 /// What a write costs in the log beside its command, rounded up: local prefix, header, envelope and
 /// padding.

@@ -2,8 +2,8 @@
 
 use raft_core::{LogIndex, Storage as _};
 
-use super::TICK_MS;
 use super::replica::Replica;
+use crate::tick::TICK_MS;
 
 /// Election timeouts without a commit after which a node is not healthy.
 const PATIENCE_TIMEOUTS: u64 = 10;

@@ -7,10 +7,11 @@ use kvd_api::protocol::{Concern, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStatus};
 use raft_core::{NodeId, Role};
 
+use super::Driver;
 use super::replica::hex;
 use super::voters::Hindrance;
-use super::{Driver, TICK_MS};
-use crate::wire::report::MemberReport;
+use crate::peers::wire::report::MemberReport;
+use crate::tick::TICK_MS;
 
 /// What the shell knows and the driver does not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -12,8 +12,9 @@ use kvd_api::limits;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::Store;
 
+use super::ClientId;
 use super::replica::Replica;
-use super::{ClientId, TICK_MS};
+use crate::tick::TICK_MS;
 
 /// Readers that may have a state of their own at a time: each keeps old values in memory.
 const VIEWS_MAX: usize = 64;

@@ -7,8 +7,8 @@ use std::fmt;
 use kvd_api::protocol::Quorum;
 use raft_core::{Configuration, LogIndex, NodeId, PeerStatus, quorum_size};
 
-use super::TICK_MS;
 use super::replica::Replica;
+use crate::tick::TICK_MS;
 
 /// Ticks between two looks at the progress of the others.
 const LOOK_TICKS: u64 = 1_000 / TICK_MS;

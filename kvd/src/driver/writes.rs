@@ -32,10 +32,11 @@ pub(crate) use keyed::session_of_key;
 use times::Stopwatch;
 pub(crate) use times::WriteTimes;
 
+use super::ClientId;
 use super::replica::Replica;
 use super::space::{ENTRY_OVERHEAD_BYTES, making_room};
-use super::{ClientId, TICK_MS};
-use crate::wire::peer::{ForwardedWrite, PeerMessage};
+use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
+use crate::tick::TICK_MS;
 
 /// Largest batch of payload bytes that is proposed in one call; bounds how much one turn puts
 /// before a heartbeat.

@@ -10,10 +10,10 @@ use raft_net::{BindError, CredentialError};
 
 use super::{ExitCode, Failure};
 use crate::config::ConfigError;
-use crate::identity::IdentityError;
-use crate::lineage::{Incarnation, Lacks, Refused};
-use crate::recover::RecoverError;
-use crate::snapshots::SnapshotDirError;
+use crate::peers::lineage::{Incarnation, Lacks, Refused};
+use crate::storage::identity::IdentityError;
+use crate::storage::open::RecoverError;
+use crate::storage::snapshots::SnapshotDirError;
 
 /// Advice for damage that a node cannot repair by itself.
 const REPLACE: &str = "keep the directory for inspection, and replace this node under a new id";

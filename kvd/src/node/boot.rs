@@ -8,17 +8,19 @@ use raft_log::fs::{Fs, OsFs};
 use raft_log::{Binding, Options, Reader, WalError};
 use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 
-use super::certificates::{self, Stamp};
+use super::tls::certificates;
+use super::tls::certificates::Stamp;
 use crate::config::Config;
-use crate::driver::{Driver, DriverOptions, HASH_EVERY, TICK_MS, TURN_APPLY_BYTES};
+use crate::driver::{Driver, DriverOptions, HASH_EVERY, TURN_APPLY_BYTES};
 use crate::exit::{ExitCode, Failure};
-use crate::identity::NodeIdentity;
-use crate::log_cache::CACHE_BYTES;
-use crate::log_worker::LogWorker;
-use crate::lost_quorum;
-use crate::recover::{RecoverOptions, recover};
-use crate::snapshots::SnapshotDir;
-use crate::wire::peer::PEER_VERSION;
+use crate::offline::lost_quorum;
+use crate::peers::wire::peer::PEER_VERSION;
+use crate::storage::identity::NodeIdentity;
+use crate::storage::log_cache::CACHE_BYTES;
+use crate::storage::log_worker::LogWorker;
+use crate::storage::open::{RecoverOptions, recover};
+use crate::storage::snapshots::SnapshotDir;
+use crate::tick::TICK_MS;
 
 /// Requests of one node that may wait for an answer.
 const WAITING_COUNT_MAX: usize = 65_536;
@@ -81,7 +83,7 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
     }
     // The directory is locked, so no other process can increment the boot counter.
     let (boot_counter, boot_id) = identity.begin_incarnation(&fs)?;
-    super::room::keep_for_snapshots(&mut recovered, &config.log);
+    super::disk::room::keep_for_snapshots(&mut recovered, &config.log);
     let reader = recovered.wal.reader();
     let mut worker = LogWorker::new(recovered.wal);
     let mut space = worker.work()?;
@@ -96,7 +98,7 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
     }
     let core = raft_core::Node::new(core_config(config, node, fs.random_u64()), recovered.cache)
         .map_err(|error| Failure::new(ExitCode::Configuration, error))?;
-    super::names::remember(identity.members());
+    super::observe::names::remember(identity.members());
     let mut driver = Driver::start(
         driver_options(config, &identity, boot_counter),
         core,

@@ -1,5 +1,8 @@
 //! Serves client connections, each with one task that reads requests and one that writes answers.
 
+pub(super) mod embedded;
+pub(super) mod unix_socket;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -68,7 +71,7 @@ impl Outlet {
 
 /// Answers one request from outside the loop.
 #[derive(Debug)]
-pub(super) struct Reply {
+pub(crate) struct Reply {
     id: u64,
     /// `None` if the client has disconnected.
     outlet: Option<Outlet>,

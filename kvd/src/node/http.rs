@@ -57,8 +57,8 @@ use self::secure::Secured;
 use self::target::Target;
 
 use super::Asker;
-use super::metrics::{Format, Metrics, Peer};
-use super::recent::Recent;
+use super::observe::metrics::{Format, Metrics, Peer};
+use super::observe::recent::Recent;
 use crate::config::ClusterConfig;
 use crate::exit::Failure;
 

@@ -9,9 +9,9 @@ use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use tokio::sync::{mpsc, oneshot};
 
+use super::backup::scheduled::ScheduledBackups;
 use super::clients::Reply;
-use super::scheduled_backups::ScheduledBackups;
-use super::shell::Shell;
+use super::event_loop::Shell;
 use super::{Control, Node, boot};
 use crate::config::Config;
 use crate::driver::refuse_rights;

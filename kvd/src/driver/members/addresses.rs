@@ -7,8 +7,8 @@ use raft_core::NodeId;
 
 use super::Members;
 use super::plan::check_reachable;
-use crate::driver::TICK_MS;
 use crate::driver::replica::Replica;
+use crate::tick::TICK_MS;
 
 /// Ticks for which a report of a move counts. It is repeated every ten seconds while it is true.
 const REPORT_TICKS: u64 = 30_000 / TICK_MS;

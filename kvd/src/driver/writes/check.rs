@@ -10,7 +10,7 @@ use super::keyed::check_members;
 use super::{Ticket, TicketId, Writes};
 use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
-use crate::wire::peer::ForwardedWrite;
+use crate::peers::wire::peer::ForwardedWrite;
 
 impl Writes {
     /// Returns the command of a write that may be queued.

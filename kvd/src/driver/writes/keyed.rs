@@ -10,7 +10,7 @@ use kvd_api::wording::agreeing;
 
 use super::{Writes, envelope, response_of};
 use crate::driver::replica::Replica;
-use crate::wire::peer::ForwardedWrite;
+use crate::peers::wire::peer::ForwardedWrite;
 
 /// The highest 32 bits in the name of the session of a key. They are not UTF-8, so no text that is
 /// used as a request id has them.

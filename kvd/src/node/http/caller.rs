@@ -17,7 +17,7 @@ use raft_net::CertificateDer;
 use super::connections::{Bounded, Place};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
-use crate::node::shell::principal_of;
+use crate::node::event_loop::principal_of;
 
 /// The refusal of a caller without a certificate.
 pub(super) const NO_CERTIFICATE: &str = "a client certificate is required\n";

@@ -44,7 +44,7 @@ const DESCRIPTORS_KEPT: u64 = 512;
 
 /// Lowers the numbers of connections for requests and for watchers to what this many file
 /// descriptors allow. Neither kind leaves the other with less than half.
-pub(in crate::node) fn share_descriptors(
+pub(crate) fn share_descriptors(
     descriptors: u64,
     clients: usize,
     watchers: usize,
@@ -56,20 +56,20 @@ pub(in crate::node) fn share_descriptors(
 
 /// The places of the connections that stream changes.
 #[derive(Clone)]
-pub(in crate::node) struct WatcherPlaces {
+pub(crate) struct WatcherPlaces {
     places: Arc<Semaphore>,
     count: u32,
 }
 
 impl WatcherPlaces {
-    pub(in crate::node) fn new(count: usize) -> WatcherPlaces {
+    pub(crate) fn new(count: usize) -> WatcherPlaces {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let places = Arc::new(Semaphore::new(count as usize));
         WatcherPlaces { places, count }
     }
 
     /// Waits until the connections of all watchers are closed.
-    pub(in crate::node) async fn all_free(&self) {
+    pub(crate) async fn all_free(&self) {
         drop(self.places.acquire_many(self.count).await);
     }
 }

@@ -29,7 +29,7 @@ const FRESH: Duration = Duration::from_millis(700);
 
 /// The last answer, and when it was made.
 #[derive(Default)]
-pub(in crate::node) struct LiveCache(Mutex<Option<(Instant, Bytes)>>);
+pub(crate) struct LiveCache(Mutex<Option<(Instant, Bytes)>>);
 
 pub(super) async fn live(endpoint: Endpoint) -> HttpResponse {
     if let Some(refusal) = refuse_rights(&endpoint.principal, &Request::Status) {

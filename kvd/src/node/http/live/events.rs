@@ -7,7 +7,7 @@ use kvd_timeline::Story;
 use serde_json::{Value, json};
 
 use crate::node::http::page::event_json;
-use crate::node::recent::repeats;
+use crate::node::observe::recent::repeats;
 
 /// The most events in the list.
 const EVENTS_MAX: usize = 100;

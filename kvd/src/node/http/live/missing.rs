@@ -3,7 +3,7 @@
 use kvd_timeline::{Accuracy, Course, Mark, Story, Trouble};
 
 use super::stretch::Stretch;
-use crate::node::recent::Gathered;
+use crate::node::observe::recent::Gathered;
 
 /// Two rounds of questions. A member that has not answered for longer sends no records.
 const OVERDUE_US: i64 = 10_000_000;

@@ -12,7 +12,7 @@ use super::missing::{Missing, unknown_writes};
 use super::present::Sight;
 use super::stretch::Stretch;
 use crate::node::http::cluster::node_json;
-use crate::node::recent::{Gathered, WINDOW_US};
+use crate::node::observe::recent::{Gathered, WINDOW_US};
 
 /// The most changes of the leader that are explained.
 const CHANGES_MAX: usize = 20;

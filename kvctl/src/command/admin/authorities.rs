@@ -1,0 +1,165 @@
+//! The authorities that this user can sign with: those in `ca.pem` whose keys are in `ca.key`.
+//!
+//! There are two while one replaces the other, the old one first. Nodes keep certificates of the old
+//! one, which every client trusts. Clients get certificates of the new one, which every node trusts.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use kvd_client::durable_file;
+use raft_net::pki::{AUTHORITY_DAYS, Authority};
+use raft_net::{ClusterId, pem_blocks};
+
+use crate::exit::ExitCode;
+use crate::fault::Fault;
+
+pub(crate) struct Authorities {
+    pub(crate) ca_file: PathBuf,
+    key_file: PathBuf,
+    ca_pem: String,
+    /// Never empty.
+    all: Vec<Authority>,
+}
+
+impl Authorities {
+    /// Without `key_file`, the keys are in `ca.key` beside the certificates.
+    pub(crate) fn load(
+        cluster: ClusterId,
+        ca_file: &Path,
+        key_file: Option<&Path>,
+    ) -> Result<Authorities, Fault> {
+        let key_file = key_file.map_or_else(|| ca_file.with_file_name("ca.key"), Path::to_owned);
+        let wrong = |file: &Path, why: &dyn std::fmt::Display| {
+            Fault::usage(format!("{}: {why}", file.display()))
+                .with_known("certificates are signed with the private key of the cluster's CA")
+                .with_help("--ca-key FILE; kvctl init wrote it as ca.key")
+        };
+        let read = |file: &Path| fs::read_to_string(file).map_err(|error| wrong(file, &error));
+        let ca_pem = read(ca_file)?;
+        let all = Authority::all_from_pem(cluster, &ca_pem, &read(&key_file)?)
+            .map_err(|error| wrong(&key_file, &error))?;
+        if all.is_empty() {
+            return Err(wrong(
+                &key_file,
+                &format!("not the key of {}", ca_file.display()),
+            ));
+        }
+        let ca_file = ca_file.to_owned();
+        Ok(Authorities {
+            ca_file,
+            key_file,
+            ca_pem,
+            all,
+        })
+    }
+
+    /// All of them, the old one first.
+    pub(crate) fn all(&self) -> &[Authority] {
+        &self.all
+    }
+
+    /// Signs the certificates of new nodes.
+    pub(crate) fn oldest(&self) -> &Authority {
+        &self.all[0]
+    }
+
+    /// Signs the certificates of people and programs.
+    pub(crate) fn newest(&self) -> &Authority {
+        &self.all[self.all.len() - 1]
+    }
+
+    /// Those that the newest one replaces.
+    pub(crate) fn replaced(&self) -> &[Authority] {
+        &self.all[..self.all.len() - 1]
+    }
+
+    /// Renews the certificate of the newest authority for the same key. Returns the new `ca.pem`.
+    pub(crate) fn renew_certificate(&mut self) -> Result<String, Fault> {
+        let renewed = self.newest().renewed(AUTHORITY_DAYS)?;
+        let all = pem_blocks(&self.ca_pem).concat();
+        self.store_certificates(&all.replace(&self.newest().own_pem(), &renewed.own_pem()))?;
+        Ok(self.ca_pem.clone())
+    }
+
+    /// Creates the next authority, or loads the one of an interrupted replacement. It stays in a
+    /// file of its own until all nodes trust it, so that it signs nothing before.
+    pub(crate) fn successor(&self, cluster_name: &str) -> Result<Authority, Fault> {
+        let (file, cluster) = (self.successor_file(), self.newest().cluster());
+        match &pem_blocks(&read_or_empty(&file)?)[..] {
+            [] => {}
+            // It was adopted, so its key is stored with the others.
+            [_, key] if key == self.newest().key_pem() => {}
+            [certificate, key] => return Ok(Authority::from_pem(cluster, certificate, key)?),
+            _ => {
+                let what = format!("{} is not a certificate with its key", file.display());
+                return Err(Fault::usage(what).with_help("move the file away"));
+            }
+        }
+        // Certificates refer to their authority by its name, so each one has another.
+        let name = format!("{cluster_name}-{:08x}", rand::random::<u32>());
+        let new = Authority::create(cluster, &name, AUTHORITY_DAYS)?;
+        write(&file, &[new.ca_pem(), new.key_pem()].concat(), 0o600)?;
+        Ok(new)
+    }
+
+    /// Makes the successor the newest authority. The key is written first: without its certificate
+    /// it has no effect.
+    pub(crate) fn adopt(&mut self, successor: &Authority) -> Result<(), Fault> {
+        add_key(&self.key_file, successor.key_pem())?;
+        self.store_certificates(&(pem_blocks(&self.ca_pem).concat() + successor.ca_pem()))?;
+        let file = self.successor_file();
+        fs::remove_file(&file).map_err(|error| failed(&file, &error))
+    }
+
+    /// Removes the certificates of the replaced authorities, and moves their keys into a file of
+    /// their own, which is returned.
+    pub(crate) fn forget_replaced(&mut self) -> Result<PathBuf, Fault> {
+        let retired = self.key_file.with_added_extension("retired");
+        let mut certificates = pem_blocks(&self.ca_pem);
+        let mut keys = pem_blocks(&read_or_empty(&self.key_file)?);
+        for old in self.replaced() {
+            add_key(&retired, old.key_pem())?;
+            certificates.retain(|block| *block != old.own_pem());
+            keys.retain(|block| block != old.key_pem());
+        }
+        self.store_certificates(&certificates.concat())?;
+        write(&self.key_file, &keys.concat(), 0o600)?;
+        Ok(retired)
+    }
+
+    fn store_certificates(&mut self, pem: &str) -> Result<(), Fault> {
+        let stored = durable_file::update(&self.ca_file, pem.as_bytes(), 0o644);
+        stored.map_err(|error| failed(&self.ca_file, &error))?;
+        *self = Authorities::load(self.newest().cluster(), &self.ca_file, Some(&self.key_file))?;
+        Ok(())
+    }
+
+    fn successor_file(&self) -> PathBuf {
+        self.key_file.with_added_extension("next")
+    }
+}
+
+/// Adds a key to those in a file, unless it is there already.
+fn add_key(file: &Path, key: &str) -> Result<(), Fault> {
+    let mut keys = pem_blocks(&read_or_empty(file)?);
+    if !keys.iter().any(|present| present == key) {
+        keys.push(key.to_owned());
+    }
+    write(file, &keys.concat(), 0o600)
+}
+
+fn read_or_empty(file: &Path) -> Result<String, Fault> {
+    match fs::read_to_string(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
+        read => read.map_err(|error| failed(file, &error)),
+    }
+}
+
+fn write(file: &Path, text: &str, mode: u32) -> Result<(), Fault> {
+    durable_file::replace(file, text.as_bytes(), mode).map_err(|error| failed(file, &error))
+}
+
+fn failed(file: &Path, error: &std::io::Error) -> Fault {
+    Fault::new(ExitCode::Internal, format!("{}: {error}", file.display()))
+}

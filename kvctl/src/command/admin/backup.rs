@@ -1,0 +1,205 @@
+//! `kvctl backup`: saves and verifies backups of the whole cluster.
+
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use kvd_api::protocol::Refusal;
+use kvd_api::wording::counted;
+use kvd_client::backup::{self, BackupError, BackupSummary, Progress, SaveError};
+use kvd_client::client::ClientError;
+use serde_json::Value;
+
+use crate::command::Answer;
+use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::cluster::ClusterName;
+use crate::document::failure::ErrorKind;
+use crate::document::files::Backup;
+use crate::exit::ExitCode;
+use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::output::{View, record};
+use crate::signals::Signals;
+
+pub(crate) async fn save(
+    file: PathBuf,
+    node: Option<&str>,
+    force: bool,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let mut signals = Signals::listen()?;
+    let interrupted =
+        |_| Fault::new(ExitCode::Cancelled, "interrupted").with_known(NOTHING_WRITTEN);
+    let reached = signals.interrupt(session.reader(node)).await;
+    let client = reached.map_err(interrupted)??;
+    let bar = progress_bar(session.printer.quiet);
+    let tell = |progress: Progress| {
+        bar.set_length(progress.keys_total);
+        bar.set_position(progress.keys);
+        bar.set_message(format!("{}", indicatif::BinaryBytes(progress.bytes)));
+    };
+    let saving = backup::save(&client, session.consistency, &file, force, tell);
+    // Dropping the future removes the partial file.
+    let saved = signals.interrupt(saving).await;
+    bar.finish_and_clear();
+    let saved = saved.map_err(interrupted)?;
+    client.close().await;
+    let summary = saved?;
+    let saved = Saved { file, summary };
+    Ok(Answer::confirmed(saved, &session.printer))
+}
+
+pub(crate) fn inspect(file: PathBuf) -> Result<Answer, Fault> {
+    let summary = backup::inspect(&file)?;
+    Ok(Answer::done(Inspected { file, summary }))
+}
+
+fn progress_bar(quiet: bool) -> ProgressBar {
+    let target = match io::stderr().is_terminal() && !quiet {
+        true => ProgressDrawTarget::stderr(),
+        false => ProgressDrawTarget::hidden(),
+    };
+    let bar = ProgressBar::with_draw_target(None, target);
+    let style = ProgressStyle::with_template("saving {bar:30} {percent:>3}%  {msg}  eta {eta}");
+    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar
+}
+
+impl From<SaveError> for Fault {
+    fn from(error: SaveError) -> Self {
+        match error {
+            SaveError::Client(ClientError::Refused(Refusal::Unsupported)) => {
+                Fault::new(ExitCode::Refused, "this node's release is too old to take backups").with_kind(ErrorKind::Unsupported)
+                    .with_known(NOTHING_WRITTEN)
+                    .with_help("upgrade kvd on the nodes, or ask a newer one with --node; kvctl status shows the versions")
+            }
+            SaveError::Client(ClientError::Interrupted { why }) => {
+                Fault::new(ExitCode::Refused, format!("the backup was interrupted: {why}")).with_kind(ErrorKind::Incomplete)
+                    .with_known(NOTHING_WRITTEN)
+                    .with_help("run the command again")
+            }
+            SaveError::Client(error) => error.into(),
+            SaveError::Exists { .. } => Fault::usage(error)
+                .with_help("choose another name, or replace it with --force"),
+            SaveError::Damaged { error: ref why, .. } => {
+                let help = if why.is_newer() {
+                    "read it with a newer kvctl"
+                } else if let BackupError::NotABackup { .. } = why {
+                    "backups are made by kvctl backup save"
+                } else {
+                    "take another backup: this one cannot be restored"
+                };
+                Fault::no(&error).with_kind(ErrorKind::BadBackup).with_help(help)
+            }
+            SaveError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {
+                Fault::usage(error)
+            }
+            SaveError::Io { .. } | _ => {
+                Fault::new(ExitCode::Internal, error).with_known(NOTHING_WRITTEN)
+            }
+        }
+    }
+}
+
+fn made(summary: &BackupSummary) -> String {
+    let made = UNIX_EPOCH + Duration::from_millis(summary.header.made_unix_ms);
+    humantime::format_rfc3339_seconds(made).to_string()
+}
+
+fn facts(file: &Path, summary: &BackupSummary) -> Value {
+    let BackupSummary {
+        header, snapshot, ..
+    } = summary;
+    Backup {
+        file: file.display().to_string(),
+        cluster: ClusterName {
+            id: format!("{:08x}", snapshot.header.cluster),
+            name: header.cluster_name.clone(),
+        },
+        node: header.node.clone(),
+        made: made(summary),
+        program: header.program.clone(),
+        revision: snapshot.header.revision,
+        index: snapshot.header.index,
+        keys: snapshot.keys,
+        data_bytes: snapshot.data_bytes,
+        sessions: snapshot.sessions,
+        bytes: summary.bytes,
+        format: snapshot.version,
+    }
+    .to_json()
+}
+
+struct Saved {
+    file: PathBuf,
+    summary: BackupSummary,
+}
+
+impl View for Saved {
+    fn human(&self) -> Vec<u8> {
+        let BackupSummary {
+            snapshot, bytes, ..
+        } = &self.summary;
+        let (keys, revision) = (counted(snapshot.keys, "key"), snapshot.header.revision);
+        let file = self.file.display();
+        format!("Saved {keys} at revision {revision} in {file}, {bytes} bytes\n").into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.human()
+    }
+
+    fn json(&self) -> Value {
+        facts(&self.file, &self.summary)
+    }
+}
+
+struct Inspected {
+    file: PathBuf,
+    summary: BackupSummary,
+}
+
+impl Inspected {
+    fn fields(&self) -> Vec<(&'static str, String)> {
+        let BackupSummary {
+            header,
+            snapshot,
+            bytes,
+            ..
+        } = &self.summary;
+        let cluster = format!("{} ({:08x})", header.cluster_name, snapshot.header.cluster);
+        vec![
+            ("cluster", cluster),
+            ("made", made(&self.summary)),
+            ("by", format!("{}, kvd {}", header.node, header.program)),
+            ("revision", snapshot.header.revision.to_string()),
+            ("keys", snapshot.keys.to_string()),
+            ("sessions", snapshot.sessions.to_string()),
+            ("bytes", bytes.to_string()),
+            ("format", snapshot.version.to_string()),
+        ]
+    }
+}
+
+impl View for Inspected {
+    fn human(&self) -> Vec<u8> {
+        let mut text = format!("{} is whole\n", self.file.display());
+        for (name, value) in self.fields() {
+            text.push_str(&format!("  {name:9} {value}\n"));
+        }
+        text.into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        let fields = self.fields();
+        let lines = fields.iter();
+        lines
+            .flat_map(|(name, value)| record([name.as_bytes(), value.as_bytes()]))
+            .collect()
+    }
+
+    fn json(&self) -> Value {
+        facts(&self.file, &self.summary)
+    }
+}

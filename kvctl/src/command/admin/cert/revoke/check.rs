@@ -1,0 +1,129 @@
+//! Checks that the argument of `kvctl cert revoke` can be a client, before any node is told.
+
+use std::fs;
+use std::path::Path;
+
+use kvd_api::names::is_certificate_file_name;
+use kvd_client::client::{CertificateFiles, Client, ClusterStatus};
+use raft_net::pki::CertificateFacts;
+use raft_net::{CertificateDer, Identity};
+
+use crate::command::admin::cert::list::read_facts;
+use crate::fault::Fault;
+
+/// A larger file is not a certificate.
+const CERTIFICATE_FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Refuses the certificate of this command, because nobody could undo that with it, and the
+/// authorities.
+pub(super) fn check_not_own(who: &str, files: &CertificateFiles) -> Result<(), Fault> {
+    let own = read_facts(&files.cert)?;
+    if own.first().is_some_and(|own| stands_for(who, own)) {
+        return Err(refusal(
+            format!("{who} is the certificate that this command uses"),
+            "revoke it with the certificate of another administrator",
+        ));
+    }
+    match read_facts(&files.ca)?.iter().any(|it| it.has_serial(who)) {
+        false => Ok(()),
+        true => Err(refusal(
+            format!("{who} is the serial number of the authority"),
+            "kvctl cert renew --authority replaces it",
+        )),
+    }
+}
+
+/// Refuses members and the names of files. Returns whether the client is known: to a node, or from
+/// its file in the working directory. `None` if no node can tell.
+pub(super) async fn check_is_client(
+    who: &str,
+    files: &CertificateFiles,
+    client: &Client,
+    status: &ClusterStatus,
+) -> Result<Option<bool>, Fault> {
+    check_not_a_member(who, client, status).await?;
+    let seen = ask_nodes(who, client, status).await;
+    if seen == Some(true) {
+        return Ok(seen);
+    }
+    let file = format!("{who}.pem");
+    let places = [Path::new(&file), &files.ca.with_file_name(&file)];
+    let mut issued = places.into_iter().filter_map(client_in);
+    if issued.any(|facts| facts.name == who) {
+        return Ok(Some(true));
+    }
+    check_not_a_file(who)?;
+    Ok(seen)
+}
+
+async fn check_not_a_member(
+    who: &str,
+    client: &Client,
+    status: &ClusterStatus,
+) -> Result<(), Fault> {
+    for node in &status.nodes {
+        let name = node.name.as_ref().unwrap_or(&node.address);
+        let help = format!("kvctl member remove {name}");
+        if node.name.as_deref() == Some(who) {
+            return Err(refusal(format!("{who} is a member of the cluster"), &help));
+        }
+        // A node that does not answer here is reported when it is told.
+        if node.status.is_ok()
+            && let Ok(der) = client.certificate(node).await
+            && CertificateFacts::of(&CertificateDer::from(&*der))?.has_serial(who)
+        {
+            let what = format!("{who} is the serial number of the member {name}");
+            return Err(refusal(what, &help));
+        }
+    }
+    Ok(())
+}
+
+/// Whether any node has seen the client. Nodes of release 0.1.0 cannot tell.
+async fn ask_nodes(who: &str, client: &Client, status: &ClusterStatus) -> Option<bool> {
+    let mut seen = None;
+    for node in status.nodes.iter().filter(|node| node.status.is_ok()) {
+        seen = seen.max(client.has_seen(node, who).await.ok());
+    }
+    seen
+}
+
+fn check_not_a_file(who: &str) -> Result<(), Fault> {
+    let help = match client_in(Path::new(who)) {
+        // Its owner has named the file after itself.
+        Some(facts) if facts.name == who => return Ok(()),
+        Some(CertificateFacts { name, serial, .. }) => format!(
+            "kvctl cert revoke {name}; for only the certificate in this file: kvctl cert revoke \
+             {serial}"
+        ),
+        None if is_certificate_file_name(who) => {
+            "give the name or the serial number that kvctl cert inspect FILE shows".to_owned()
+        }
+        None => return Ok(()),
+    };
+    let what = format!("{who} is the name of a file, not of a client");
+    Err(refusal(what, &help))
+}
+
+/// The certificate of a client in a file, if there is such a file.
+fn client_in(file: &Path) -> Option<CertificateFacts> {
+    let found = fs::metadata(file).ok()?;
+    if !found.is_file() || found.len() > CERTIFICATE_FILE_BYTES_MAX {
+        return None;
+    }
+    let facts = read_facts(file).ok()?.into_iter().next()?;
+    match facts.identity.as_ref()? {
+        Identity::Client { .. } | Identity::Admin { .. } => Some(facts),
+        Identity::Node { .. } => None,
+    }
+}
+
+fn stands_for(who: &str, certificate: &CertificateFacts) -> bool {
+    certificate.name == who || certificate.has_serial(who)
+}
+
+fn refusal(what: String, help: &str) -> Fault {
+    Fault::usage(what)
+        .with_known("nothing was changed")
+        .with_help(help)
+}

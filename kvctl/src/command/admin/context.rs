@@ -1,0 +1,205 @@
+//! `kvctl context`: lists, selects, removes and exchanges the clusters that this user knows.
+
+mod share;
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
+
+use kvd_client::contexts::{self, KnownContext, KnownContexts};
+use serde_json::Value;
+
+use crate::cli::{ContextVerb, Global};
+use crate::command::Answer;
+use crate::connect::contexts_file;
+use crate::document::Document as _;
+use crate::document::access::{
+    ContextChanged, ContextFacts, ContextList, ContextShown, WouldRemoveContext,
+};
+use crate::document::failure::ErrorKind;
+use crate::fault::Fault;
+use crate::output::{Printer, Sentence, View, record, write_stderr};
+
+pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
+    let file = contexts_file()?;
+    match verb {
+        ContextVerb::List => Ok(Answer::done(List(contexts::read_known(&file)?))),
+        ContextVerb::Use { name } => {
+            contexts::update(&file, |contexts| {
+                find(&contexts.contexts, &name)?;
+                contexts.default = Some(name.clone());
+                Ok::<_, Fault>(())
+            })?;
+            Ok(done(format!("{name} is now the default"), &name, global))
+        }
+        ContextVerb::Show { name } => show(&contexts::read_known(&file)?, name),
+        ContextVerb::Remove { name, dry_run } => {
+            find(&contexts::read(&file)?.contexts, &name)?;
+            if dry_run {
+                let text = format!("would remove the context {name}; nothing was removed");
+                let facts = WouldRemoveContext {
+                    dry_run: true,
+                    context: name,
+                };
+                return Ok(Answer::done(Sentence { text, facts }));
+            }
+            confirm(&format!("Remove the context {name}?"), global)?;
+            contexts::update(&file, |contexts| {
+                contexts.contexts.remove(&name);
+                contexts.default.take_if(|default| *default == name);
+                Ok::<_, Fault>(())
+            })?;
+            Ok(done(
+                format!("removed context {name}; its certificate files are still there"),
+                &name,
+                global,
+            ))
+        }
+        ContextVerb::Add { name } => share::add(&file, &name, global),
+        ContextVerb::Export { name, file: to } => {
+            let contexts = contexts::read_known(&file)?;
+            share::export(&name, find(&contexts.contexts, &name)?, to, global)
+        }
+        ContextVerb::Import { file: from, name } => share::import(&file, &from, name, global),
+    }
+}
+
+fn done(text: String, name: &str, global: &Global) -> Answer {
+    let facts = ContextChanged {
+        ok: true,
+        context: name.to_owned(),
+    };
+    Answer::confirmed(Sentence { text, facts }, &Printer::new(global))
+}
+
+fn find<'a, T>(contexts: &'a BTreeMap<String, T>, name: &str) -> Result<&'a T, Fault> {
+    contexts.get(name).ok_or_else(|| {
+        Fault::no(format!("there is no context {name}"))
+            .with_kind(ErrorKind::NoSuchContext {
+                context: Some(name.to_owned()),
+            })
+            .with_help("kvctl context list")
+    })
+}
+
+fn show(contexts: &KnownContexts, name: Option<String>) -> Result<Answer, Fault> {
+    let name = name.or_else(|| contexts.default.clone()).ok_or_else(|| {
+        Fault::no("there is no default context")
+            .with_kind(ErrorKind::NoSuchContext { context: None })
+            .with_help("kvctl context use NAME")
+    })?;
+    let known = find(&contexts.contexts, &name)?.clone();
+    Ok(Answer::done(Show { name, known }))
+}
+
+/// Asks for confirmation if standard input is a terminal. Without a terminal, or with `--yes`, the
+/// answer is yes.
+pub(crate) fn confirm(question: &str, global: &Global) -> Result<(), Fault> {
+    if global.yes || !std::io::stdin().is_terminal() {
+        return Ok(());
+    }
+    if global.no_input {
+        return Err(
+            Fault::usage("this needs a confirmation, and --no-input forbids prompts")
+                .with_help("--yes"),
+        );
+    }
+    write_stderr(&format!("{question} [y/N] "));
+    let mut answer = String::new();
+    std::io::stdin()
+        .read_line(&mut answer)
+        .map_err(|error| Fault::usage(format!("standard input: {error}")))?;
+    if answer.trim().eq_ignore_ascii_case("y") {
+        return Ok(());
+    }
+    Err(Fault::no("nothing was changed").with_kind(ErrorKind::Declined))
+}
+
+struct List(KnownContexts);
+
+impl List {
+    fn rows(&self, mark: (&str, &str)) -> Vec<u8> {
+        let rows = self.0.contexts.iter().flat_map(|(name, known)| {
+            let is_default = self.0.default.as_ref() == Some(name);
+            let mark = if is_default { mark.0 } else { mark.1 };
+            // The members that kvctl learned are newer than the endpoints, which may all be gone.
+            let addresses = match known.members.is_empty() {
+                true => &known.context.endpoints,
+                false => &known.members,
+            };
+            record([
+                mark.as_bytes(),
+                name.as_bytes(),
+                addresses.join(",").as_bytes(),
+            ])
+        });
+        rows.collect()
+    }
+}
+
+impl View for List {
+    fn human(&self) -> Vec<u8> {
+        if self.0.contexts.is_empty() {
+            return b"there are no contexts; kvctl init, context add and context import add one\n"
+                .to_vec();
+        }
+        self.rows(("*", " "))
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.rows(("default", ""))
+    }
+
+    fn json(&self) -> Value {
+        let contexts = self.0.contexts.iter();
+        let contexts = contexts.map(|(name, known)| (name.clone(), context_facts(known)));
+        ContextList {
+            default: self.0.default.clone(),
+            contexts: contexts.collect(),
+        }
+        .to_json()
+    }
+}
+
+fn context_facts(known: &KnownContext) -> ContextFacts {
+    ContextFacts {
+        context: known.context.clone(),
+        members: known.members.clone(),
+    }
+}
+
+struct Show {
+    name: String,
+    known: KnownContext,
+}
+
+impl View for Show {
+    fn human(&self) -> Vec<u8> {
+        self.plain()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        let path = |path: &std::path::Path| path.to_string_lossy().into_owned();
+        let context = &self.known.context;
+        let mut rows = vec![
+            ("name", self.name.clone()),
+            ("endpoints", context.endpoints.join(",")),
+            ("ca", path(&context.ca)),
+            ("cert", path(&context.cert)),
+            ("key", path(&context.key)),
+        ];
+        if !self.known.members.is_empty() {
+            rows.push(("members", self.known.members.join(",")));
+        }
+        rows.iter()
+            .flat_map(|(name, value)| record([name.as_bytes(), value.as_bytes()]))
+            .collect()
+    }
+
+    fn json(&self) -> Value {
+        ContextShown {
+            name: self.name.clone(),
+            context: context_facts(&self.known),
+        }
+        .to_json()
+    }
+}

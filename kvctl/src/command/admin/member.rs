@@ -1,0 +1,451 @@
+//! `kvctl member`: lists and changes the members of the cluster.
+
+mod http_ports;
+mod new_node;
+mod remaining;
+pub(crate) mod token;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use kvd_api::protocol::{MemberLine, MemberPlace, MemberRequest, Quorum};
+use kvd_api::wording::agreeing;
+use kvd_client::client::{Client, MemberList};
+use raft_net::ClusterId;
+use serde_json::Value;
+
+use self::remaining::check_remaining;
+use super::context;
+use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
+use crate::command::Answer;
+use crate::command::nodes::name_unknown;
+use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::members::{AddressesTold, Member, Members, MembersChanged};
+use crate::fault::Fault;
+use crate::output::{Sentence, View, record};
+
+pub(crate) async fn run(
+    verb: MemberVerb,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let client = session.client();
+    let answer = match verb {
+        MemberVerb::List { tokens: true } => token::list(&client).await,
+        MemberVerb::List { .. } => client
+            .member_list()
+            .await
+            .map(|table| Answer::done(List(table)))
+            .map_err(Fault::from),
+        MemberVerb::Add {
+            nodes,
+            identity,
+            new,
+        } => join(&client, global, session, &nodes, None, &identity, &new).await,
+        MemberVerb::Replace {
+            old,
+            node,
+            identity,
+            new,
+        } => {
+            join(
+                &client,
+                global,
+                session,
+                &[node],
+                Some(old),
+                &identity,
+                &new,
+            )
+            .await
+        }
+        MemberVerb::Promote { nodes, dry_run } => {
+            let changes = nodes.iter().cloned();
+            let changes = changes
+                .map(|name| MemberRequest::Promote { name })
+                .collect();
+            let done = format!("{} may vote", nodes.join(", "));
+            change(&client, changes, dry_run, done).await
+        }
+        MemberVerb::Remove {
+            nodes,
+            confirm,
+            dry_run,
+        } => remove(&client, global, session, &nodes, &confirm, dry_run).await,
+        MemberVerb::Update {
+            nodes, local: true, ..
+        } => update_local(&client, session, &nodes).await,
+        MemberVerb::Update { nodes, dry_run, .. } => update(&client, &nodes, dry_run).await,
+    };
+    let answer = match answer {
+        Ok(answer) => Ok(answer),
+        Err(fault) => Err(name_unknown(&client, fault).await),
+    };
+    client.close().await;
+    answer
+}
+
+/// Changes the members, without writing bundles.
+async fn change(
+    client: &Client,
+    changes: Vec<MemberRequest>,
+    dry_run: bool,
+    done: String,
+) -> Result<Answer, Fault> {
+    let (before, after) = client.change_members(changes, dry_run).await?;
+    Ok(Answer::done(Changed {
+        done,
+        dry_run,
+        before,
+        after,
+        bundles: Vec::new(),
+    }))
+}
+
+async fn remove(
+    client: &Client,
+    global: &Global,
+    session: &Session,
+    nodes: &[String],
+    confirmed: &[String],
+    dry_run: bool,
+) -> Result<Answer, Fault> {
+    let names: BTreeSet<&String> = nodes.iter().collect();
+    let changes = || {
+        let names = nodes.iter().cloned();
+        names.map(|name| MemberRequest::Remove { name }).collect()
+    };
+    let done = format!("{} left for good", nodes.join(", "));
+    if dry_run {
+        let planned = change(client, changes(), true, done).await?;
+        check_remaining(nodes, session).await?;
+        return Ok(planned);
+    }
+    let cluster = client.connect().await?.cluster_name;
+    if confirmed.is_empty() {
+        let (before, after) = client.change_members(changes(), true).await?;
+        let question = format!(
+            "{} will leave cluster {cluster} for good and can never come back.\n  before  {}\n  after   {}\nRemove?",
+            nodes.join(", "),
+            before,
+            after,
+        );
+        context::confirm(&question, global)?;
+    } else if confirmed.iter().collect::<BTreeSet<_>>() != names {
+        return Err(
+            Fault::usage(format!("--confirm does not name {}", nodes.join(", ")))
+                .with_known("nothing was changed"),
+        );
+    }
+    check_remaining(nodes, session).await?;
+    let removing = format!("removing {}", nodes.join(", "));
+    crate::command::name_cluster(client, &session.printer, &removing).await?;
+    change(client, changes(), false, done).await
+}
+
+async fn update(client: &Client, nodes: &[String], dry_run: bool) -> Result<Answer, Fault> {
+    let mut changes = Vec::new();
+    for text in nodes {
+        let (name, address) = new_node::address_of(text).await?;
+        changes.push(MemberRequest::Update { name, address });
+    }
+    let subject = agreeing(nodes.len(), "address is", "addresses are");
+    let done = format!("the new {subject} {}", nodes.join(", "));
+    change(client, changes, dry_run, done).await
+}
+
+/// Tells the new addresses of members to one node only, so that it can reach them without a quorum.
+async fn update_local(
+    client: &Client,
+    session: &Session,
+    nodes: &[String],
+) -> Result<Answer, Fault> {
+    let mut members = Vec::new();
+    for text in nodes {
+        let (name, address) = new_node::address_of(text).await?;
+        members.push(MemberPlace { name, address });
+    }
+    let node = client.find_members(members).await?.node;
+    Ok(Answer::confirmed(
+        Sentence {
+            text: format!("{node} will also try {}", nodes.join(", ")),
+            facts: AddressesTold {
+                ok: true,
+                told: node,
+            },
+        },
+        &session.printer,
+    ))
+}
+
+/// Adds new nodes, or replaces a member by one.
+async fn join(
+    client: &Client,
+    global: &Global,
+    session: &Session,
+    nodes: &[String],
+    replaces: Option<String>,
+    identity: &IdentityArgs,
+    args: &NewNodeArgs,
+) -> Result<Answer, Fault> {
+    if identity.token {
+        let wanted = token::Wanted {
+            nodes,
+            replaces,
+            ttl: identity.ttl,
+            new: args,
+        };
+        return token::create(&wanted, global, session, client).await;
+    }
+    let table = client.member_list().await?;
+    let mut new = new_node::plan(nodes, args, global, &table).await?;
+    new_node::identify(&mut new, identity)?;
+    new_node::resume(&mut new, ClusterId(client.connect().await?.cluster), &table);
+    let changes = || new.iter().map(|it| it.request(replaces.as_ref())).collect();
+    // A dry run first: if the change is refused, no bundle with a private key is written.
+    let planned = client.change_members(changes(), true).await;
+    let (before, after) = planned.map_err(|error| new_node::name_resumed(&new, error.into()))?;
+    new_node::check_files(&new)?;
+    let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
+    let mut changed = Changed {
+        done: format!(
+            "{}: added as a learner; {} automatically once it has caught up",
+            names.join(", "),
+            match &replaces {
+                None => "votes".to_owned(),
+                Some(old) => format!("takes the place of {old}"),
+            }
+        ),
+        dry_run: args.dry_run,
+        before,
+        after,
+        bundles: Vec::new(),
+    };
+    if args.dry_run {
+        return Ok(Answer::done(changed));
+    }
+    if identity.id.is_empty() {
+        let bundles = new_node::bundles(&new, args, global, client, &table).await?;
+        new_node::write_bundles(&new, &bundles, &new_node::terms(session).await?)?;
+    }
+    match client.change_members(changes(), false).await {
+        Ok((_, after)) => changed.after = after,
+        Err(error) => {
+            let fault = Fault::from(error);
+            return Err(new_node::remove_bundles(&new, fault));
+        }
+    }
+    changed.bundles = new.into_iter().filter_map(|node| node.bundle).collect();
+    Ok(Answer::done(changed))
+}
+
+fn quorum_record(name: &str, quorum: &Quorum) -> Vec<u8> {
+    let Quorum {
+        voters,
+        quorum,
+        reachable,
+        learners,
+    } = quorum;
+    let numbers = [voters, quorum, reachable, learners].map(ToString::to_string);
+    let fields = std::iter::once(name).chain(numbers.iter().map(String::as_str));
+    record(fields.map(str::as_bytes))
+}
+
+/// Result of a change of members.
+struct Changed {
+    done: String,
+    dry_run: bool,
+    before: Quorum,
+    after: Quorum,
+    bundles: Vec<PathBuf>,
+}
+
+impl View for Changed {
+    fn human(&self) -> Vec<u8> {
+        let head = match self.dry_run {
+            true => "Nothing was changed. This would be possible:",
+            false => "Done:",
+        };
+        let mut lines = vec![
+            format!("{head} {}", self.done),
+            format!("  before  {}", self.before),
+            format!("  after   {}", self.after),
+        ];
+        for bundle in &self.bundles {
+            let bundle = bundle.display();
+            lines.push(format!(
+                "Next, on the new server with its secret bundle:  kvd join {bundle} --start"
+            ));
+        }
+        if self.after.voters.is_multiple_of(2) {
+            lines.push(
+                "note: an even number of voters bears no more failures than one voter less".into(),
+            );
+        }
+        lines.push(String::new());
+        lines.join("\n").into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        let mut lines = quorum_record("before", &self.before);
+        lines.extend(quorum_record("after", &self.after));
+        for bundle in &self.bundles {
+            let path = bundle.to_string_lossy();
+            lines.extend(record([b"bundle".as_slice(), path.as_bytes()]));
+        }
+        lines
+    }
+
+    fn json(&self) -> Value {
+        let bundles = self.bundles.iter().map(|it| it.display().to_string());
+        MembersChanged {
+            ok: true,
+            dry_run: self.dry_run,
+            before: self.before,
+            after: self.after,
+            bundles: bundles.collect(),
+        }
+        .to_json()
+    }
+}
+
+struct List(MemberList);
+
+impl List {
+    fn is_leader(&self, member: &MemberLine) -> bool {
+        self.0.leader == Some(member.address.id)
+    }
+
+    fn fields(&self, member: &MemberLine) -> [String; 7] {
+        let address = &member.address;
+        [
+            address.name.clone(),
+            format!("{:016x}", address.id),
+            address.address.clone(),
+            member.state.as_str().to_owned(),
+            member.replaces.clone().unwrap_or_default(),
+            match member.reachable {
+                true => "reachable".to_owned(),
+                false => "unreachable".to_owned(),
+            },
+            match self.is_leader(member) {
+                true => "leader".to_owned(),
+                false => String::new(),
+            },
+        ]
+    }
+}
+
+impl View for List {
+    fn human(&self) -> Vec<u8> {
+        let header = ["NAME", "ID", "ADDRESS", "STATE", "REPLACES", "LINK", ""].map(str::to_owned);
+        let rows: Vec<[String; 7]> = std::iter::once(header)
+            .chain(self.0.members.iter().map(|member| self.fields(member)))
+            .collect();
+        let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
+        let widths: Vec<usize> = (0..7).map(width).collect();
+        let mut text = String::new();
+        for row in &rows {
+            let cells = row.iter().zip(&widths);
+            let line: Vec<String> = cells
+                .map(|(cell, width)| format!("{cell:width$}"))
+                .collect();
+            text.push_str(line.join("  ").trim_end());
+            text.push('\n');
+        }
+        text.push_str(&self.0.quorum.to_string());
+        text.push('\n');
+        text.into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        let rows = self.0.members.iter().map(|member| self.fields(member));
+        rows.flat_map(|fields| record(fields.iter().map(String::as_bytes)))
+            .collect()
+    }
+
+    fn json(&self) -> Value {
+        let member = |member: &MemberLine| Member {
+            name: member.address.name.clone(),
+            id: format!("{:016x}", member.address.id),
+            address: member.address.address.clone(),
+            state: member.state.as_str(),
+            replaces: member.replaces.clone(),
+            reachable: member.reachable,
+            leader: self.is_leader(member),
+        };
+        Members {
+            members: self.0.members.iter().map(member).collect(),
+            quorum: self.0.quorum,
+        }
+        .to_json()
+    }
+
+    fn list(&self) -> Option<&'static str> {
+        Some("members")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvd_api::members::MemberState;
+    use kvd_api::protocol::MemberAddress;
+
+    use super::*;
+
+    const THREE: Quorum = Quorum {
+        voters: 3,
+        quorum: 2,
+        reachable: 3,
+        learners: 0,
+    };
+
+    #[test]
+    fn a_change_is_printed_in_every_format() {
+        let changed = Changed {
+            done: "n4".to_owned(),
+            dry_run: false,
+            before: THREE,
+            after: Quorum {
+                voters: 4,
+                quorum: 3,
+                ..THREE
+            },
+            bundles: vec![PathBuf::from("n4.kvd")],
+        };
+        assert_eq!(
+            String::from_utf8(changed.plain()).unwrap(),
+            "before\t3\t2\t3\t0\nafter\t4\t3\t3\t0\nbundle\tn4.kvd\n"
+        );
+        assert_eq!(changed.json()["after"]["quorum"], 3);
+        let human = String::from_utf8(changed.human()).unwrap();
+        assert!(human.contains("kvd join n4.kvd --start"), "{human}");
+        assert!(human.contains("even number"), "{human}");
+    }
+
+    #[test]
+    fn a_member_is_one_record() {
+        let list = List(MemberList {
+            members: vec![MemberLine {
+                address: MemberAddress {
+                    name: "n4".into(),
+                    id: 255,
+                    address: "a:1".into(),
+                },
+                state: MemberState::Learner,
+                replaces: Some("n3".into()),
+                reachable: true,
+            }],
+            leader: Some(255),
+            quorum: THREE,
+        });
+        assert_eq!(
+            String::from_utf8(list.plain()).unwrap(),
+            "n4\t00000000000000ff\ta:1\tlearner\tn3\treachable\tleader\n"
+        );
+        assert_eq!(list.json()["members"][0]["state"], "learner");
+        let human = String::from_utf8(list.human()).unwrap();
+        assert!(human.ends_with("1 more may fail\n"), "{human}");
+    }
+}

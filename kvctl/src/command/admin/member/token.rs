@@ -1,0 +1,270 @@
+//! `kvctl member add --token`: adds nodes whose bundles are lines of text.
+//!
+//! The cluster knows a token only as a member that has not joined. The time at which a token expires
+//! is in the token, and for `--tokens` in the directory `tokens` beside the contexts.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use kvd_api::members::MemberState;
+use kvd_api::protocol::{MemberLine, MemberRequest};
+use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
+use kvd_client::client::Client;
+use serde_json::Value;
+
+use super::{change, new_node};
+use crate::cli::{Global, NewNodeArgs, TokenVerb};
+use crate::command::state::status::table;
+use crate::command::{Answer, name_cluster};
+use crate::connect::{Session, contexts_file};
+use crate::document::Document as _;
+use crate::document::members::{OpenToken, TokenCreated, Tokens};
+use crate::exit::ExitCode;
+use crate::fault::Fault;
+use crate::memory::Memory;
+use crate::output::{Printer, Sentence, View, record};
+
+/// A node that is added with a token.
+pub(super) struct Wanted<'a> {
+    /// As `NODE=ADDR`. Only one is accepted: the output is one token.
+    pub(super) nodes: &'a [String],
+    pub(super) replaces: Option<String>,
+    pub(super) ttl: Duration,
+    pub(super) new: &'a NewNodeArgs,
+}
+
+/// `kvctl token`, the older spellings.
+pub(crate) async fn run(
+    verb: TokenVerb,
+    global: &Global,
+    memory: &Memory,
+) -> Result<Answer, Fault> {
+    if let TokenVerb::Create(args) = &verb
+        && let Some(file) = &args.bundle
+    {
+        return of_bundle(file, args.ttl, global);
+    }
+    let session = Session::new(global, memory)?;
+    let client = session.client();
+    let answer = match verb {
+        TokenVerb::Create(args) => {
+            let wanted = Wanted {
+                nodes: args.member.as_slice(),
+                replaces: args.replace,
+                ttl: args.ttl,
+                new: &args.new,
+            };
+            create(&wanted, global, &session, &client).await
+        }
+        TokenVerb::List => list(&client).await,
+        TokenVerb::Revoke { node, dry_run } => revoke(node, dry_run, &session, &client).await,
+    };
+    client.close().await;
+    answer
+}
+
+/// Prints an existing bundle as a token. It needs no cluster.
+pub(crate) fn of_bundle(file: &Path, ttl: Duration, global: &Global) -> Result<Answer, Fault> {
+    let (bundle, terms) = read_bundle(file)?;
+    print(&bundle, terms, ttl, &Printer::new(global))
+}
+
+fn read_bundle(file: &Path) -> Result<(Bundle, JoinTerms), Fault> {
+    Bundle::read_file_with_terms(file).map_err(|error| {
+        match matches!(
+            error,
+            BundleError::Io { .. } | BundleError::Permissions { .. }
+        ) {
+            true => Fault::usage(error),
+            false => Fault::usage(format!("{}: {error}", file.display())).with_help(
+                "take one of kvctl init or kvctl member add; those of kvd restore are too large",
+            ),
+        }
+    })
+}
+
+pub(super) async fn create(
+    args: &Wanted<'_>,
+    global: &Global,
+    session: &Session,
+    client: &Client,
+) -> Result<Answer, Fault> {
+    if args.nodes.len() > 1 {
+        return Err(Fault::usage("--token adds one node at a time")
+            .with_known("nothing was changed")
+            .with_help("run the command once for each node"));
+    }
+    let table = client.member_list().await?;
+    let new = new_node::plan(args.nodes, args.new, global, &table).await?;
+    let (name, changes) = (
+        &new[0].node.name,
+        vec![new[0].request(args.replaces.as_ref())],
+    );
+    if args.new.dry_run {
+        return change(client, changes, true, format!("{name} gets a token")).await;
+    }
+    // The cluster explains a name or address that is taken better than a bundle does.
+    client.change_members(changes.clone(), true).await?;
+    let bundles = new_node::bundles(&new, args.new, global, client, &table).await?;
+    let terms = new_node::terms(session).await?;
+    let changed = client
+        .change_members(changes, false)
+        .await
+        .map_err(Fault::from);
+    let (_, after) = changed.map_err(|fault| match fault.code == ExitCode::Unknown {
+        true => fault.with_help(format!(
+            "if kvctl member list shows {name}, remove it; then try again"
+        )),
+        false => fault,
+    })?;
+    session.printer.note(format_args!(
+        "{name} was added; once it has caught up: {after}"
+    ));
+    print(&bundles[0], terms, args.ttl, &session.printer)
+}
+
+/// Only the token goes to standard output.
+fn print(
+    bundle: &Bundle,
+    mut terms: JoinTerms,
+    ttl: Duration,
+    printer: &Printer,
+) -> Result<Answer, Fault> {
+    let end = SystemTime::now() + ttl;
+    let since_1970 = end
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    terms.expires_s = Some(since_1970.as_secs());
+    let token = bundle.to_token(&terms)?;
+    let expires = humantime::format_rfc3339_seconds(end).to_string();
+    if let Err(why) = store_expiry(bundle.node_id, &expires) {
+        printer.note(format_args!(
+            "note: member list --tokens will not show the expiry: {why}"
+        ));
+    }
+    printer.note(format_args!(
+        "This token is a secret. On the new machine, before {expires}, run kvd join --token - --start and paste it"
+    ));
+    let facts = TokenCreated {
+        ok: true,
+        node: bundle.node.clone(),
+        token: token.clone(),
+        expires,
+    };
+    Ok(Answer::done(Sentence { text: token, facts }))
+}
+
+fn expiry_dir() -> Result<PathBuf, Fault> {
+    Ok(contexts_file()?.with_file_name("tokens"))
+}
+
+fn store_expiry(node: u64, expires: &str) -> Result<(), String> {
+    let dir = expiry_dir().map_err(|fault| fault.what)?;
+    let stored = fs::create_dir_all(&dir)
+        .and_then(|()| fs::write(dir.join(format!("{node:016x}")), expires));
+    stored.map_err(|error| format!("{}: {error}", dir.display()))
+}
+
+/// `None` for a node that got a bundle, or whose token was made on another machine.
+fn read_expiry(node: u64) -> Option<SystemTime> {
+    let text = fs::read_to_string(expiry_dir().ok()?.join(format!("{node:016x}"))).ok()?;
+    humantime::parse_rfc3339(&text).ok()
+}
+
+/// The members that have never voted and do not answer.
+async fn awaited(client: &Client) -> Result<Vec<MemberLine>, Fault> {
+    // A linearizable read first: the node may not have applied the newest change of the members.
+    client.newest_revision().await?;
+    let mut members = client.member_list().await?.members;
+    members.retain(|it| {
+        matches!(it.state, MemberState::Joining | MemberState::Learner) && !it.reachable
+    });
+    Ok(members)
+}
+
+pub(super) async fn list(client: &Client) -> Result<Answer, Fault> {
+    let row = |member: MemberLine| {
+        let end = read_expiry(member.address.id);
+        let is_over = end.is_some_and(|end| end <= SystemTime::now());
+        OpenToken {
+            node: member.address.name,
+            address: member.address.address,
+            state: if is_over { "expired" } else { "waiting" },
+            expires: end.map(|end| humantime::format_rfc3339_seconds(end).to_string()),
+        }
+    };
+    Ok(Answer::done(List(
+        awaited(client).await?.into_iter().map(row).collect(),
+    )))
+}
+
+async fn revoke(
+    name: String,
+    dry_run: bool,
+    session: &Session,
+    client: &Client,
+) -> Result<Answer, Fault> {
+    if !awaited(client)
+        .await?
+        .iter()
+        .any(|it| it.address.name == name)
+    {
+        return Err(Fault::no(format!("{name} has no unused token"))
+            .with_known("nothing was changed")
+            .with_help("kvctl member list --tokens shows the tokens; kvctl member remove removes a node that has joined"));
+    }
+    if !dry_run {
+        name_cluster(
+            client,
+            &session.printer,
+            &format!("revoking the token of {name}"),
+        )
+        .await?;
+    }
+    let done = format!("the token of {name} is revoked");
+    change(client, vec![MemberRequest::Remove { name }], dry_run, done).await
+}
+
+impl OpenToken {
+    fn fields(&self) -> [&str; 4] {
+        [
+            &self.node,
+            &self.address,
+            self.state,
+            self.expires.as_deref().unwrap_or("-"),
+        ]
+    }
+}
+
+struct List(Vec<OpenToken>);
+
+impl View for List {
+    fn human(&self) -> Vec<u8> {
+        let rows = self
+            .0
+            .iter()
+            .map(|it| it.fields().map(str::to_owned).to_vec());
+        table(
+            &["NODE", "ADDRESS", "STATE", "EXPIRES"],
+            &rows.collect::<Vec<_>>(),
+        )
+        .into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.0
+            .iter()
+            .flat_map(|it| record(it.fields().map(str::as_bytes)))
+            .collect()
+    }
+
+    fn json(&self) -> Value {
+        let tokens = self.0.clone();
+        Tokens { tokens }.to_json()
+    }
+
+    fn list(&self) -> Option<&'static str> {
+        Some("tokens")
+    }
+}

@@ -1,0 +1,14 @@
+//! Commands that read and write keys.
+
+pub(super) mod cas;
+pub(super) mod compact;
+pub(super) mod del;
+pub(super) mod edit;
+pub(super) mod export;
+pub(super) mod get;
+pub(super) mod import;
+pub(super) mod incr;
+pub(super) mod ls;
+pub(super) mod set;
+pub(super) mod txn;
+pub(super) mod watch;

@@ -1,0 +1,160 @@
+//! `kvctl del`: deletes keys, or all keys with a prefix.
+
+use bytes::Bytes;
+use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
+use kvd_api::protocol::Consistency;
+use kvd_api::transaction::{Condition, Step, Transaction};
+use kvd_api::wording::counted;
+use kvd_client::client::Client;
+
+use crate::cli::{DelArgs, Global};
+use crate::command::admin::context::confirm;
+use crate::command::{Answer, argument, name_cluster};
+use crate::connect::Session;
+use crate::document::failure::ErrorKind;
+use crate::document::keys::{Deleted, WouldDelete};
+use crate::fault::Fault;
+use crate::output::Sentence;
+
+/// Keys or prefixes per write, each of which is atomic: the nodes' default limit of steps in a
+/// transaction.
+const RANGES_PER_WRITE: usize = 128;
+
+pub(crate) async fn run(
+    args: DelArgs,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let ranges = ranges(args.keys.into_iter().map(argument).collect(), args.prefix);
+    let client = session.client();
+    let removed = async {
+        if args.dry_run {
+            return dry_run(&client, &ranges, session).await;
+        }
+        if args.prefix {
+            let count = count(&client, &ranges).await?;
+            let cluster = client.connect().await?.cluster_name;
+            let question = format!("Remove {} from cluster {cluster}?", counted(count, "key"));
+            confirm(&question, global)?;
+        }
+        remove(&client, &ranges, args.prefix, args.fence, session).await
+    };
+    let removed = removed.await;
+    client.close().await;
+    removed
+}
+
+/// The ranges to delete. No range contains another one, so that no key is counted twice.
+fn ranges(mut keys: Vec<Bytes>, by_prefix: bool) -> Vec<KeyRange> {
+    keys.sort();
+    keys.dedup_by(|next, kept| next == kept || by_prefix && next.starts_with(kept));
+    let range = match by_prefix {
+        true => KeyRange::Prefix,
+        false => KeyRange::Key,
+    };
+    keys.into_iter().map(range).collect()
+}
+
+async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, Fault> {
+    let mut count = 0;
+    for range in ranges {
+        let query = RangeQuery {
+            count_only: true,
+            ..RangeQuery::new(range.clone())
+        };
+        let answer = client.read(query, Consistency::Linearizable).await?;
+        count += answer.result.count;
+    }
+    Ok(count)
+}
+
+async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Result<Answer, Fault> {
+    let count = count(client, ranges).await?;
+    let what = format!(
+        "would remove {}; nothing was removed",
+        counted(count, "key")
+    );
+    let cluster = name_cluster(client, &session.printer, &what).await?;
+    Ok(Answer::done(Sentence {
+        text: count.to_string(),
+        facts: WouldDelete {
+            dry_run: true,
+            count,
+            cluster,
+        },
+    }))
+}
+
+async fn remove(
+    client: &Client,
+    ranges: &[KeyRange],
+    by_prefix: bool,
+    fence: Option<u64>,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let what = match (by_prefix, ranges.len()) {
+        (true, _) => "removing all keys with this prefix".to_owned(),
+        (false, count) => format!("removing {}", counted(count as u64, "key")),
+    };
+    let cluster = name_cluster(client, &session.printer, &what).await?;
+    let (mut count, mut revision) = (0, 0);
+    for ranges in ranges.chunks(RANGES_PER_WRITE) {
+        let result = client.write(removal(ranges, fence)).await?;
+        if let Some(fence) = fence.filter(|_| !result.succeeded) {
+            return Err(Fault::no(format!("the lock {fence} is not held any more"))
+                .with_kind(ErrorKind::LockNotHeld {
+                    fence,
+                    deleted: count,
+                })
+                .with_known(format!("{} removed", counted(count, "key"))));
+        }
+        revision = result.revision;
+        count += result.results.iter().map(removed).sum::<u64>();
+    }
+    Ok(Answer::done(Sentence {
+        text: count.to_string(),
+        facts: Deleted {
+            deleted: count,
+            revision,
+            cluster,
+        },
+    }))
+}
+
+fn removal(ranges: &[KeyRange], fence: Option<u64>) -> Command {
+    let steps = ranges.iter().map(|range| Op::Delete {
+        range: range.clone(),
+        want_previous: false,
+    });
+    match fence {
+        Some(fence) => {
+            let steps = steps.map(Step::Op).collect();
+            Transaction::new(vec![Condition::Held { fence }], steps, Vec::new()).into()
+        }
+        // Every release knows this command.
+        None => Command::Txn(Txn {
+            then: steps.collect(),
+            ..Txn::default()
+        }),
+    }
+}
+
+fn removed(result: &OpResult) -> u64 {
+    if let OpResult::Deleted { count, .. } = result {
+        return *count;
+    }
+    0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_that_extends_another_is_dropped() {
+        let keys = ["user/1", "user/", "b", "user/", "a"].map(Bytes::from);
+        let expected = ["a", "b", "user/"].map(|key| KeyRange::Prefix(key.into()));
+        assert_eq!(ranges(keys.to_vec(), true), expected);
+        assert_eq!(ranges(keys.to_vec(), false).len(), 4);
+    }
+}

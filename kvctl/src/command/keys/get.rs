@@ -1,0 +1,319 @@
+//! `kvctl get`: reads one key, a prefix or a range.
+
+use std::ffi::OsString;
+
+use bytes::Bytes;
+use kvd_api::command::{KeyRange, KeyValue, RangeQuery, RangeResult};
+use kvd_client::client::{Client, ReadAnswer};
+use kvd_client::text::documents::{Item, Key};
+use serde_json::Value;
+
+use crate::cli::GetArgs;
+use crate::command::{Answer, argument, read_all, shown, trace_local_read};
+use crate::connect::Session;
+use crate::document::Document as _;
+use crate::document::failure::ErrorKind;
+use crate::document::keys;
+use crate::escape::printable;
+use crate::fault::Fault;
+
+use crate::output::{View, record};
+
+pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Fault> {
+    let key = argument(args.key);
+    let one = !args.prefix && args.range.is_none();
+    let query = RangeQuery {
+        keys_only: args.keys,
+        count_only: args.count,
+        ..RangeQuery::new(range(&key, args.prefix, args.range)?)
+    };
+    let client = session.reader(args.node.as_deref()).await?;
+    let answer = match args.rev {
+        Some(revision) => read_at(session, &client, revision, query, args.limit).await,
+        None => read_all(session, &client, query, args.limit).await,
+    };
+    client.close().await;
+    let answer = answer?;
+    trace_local_read(&answer, &session.printer);
+    if args.count {
+        return Ok(Answer::done(Count::of(&answer)));
+    }
+    if one && !args.meta && !args.keys {
+        return value_of(&key, args.default, answer);
+    }
+    if one && answer.result.items.is_empty() {
+        return Err(absent(&key));
+    }
+    let fields = Fields {
+        values: !args.keys,
+        meta: args.meta,
+    };
+    Ok(Answer::done(Items { answer, fields }))
+}
+
+pub(crate) fn range(key: &Bytes, prefix: bool, end: Option<OsString>) -> Result<KeyRange, Fault> {
+    let start = key.clone();
+    match end.map(argument) {
+        Some(end) if end <= start => {
+            let (start, end) = (shown(&start), shown(&end));
+            Err(
+                Fault::usage(format!("the range from '{start}' to '{end}' is empty")).with_help(
+                    "--range takes the key after the last one, which must be greater than KEY",
+                ),
+            )
+        }
+        Some(end) => Ok(KeyRange::Between { start, end }),
+        None if prefix => Ok(KeyRange::Prefix(start)),
+        None => Ok(KeyRange::Key(start)),
+    }
+}
+
+/// Reads all pages of a past revision, up to `limit` keys.
+async fn read_at(
+    session: &Session,
+    client: &Client,
+    revision: u64,
+    mut query: RangeQuery,
+    limit: Option<u64>,
+) -> Result<ReadAnswer, Fault> {
+    let limit = limit.map_or(usize::MAX, |limit| {
+        usize::try_from(limit).unwrap_or(usize::MAX)
+    });
+    // Past revisions are counted by reading the keys.
+    query.keys_only |= query.count_only;
+    let mut items = Vec::new();
+    loop {
+        let page = client.read_at(revision, query.clone(), session.consistency);
+        let (page, after) = page.await?;
+        items.extend(page);
+        if after.is_none() || items.len() >= limit {
+            break;
+        }
+        query.after = after;
+    }
+    items.truncate(limit);
+    Ok(ReadAnswer {
+        result: RangeResult {
+            count: items.len() as u64,
+            items,
+            more: false,
+            revision,
+        },
+        applied: 0,
+        local: false,
+    })
+}
+
+fn absent(key: &[u8]) -> Fault {
+    Fault::no(format!("there is no key {}", shown(key)))
+        .with_kind(ErrorKind::NoSuchKey { key: key.into() })
+}
+
+fn value_of(key: &Bytes, default: Option<OsString>, answer: ReadAnswer) -> Result<Answer, Fault> {
+    let (revision, local) = (answer.result.revision, answer.local);
+    let item = answer.result.items.into_iter().next();
+    match (item, default) {
+        (Some(item), _) => Ok(Answer::done(OneValue {
+            value: item.value.clone(),
+            item: Some(item),
+            revision,
+            local,
+        })),
+        (None, Some(default)) => Ok(Answer::done(OneValue {
+            value: argument(default),
+            item: None,
+            revision,
+            local,
+        })),
+        (None, None) => Err(absent(key)),
+    }
+}
+
+/// The value of one key, which is printed without escapes so that it can be piped.
+struct OneValue {
+    value: Bytes,
+    item: Option<KeyValue>,
+    revision: u64,
+    local: bool,
+}
+
+impl View for OneValue {
+    /// Escapes control characters, which could change the terminal's state, and ends with a
+    /// newline.
+    fn human(&self) -> Vec<u8> {
+        let mut text = printable(&self.value);
+        if !text.ends_with('\n') {
+            text.push('\n');
+        }
+        text.into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.value.to_vec()
+    }
+
+    fn json(&self) -> Value {
+        let (revision, local) = (self.revision, self.local);
+        match &self.item {
+            Some(item) => keys::FoundValue {
+                item: item.into(),
+                revision,
+                local,
+            }
+            .to_json(),
+            None => keys::DefaultValue {
+                value: self.value[..].into(),
+                default: true,
+                revision,
+                local,
+            }
+            .to_json(),
+        }
+    }
+}
+
+/// Number of keys.
+struct Count {
+    count: u64,
+    revision: u64,
+    local: bool,
+}
+
+impl Count {
+    fn of(answer: &ReadAnswer) -> Count {
+        Count {
+            count: answer.result.count,
+            revision: answer.result.revision,
+            local: answer.local,
+        }
+    }
+}
+
+impl View for Count {
+    fn human(&self) -> Vec<u8> {
+        format!("{}\n", self.count).into_bytes()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.human()
+    }
+
+    fn json(&self) -> Value {
+        keys::KeyCount {
+            count: self.count,
+            revision: self.revision,
+            local: self.local,
+        }
+        .to_json()
+    }
+}
+
+/// Fields that are printed for each key.
+#[derive(Clone, Copy)]
+pub(crate) struct Fields {
+    pub(crate) values: bool,
+    pub(crate) meta: bool,
+}
+
+/// Several keys.
+pub(crate) struct Items {
+    pub(crate) answer: ReadAnswer,
+    pub(crate) fields: Fields,
+}
+
+impl Items {
+    fn line(&self, item: &KeyValue) -> Vec<u8> {
+        let numbers =
+            [item.version, item.create_revision, item.mod_revision].map(|n| n.to_string());
+        let mut fields: Vec<&[u8]> = vec![&item.key];
+        if self.fields.values {
+            fields.push(&item.value);
+        }
+        if self.fields.meta {
+            fields.extend(numbers.iter().map(String::as_bytes));
+        }
+        record(fields)
+    }
+}
+
+impl View for Items {
+    fn human(&self) -> Vec<u8> {
+        let mut text = Vec::new();
+        if self.fields.meta {
+            let value = if self.fields.values { "\tVALUE" } else { "" };
+            text.extend_from_slice(format!("KEY{value}\tVERSION\tCREATED\tMODIFIED\n").as_bytes());
+        }
+        text.extend(self.plain());
+        text
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        self.answer
+            .result
+            .items
+            .iter()
+            .flat_map(|item| self.line(item))
+            .collect()
+    }
+
+    fn json(&self) -> Value {
+        let (revision, local) = (self.answer.result.revision, self.answer.local);
+        let items = self.answer.result.items.iter();
+        match self.fields.values {
+            true => keys::Items {
+                items: items.map(Item::from).collect(),
+                revision,
+                local,
+            }
+            .to_json(),
+            false => keys::Keys {
+                items: items.map(Key::from).collect(),
+                revision,
+                local,
+            }
+            .to_json(),
+        }
+    }
+
+    /// The values without escapes, one per line; with `--keys` the keys.
+    fn raw(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for item in &self.answer.result.items {
+            bytes.extend_from_slice(if self.fields.values {
+                &item.value
+            } else {
+                &item.key
+            });
+            bytes.push(b'\n');
+        }
+        bytes
+    }
+
+    fn list(&self) -> Option<&'static str> {
+        Some("items")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(bytes: &'static [u8]) -> OneValue {
+        OneValue {
+            value: Bytes::from_static(bytes),
+            item: None,
+            revision: 1,
+            local: false,
+        }
+    }
+
+    #[test]
+    fn a_piped_value_is_byte_exact_and_on_a_terminal_it_ends_its_line() {
+        assert_eq!(value(b"a\tb").plain(), b"a\tb");
+        assert_eq!(value(b"\xff\n\x00").raw(), b"\xff\n\x00");
+        assert_eq!(value(b"red").human(), b"red\n");
+        assert_eq!(value(b"red\n").human(), b"red\n");
+        // An escape sequence would change the terminal's colours.
+        assert_eq!(value(b"\x1b[31m").human(), b"\\x1b[31m\n");
+    }
+}

@@ -1,0 +1,4 @@
+//! Commands for locks and leases.
+
+pub(super) mod lease;
+pub(super) mod lock;

@@ -1,0 +1,16 @@
+//! Commands that show and test the state of the cluster.
+
+pub(super) mod check;
+pub(super) mod data_dirs;
+pub(super) mod debug;
+pub(super) mod events;
+pub(super) mod health;
+pub(super) mod latency;
+pub(super) mod live;
+pub(super) mod ping;
+pub(super) mod records;
+pub(super) mod scrub;
+pub(super) mod status;
+pub(super) mod timeline;
+pub(super) mod times;
+pub(super) mod why;

@@ -1,0 +1,149 @@
+//! `kvctl health`: checks once, or until a deadline, whether the cluster serves.
+
+use std::time::Duration;
+
+use kvd_api::command::{KeyRange, RangeQuery};
+use kvd_api::health::State;
+use kvd_api::protocol::Consistency;
+use kvd_client::client::{Client, ClientOptions};
+use tokio::time::Instant;
+
+use super::status::Status;
+use crate::cli::HealthArgs;
+use crate::command::Answer;
+use crate::connect::Session;
+use crate::document::cluster::HealthVerdict;
+use crate::fault::{Fault, MAJORITY_LOST};
+use crate::output::Sentence;
+
+/// Time limit of one check; a cluster that needs longer is unavailable.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(2);
+/// Pause between two checks with `--wait`.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The result of one check.
+struct Checked {
+    /// The cluster serves, and meets `--require-all` if that is given.
+    passes: bool,
+    state: State,
+    survives: usize,
+    text: String,
+}
+
+impl Checked {
+    fn unavailable(why: &str) -> Checked {
+        let state = State::Unavailable;
+        Checked {
+            passes: false,
+            state,
+            survives: 0,
+            text: format!("{}: {why}", state.as_str()),
+        }
+    }
+
+    /// A cluster that has answered a read.
+    fn serving(status: &Status, require_all: bool) -> Checked {
+        let unmet = require_all.then(|| unmet(status)).flatten();
+        let mut parts = vec![status.health.to_string()];
+        parts.extend(unmet.clone());
+        parts.extend(status.warnings());
+        Checked {
+            passes: unmet.is_none(),
+            state: status.health.state,
+            survives: status.health.survives,
+            text: parts.join("; "),
+        }
+    }
+
+    fn answer(self) -> Answer {
+        let facts = HealthVerdict {
+            healthy: self.passes,
+            state: self.state,
+            survives: self.survives,
+            reason: self.text.clone(),
+        };
+        let text = self.text;
+        match self.passes {
+            true => Answer::done(Sentence { text, facts }),
+            false => Answer::no(Sentence { text, facts }),
+        }
+    }
+}
+
+pub(crate) async fn run(args: HealthArgs, session: &Session) -> Result<Answer, Fault> {
+    let deadline = Instant::now() + args.wait.unwrap_or(session.options.timeout);
+    loop {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let checked =
+            check_once(session, left.clamp(PAUSE, CHECK_TIME_MAX), args.require_all).await;
+        let over = args.wait.is_none() || Instant::now() + PAUSE >= deadline;
+        if checked.passes || over {
+            return Ok(checked.answer());
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn check_once(session: &Session, budget: Duration, require_all: bool) -> Checked {
+    let client = session.client_with(ClientOptions {
+        timeout: budget,
+        ..session.options.clone()
+    });
+    let status = Status::ask(&client).await;
+    let served = match &status.health.cause {
+        None => serves(&client).await,
+        Some(cause) => Err(outage(cause, &status)),
+    };
+    client.close().await;
+    match served {
+        Ok(()) => Checked::serving(&status, require_all),
+        Err(why) => Checked::unavailable(&why),
+    }
+}
+
+/// Tries a linearizable read: the status that the nodes report may be out of date, an answered read
+/// proves that a quorum works.
+async fn serves(client: &Client) -> Result<(), String> {
+    let query = RangeQuery {
+        count_only: true,
+        ..RangeQuery::new(KeyRange::Key("health".into()))
+    };
+    match client.read(query, Consistency::Linearizable).await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Why the cluster is unavailable, what each node answered, and what to do.
+fn outage(cause: &str, status: &Status) -> String {
+    if status.survey.two_lines.is_some() {
+        return cause.to_owned();
+    }
+    let findings = status.cluster_status.evidence(Duration::ZERO).findings;
+    let asked: Vec<String> = findings.iter().map(ToString::to_string).collect();
+    let mut parts = vec![cause.to_owned(), asked.join(", ")];
+    for (name, why) in &status.health.problems {
+        // `findings` already says why a node cannot be reached.
+        let answers = status.cluster_status.answers().any(|it| it.name == *name);
+        if answers || status.survey.concerns.contains_key(name) {
+            parts.push(format!("{name}: {why}"));
+        }
+    }
+    parts.extend(status.health.missing_links.iter().cloned());
+    if status.may_have_lost_its_majority() {
+        parts.push(MAJORITY_LOST.to_owned());
+    }
+    parts.join("; ")
+}
+
+/// Why the cluster does not meet `--require-all`. A slow disk is no reason, and neither is a
+/// missing link between followers: they take writes.
+fn unmet(status: &Status) -> Option<String> {
+    if !status.health.problems.is_empty() {
+        return Some("not all members are well".to_owned());
+    }
+    let answers = status.cluster_status.answers();
+    let lost = answers.filter(|node| node.leader != status.health.leader);
+    let lost: Vec<&str> = lost.map(|node| node.name.as_str()).collect();
+    (!lost.is_empty()).then(|| format!("not all members know the leader: {}", lost.join(", ")))
+}

@@ -1,0 +1,48 @@
+//! Compares a configuration with the files around it, for `kvd run` and `kvd config`.
+
+use std::path::Path;
+
+use crate::config::Config;
+use crate::exit::{ExitCode, Failure};
+use kvd_client::node_dir::{self, NodeDirError};
+use raft_net::{CredentialError, Credentials};
+
+/// Refuses a data directory that was given in place of a configuration.
+pub(crate) fn refuse_data_dir(given: &Path) -> Result<(), Failure> {
+    if !node_dir::is_data_dir(given) || node_dir::config_file(given).exists() {
+        return Ok(());
+    }
+    let what = format!(
+        "{} is a data directory, and has no configuration",
+        given.display()
+    );
+    Err(Failure::new(ExitCode::Configuration, what)
+        .with_help("give the configuration file, or the node's directory that has kvd.toml"))
+}
+
+/// Refuses a node's directory that leads to two data directories, as the commands that read data
+/// do. A configuration file is not ambiguous, and neither is a flag that overrides `node.data`.
+pub(crate) fn refuse_two_data_dirs(given: &Path, config: &Config) -> Result<(), Failure> {
+    let Err(error) = node_dir::data_dir(given) else {
+        return Ok(());
+    };
+    match &error {
+        NodeDirError::Ambiguous { configured, .. } if *configured == config.node.data => {
+            let file = node_dir::config_file(given);
+            let file = file.display();
+            Err(Failure::from(error).with_help(format!(
+                "correct the paths in {file}, or give that file to use node.data as it is"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses a key that others can read, as a start does. Other faults of the certificates pass,
+/// because a configuration may be checked on another machine, or by another user.
+pub(crate) fn check_key_mode(config: &Config) -> Result<(), Failure> {
+    match Credentials::load_with(&config.tls.dir, config.access) {
+        Err(error @ CredentialError::WidePermissions { .. }) => Err(error.into()),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}

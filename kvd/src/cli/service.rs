@@ -1,0 +1,380 @@
+//! Runs a node as a service: handles signals, and notifies the service manager.
+
+mod control;
+mod orphans;
+
+use std::io;
+use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use crate::config::{Config, Loaded, Sources};
+use crate::exit::{ExitCode, Failure};
+use crate::kv::auth::{Principal, Role};
+use crate::node::{Asker, Node};
+use crate::peers::wire::client::{Request, Response};
+use crate::peers::wire::status::NodeRole;
+use raft_net::{CredentialError, Credentials};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use sd_notify::NotifyState;
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::control::Controller;
+use crate::cli::logging::Logging;
+
+/// How often the status is sent to the service manager.
+const STATUS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often a recovering node asks the service manager for more time.
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
+/// How much more time a slow start asks for.
+const START_EXTENSION: Duration = Duration::from_secs(60);
+
+/// How often a start that waits checks its data directory or its certificate again.
+const WAITING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Bytes that a start reads and writes at least while it makes progress. The measurement itself
+/// reads some hundred bytes.
+const PROGRESS_BYTES_MIN: u64 = 4096;
+
+/// Added to the number of a signal that ends the process at once, as shells do.
+const SIGNALLED: i32 = 128;
+
+/// Why the node ended without a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ended {
+    /// It was stopped.
+    Stopped,
+    /// It was removed from the cluster.
+    Removed,
+}
+
+/// Runs a node until SIGTERM or SIGINT, until it was removed from its cluster, or until it fails.
+/// A reload reads `sources` again.
+pub(crate) fn run(
+    sources: Sources,
+    loaded: Loaded,
+    wait_for_data: Duration,
+    logging: &Logging,
+) -> Result<Ended, Failure> {
+    let config = loaded.config.clone();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::new(ExitCode::CannotStart, error))?;
+    let mut signals = runtime.block_on(async { Signals::catch() })?;
+    runtime
+        .block_on(async { orphans::reap_as_process_1() })
+        .map_err(|error| Failure::start("the handler of SIGCHLD", &error))?;
+    raise_descriptor_limit();
+    let may_start = runtime.block_on(async {
+        wait_for_mount(&config.node.data, wait_for_data, &mut signals).await
+            && has_valid_certificate(&config, &mut signals).await
+    });
+    if !may_start {
+        return Ok(Ended::Stopped);
+    }
+    let name = config.node.name.clone();
+    let recovery = report_recovery();
+    let started = runtime.block_on(start(config, &mut signals));
+    drop(recovery);
+    let Some(started) = started else {
+        tracing::info!(node = name, "stopped before it served");
+        // Not by a drop, which would wait for the start.
+        runtime.shutdown_background();
+        return Ok(Ended::Stopped);
+    };
+    let mut node = started?;
+    tracing::info!(node = name, address = %node.address(), http = ?node.http(), "serving");
+    notify(&[
+        NotifyState::Ready,
+        NotifyState::Status("serving, waiting for a quorum"),
+    ]);
+    let controller = Controller::new(sources, loaded, logging);
+    runtime.block_on(serve(&node, controller, &mut signals, logging));
+    notify(&[
+        NotifyState::Stopping,
+        NotifyState::Status("handing leadership over"),
+    ]);
+    if let Some(again) = runtime.block_on(stop(&mut node, &mut signals)) {
+        tracing::warn!("second signal: stopping at once");
+        // As after `kill -9`, everything that was acknowledged is on the disk.
+        std::process::exit(SIGNALLED + again.as_raw());
+    }
+    let removed = node.was_removed();
+    node.join()?;
+    let ended = if removed {
+        Ended::Removed
+    } else {
+        Ended::Stopped
+    };
+    tracing::info!(node = name, ?ended, "stopped");
+    Ok(ended)
+}
+
+/// Waits at most `patience` while the data directory is missing or empty, as it is before its disk
+/// is mounted. Returns false if a signal ended the wait. The start reports all other problems.
+async fn wait_for_mount(data: &Path, patience: Duration, signals: &mut Signals) -> bool {
+    let is_absent = || match std::fs::read_dir(data) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    };
+    let status = format!(
+        "waiting: {} is empty or missing; is its disk mounted?",
+        data.display()
+    );
+    let begun = Instant::now();
+    let mut is_logged = false;
+    while begun.elapsed() < patience && is_absent() {
+        if !std::mem::replace(&mut is_logged, true) {
+            tracing::warn!("{status}");
+        }
+        if !delay_start(&status, signals).await {
+            return false;
+        }
+    }
+    true
+}
+
+/// Waits a moment, and tells the service manager why. Returns false if a signal ended the wait.
+async fn delay_start(status: &str, signals: &mut Signals) -> bool {
+    notify(&[
+        NotifyState::Status(status),
+        NotifyState::ExtendTimeoutUsec(extension_us()),
+    ]);
+    tokio::select! {
+        () = tokio::time::sleep(WAITING_INTERVAL) => true,
+        _ = signals.end() => false,
+    }
+}
+
+/// Waits until the certificate is valid: the clock of a machine may be slow after a boot. Returns
+/// false if a signal ended the wait. The start reports all other problems with certificates.
+async fn has_valid_certificate(config: &Config, signals: &mut Signals) -> bool {
+    let load = || Credentials::load_with(&config.tls.dir, config.access);
+    let mut begins = None;
+    while let Err(CredentialError::NotYetValid { not_before, .. }) = load() {
+        if begins.replace(not_before) != Some(not_before) {
+            let shown = |time| humantime::format_rfc3339_seconds(time).to_string();
+            let (from, clock) = (shown(not_before), shown(SystemTime::now()));
+            tracing::warn!(from, clock, "waiting: the certificate is not valid yet");
+        }
+        let status = "waiting: by the clock of this machine the certificate is not valid yet";
+        if !delay_start(status, signals).await {
+            return false;
+        }
+    }
+    true
+}
+
+/// The signals that a node handles.
+struct Signals {
+    terminate: tokio::signal::unix::Signal,
+    interrupt: tokio::signal::unix::Signal,
+    reload: tokio::signal::unix::Signal,
+}
+
+impl Signals {
+    fn catch() -> Result<Signals, Failure> {
+        let catch = |kind| {
+            signal(kind).map_err(|error| {
+                Failure::new(ExitCode::CannotStart, format!("signal handler: {error}"))
+            })
+        };
+        // This turns the signal of a file that may not grow into an error of the write.
+        drop(catch(SignalKind::from_raw(Signal::XFSZ.as_raw()))?);
+        Ok(Signals {
+            terminate: catch(SignalKind::terminate())?,
+            interrupt: catch(SignalKind::interrupt())?,
+            reload: catch(SignalKind::hangup())?,
+        })
+    }
+
+    /// Waits for a signal that ends the process, and returns it.
+    async fn end(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.terminate.recv() => Signal::TERM,
+            _ = self.interrupt.recv() => Signal::INT,
+        }
+    }
+}
+
+/// Starts the node, which may take long. `None` if a signal arrived meanwhile: the next start
+/// completes the rest, as after `kill -9`.
+async fn start(config: Config, signals: &mut Signals) -> Option<Result<Node, Failure>> {
+    let starting = tokio::task::spawn_blocking(|| Node::start(config));
+    tokio::select! {
+        started = starting => Some(started.expect("starting a node does not panic")),
+        _ = signals.end() => None,
+    }
+}
+
+/// Serves until a signal or an order to stop arrives, or the node ends by itself.
+async fn serve(node: &Node, controller: Controller<'_>, signals: &mut Signals, logging: &Logging) {
+    // Both run beside the signals, so that a node that does not answer can still be stopped.
+    tokio::select! {
+        () = controller.run(node, &mut signals.reload) => {}
+        () = report(node.asker(), logging) => unreachable!("reports go on for ever"),
+        _ = signals.terminate.recv() => {}
+        _ = signals.interrupt.recv() => {}
+    }
+}
+
+/// Stops the node and waits for its end. Returns a signal that arrives meanwhile, after which the
+/// wait ends.
+async fn stop(node: &mut Node, signals: &mut Signals) -> Option<Signal> {
+    node.shutdown();
+    tokio::select! {
+        () = node.ended() => None,
+        again = signals.end() => Some(again),
+    }
+}
+
+/// Sends the status to the service manager at regular intervals, and logs lost log lines.
+async fn report(node: Asker, logging: &Logging) {
+    let every = watchdog_interval().map_or(STATUS_INTERVAL, |it| it.min(STATUS_INTERVAL));
+    let mut due = tokio::time::interval(every);
+    loop {
+        due.tick().await;
+        logging.report_lost();
+        send_status(&node).await;
+    }
+}
+
+/// Sends the status of the node. The watchdog is notified only after the loop has answered, never
+/// by a timer alone.
+async fn send_status(node: &Asker) {
+    let who = Principal::new(Role::Internal, "service");
+    let Some(Response::Status(status)) = node.ask(who, Request::Status).await else {
+        return;
+    };
+    let leader = status.leader.as_deref().unwrap_or("none");
+    let line = if status.role == NodeRole::Removed {
+        "removed from the cluster".to_owned()
+    } else {
+        let (role, term) = (status.role.as_str(), status.term);
+        format!("{role}, term {term}, leader {leader}")
+    };
+    notify(&[NotifyState::Status(&line), NotifyState::Watchdog]);
+}
+
+/// Asks the service manager for more time as long as the start of the node makes progress. Ends
+/// when the sender is dropped.
+fn report_recovery() -> mpsc::Sender<()> {
+    let (running, ended) = mpsc::channel::<()>();
+    thread::spawn(move || {
+        let begun = Instant::now();
+        let mut worked = work_done();
+        while ended.recv_timeout(RECOVERY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            // A start that hangs must be ended by the service manager.
+            let work = work_done();
+            if work >= worked + PROGRESS_BYTES_MIN {
+                worked = work;
+                let line = format!("recovering the log, for {} s", begun.elapsed().as_secs());
+                notify(&[
+                    NotifyState::Status(&line),
+                    NotifyState::ExtendTimeoutUsec(extension_us()),
+                ]);
+            }
+        }
+    });
+    running
+}
+
+fn extension_us() -> u32 {
+    u32::try_from(START_EXTENSION.as_micros()).unwrap_or(u32::MAX)
+}
+
+/// Grows with the bytes that this process reads and writes, by system calls or through mapped
+/// files.
+fn work_done() -> u64 {
+    let text = std::fs::read_to_string("/proc/self/io").unwrap_or_default();
+    let numbers = text.lines().filter_map(|line| line.split_once(": "));
+    let of_interest = numbers.filter(|(name, _)| ["rchar", "wchar", "read_bytes"].contains(name));
+    of_interest
+        .filter_map(|(_, number)| number.trim().parse::<u64>().ok())
+        .sum()
+}
+
+/// Connections and log segments need file descriptors, and the usual limit is meant for a shell
+/// user.
+fn raise_descriptor_limit() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    let raised = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+        tracing::warn!(error = %io::Error::from(error), "limit of file descriptors not raised");
+    }
+}
+
+fn watchdog_interval() -> Option<Duration> {
+    sd_notify::watchdog_enabled().map(|limit| limit / 2)
+}
+
+/// Notifies the service manager. It is not an error if there is none.
+fn notify(states: &[NotifyState<'_>]) {
+    if let Err(error) = sd_notify::notify(states) {
+        tracing::debug!(%error, "the service manager was not notified");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::bootstrap::NewCluster;
+    use crate::cli::args::LogFormat;
+    use rustix::process::{getpid, kill_process};
+
+    use super::*;
+
+    /// More requests than the queue of the node holds.
+    const REQUESTS: usize = 1000;
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    fn start_node(home: &Path) -> Node {
+        let cluster = NewCluster::on_loopback("test", 1).unwrap();
+        let bundles = cluster.write(&home.join("keys")).unwrap();
+        let dir = home.join("n1");
+        crate::offline::join::join(&bundles[0], Some(&dir)).unwrap();
+        Node::start(Config::below(&dir).unwrap()).unwrap()
+    }
+
+    async fn ask(node: Asker) {
+        let who = Principal::new(Role::Internal, "test");
+        // The answer arrives when the node resumes, or never.
+        let _ = node.ask(who, Request::Status).await;
+    }
+
+    /// The node is paused and its queue is full. A signal still arrives, and so does a second one.
+    #[tokio::test]
+    async fn signals_arrive_although_the_queue_of_the_node_is_full() {
+        let home = tempfile::tempdir().unwrap();
+        let logging = Logging::start("warn", LogFormat::Text);
+        let mut signals = Signals::catch().unwrap();
+        let mut node = start_node(home.path());
+        let paused = node.pause().unwrap();
+        for _ in 0..REQUESTS {
+            tokio::spawn(ask(node.asker()));
+        }
+        // Lets each task send its request or wait for room.
+        tokio::task::yield_now().await;
+        let terminate = || kill_process(getpid(), Signal::TERM).unwrap();
+        let sources = Sources::from_process(&home.path().join("n1/kvd.toml"), Vec::new());
+        let loaded = Config::load(&sources).unwrap();
+        let controller = Controller::new(sources, loaded, &logging);
+        let mut serving = Box::pin(serve(&node, controller, &mut signals, &logging));
+        let early = tokio::time::timeout(Duration::from_millis(100), &mut serving).await;
+        early.expect_err("no signal was sent yet");
+        terminate();
+        let ended = tokio::time::timeout(PATIENCE, serving).await;
+        ended.expect("the first signal arrives");
+        terminate();
+        let stopped = tokio::time::timeout(PATIENCE, stop(&mut node, &mut signals)).await;
+        assert_eq!(stopped, Ok(Some(Signal::TERM)));
+        drop(paused);
+        node.ended().await;
+        node.join().unwrap();
+    }
+}

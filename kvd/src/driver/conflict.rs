@@ -1,0 +1,133 @@
+//! Two histories: a leader contradicts an entry that is committed here, or another line of the
+//! cluster serves.
+//!
+//! n1 and n3 were restored from older disks and have elected a leader without a write that n2
+//! holds; then n2 comes back. One of the two histories must be given up, and only people can decide
+//! which. So n2 takes no part any more, reports the conflict, and answers only local reads, with
+//! which its data can be exported.
+
+use kvd_api::protocol::{Consistency, Refusal, Request};
+use raft_core::{NodeId, Rejected, Storage as _};
+
+use super::Driver;
+use super::replica::Replica;
+use crate::peers::lineage::Line;
+
+impl Driver {
+    /// Stops taking part if the core has rejected a message because it contradicts a committed
+    /// entry.
+    pub(super) fn handle_rejection(&mut self, from: NodeId, rejected: &Rejected) {
+        let Rejected::CommittedConflict { conflict, .. } = rejected else {
+            return;
+        };
+        let own = match self.replica.node.storage().term(conflict.index) {
+            Ok(term) => format!("of {term}"),
+            Err(_) => "another one".to_owned(),
+        };
+        let text = format!(
+            "two histories: entry {} is {own} here and of {} at {}, and both are committed; this node takes no part until it is decided \
+             which one counts, and answers only reads with --consistency local",
+            conflict.index,
+            conflict.term,
+            self.replica.name_of(from)
+        );
+        self.halt(text);
+    }
+
+    /// Stops taking part until the next start, for this reason.
+    pub(crate) fn halt(&mut self, why: String) {
+        if self.replica.second_history.is_none() {
+            tracing::error!("{why}");
+            self.give_up(&why);
+            self.replica.second_history = Some(why);
+        }
+    }
+
+    /// Takes the line of this node, for clients.
+    pub(crate) fn note_line(&mut self, line: Option<Line>) {
+        self.replica.line = line;
+    }
+
+    /// Takes the alarm about a halted line beside the one of this node, for `status`.
+    pub(crate) fn note_other_line(&mut self, alarm: Option<String>) {
+        self.replica.other_line = alarm;
+    }
+
+    /// Whether this node leads, or has a link to its leader.
+    pub(crate) fn has_leader(&self) -> bool {
+        let replica = &self.replica;
+        let is_reached = |leader| leader == replica.id || replica.links.contains(&leader);
+        replica.leader.is_some_and(is_reached)
+    }
+}
+
+impl Replica {
+    /// Whether this node takes no part because it holds one of two histories.
+    pub(super) fn is_halted(&self) -> bool {
+        self.second_history.is_some()
+    }
+
+    /// The refusal of a request that this node does not answer while it holds one of two histories.
+    pub(super) fn outside_of_history(&self, request: &Request) -> Option<Refusal> {
+        let detail = self.second_history.clone()?;
+        let is_answered = match request {
+            Request::Hello { .. }
+            | Request::Status
+            | Request::Members
+            | Request::Health
+            | Request::Concerns
+            | Request::Line
+            | Request::Vitals
+            | Request::Survey
+            | Request::Certificate
+            | Request::Events { .. }
+            | Request::RenewCertificate { .. }
+            | Request::Deny { .. }
+            | Request::DenyList
+            | Request::HasSeen { .. }
+            | Request::Trust(_)
+            | Request::Control(_)
+            | Request::Scrub
+            | Request::ScanOn { .. }
+            | Request::BackupOn
+            | Request::FindMembers { .. }
+            | Request::Read {
+                consistency: Consistency::Local,
+                ..
+            }
+            | Request::ReadAt {
+                consistency: Consistency::Local,
+                ..
+            }
+            | Request::Scan {
+                consistency: Consistency::Local,
+                ..
+            }
+            | Request::Ask {
+                consistency: Consistency::Local,
+                ..
+            }
+            | Request::Backup {
+                consistency: Consistency::Local,
+                ..
+            } => true,
+            Request::OpenSession { .. }
+            | Request::Write { .. }
+            | Request::Read { .. }
+            | Request::ReadAt { .. }
+            | Request::Watch { .. }
+            | Request::KeepLease { .. }
+            | Request::Leases { .. }
+            | Request::HistoryLimits { .. }
+            | Request::Scan { .. }
+            | Request::Backup { .. }
+            | Request::Ask { .. }
+            | Request::MemberTable
+            | Request::ChangeMembers { .. }
+            | Request::DiscardLog
+            | Request::TransferLeader { .. } => false,
+            _ => false,
+        };
+        (!is_answered).then_some(Refusal::NoLeader { detail })
+    }
+}

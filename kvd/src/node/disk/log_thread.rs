@@ -1,0 +1,508 @@
+//! The thread that owns the log, and the one that prepares its next segment.
+//!
+//! Every sync happens here, so a stalled disk delays neither heartbeats nor answers. The thread
+//! takes all waiting jobs, runs them, syncs once and reports: one hand-over in each direction for a
+//! whole batch.
+
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use raft_log::{Fs, Preparer, PreparerThread, WalError};
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::disk_delay::DiskDelay;
+use crate::exit::{ExitCode, Failure};
+use crate::storage::log_worker::{LogJob, LogReport, LogWorker};
+
+/// How long after the last append the lazy control slot is synced. No acknowledgement depends on
+/// it. It bounds how much could be hidden by a power cut together with rot of the last group.
+const CONTROL_SYNC_DELAY: Duration = Duration::from_millis(50);
+
+/// How long to wait before a full log is tried again.
+const FULL_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Time between two looks at the free space while there is enough of it.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(10);
+
+enum Order {
+    Job(LogJob),
+    /// Take the space that should stay free.
+    UseReserve,
+    /// A segment was prepared: report how much space there is.
+    Look,
+    Close,
+    /// Stop as a crash would: between two jobs, and write nothing more.
+    Abandon,
+}
+
+/// Reports to the loop: of the log thread, and of the writes to the identity file.
+#[derive(Debug)]
+pub(crate) enum FromLog {
+    /// The identity file durably holds what it was given under this number.
+    IdentityStored(u64),
+    Report(LogReport),
+    /// The sync of an idle log took this many microseconds. Writes that came meanwhile have waited.
+    IdleSync(u32),
+    Failed(Failure),
+}
+
+/// What the thread does next.
+enum Next {
+    Work,
+    End(End),
+}
+
+/// How the thread ends.
+enum End {
+    Close,
+    Abandon,
+}
+
+/// A handle on the threads. It must be ended with [`LogThread::close`] or [`LogThread::abandon`]:
+/// the threads hold the lock of the data directory.
+pub(crate) struct LogThread {
+    orders: Sender<Order>,
+    delay: DiskDelay,
+    thread: JoinHandle<Result<(), Failure>>,
+}
+
+impl LogThread {
+    /// Starts both threads.
+    ///
+    /// The channels are unbounded, but their content is not: the core's windows and the limit on
+    /// uncommitted bytes bound what a node accepts before it has synced.
+    pub(crate) fn start<F: Fs>(
+        worker: LogWorker<F>,
+        reports: UnboundedSender<FromLog>,
+    ) -> std::io::Result<LogThread> {
+        let (orders, inbox) = channel();
+        let delay = DiskDelay::default();
+        let waits = delay.clone();
+        let spares = start_preparer(worker.preparer(), orders.clone())?;
+        let thread = std::thread::Builder::new()
+            .name("kvd-log".into())
+            .spawn(move || {
+                let result = run_guarded(
+                    Loop {
+                        worker,
+                        reports: reports.clone(),
+                        spares,
+                        delay: waits,
+                        uses_reserve: false,
+                        had_space_at: None,
+                    },
+                    &inbox,
+                );
+                if let Err(failure) = &result {
+                    // The send fails if the loop has ended already.
+                    let _ = reports.send(FromLog::Failed(failure.clone()));
+                }
+                result
+            })?;
+        Ok(LogThread {
+            orders,
+            delay,
+            thread,
+        })
+    }
+
+    /// Slows the disk: the thread waits this long before it writes and syncs each batch.
+    pub(crate) fn slow_down(&self, delay: Duration) {
+        self.delay.set(delay);
+    }
+
+    pub(crate) fn push(&self, job: LogJob) {
+        // A log thread that has ended has reported the reason, and the loop acts on that.
+        let _ = self.orders.send(Order::Job(job));
+    }
+
+    /// Lets the next work take the space that should stay free.
+    pub(crate) fn use_reserve(&self) {
+        // A log thread that has ended has reported the reason, and the loop acts on that.
+        let _ = self.orders.send(Order::UseReserve);
+    }
+
+    /// Finishes all pushed jobs, syncs everything and closes the log. Blocks.
+    pub(crate) fn close(self) -> Result<(), Failure> {
+        self.end(Order::Close)
+    }
+
+    /// Stops between two jobs; nothing more is written. Blocks until the lock of the directory is
+    /// free.
+    pub(crate) fn abandon(self) -> Result<(), Failure> {
+        self.delay.end();
+        self.end(Order::Abandon)
+    }
+
+    fn end(self, order: Order) -> Result<(), Failure> {
+        // A log thread that has ended returns the reason again below.
+        let _ = self.orders.send(order);
+        self.thread.join().expect("the log thread does not panic")
+    }
+}
+
+/// Runs the thread. A panic becomes a storage failure: without a log thread the node would go on as
+/// a leader that stores nothing.
+fn run_guarded<F: Fs>(thread: Loop<F>, inbox: &Receiver<Order>) -> Result<(), Failure> {
+    // No state of the thread is used after a panic.
+    let run = std::panic::AssertUnwindSafe(|| thread.run(inbox));
+    std::panic::catch_unwind(run).unwrap_or_else(|_| {
+        let what = "the log thread panicked";
+        Err(Failure::new(ExitCode::StorageIo, what))
+    })
+}
+
+struct Loop<F: Fs> {
+    worker: LogWorker<F>,
+    reports: UnboundedSender<FromLog>,
+    spares: PreparerThread,
+    delay: DiskDelay,
+    /// Whether the next work may take the space that should stay free.
+    uses_reserve: bool,
+    /// When the free space was measured last, if there was enough of it.
+    had_space_at: Option<Instant>,
+}
+
+impl<F: Fs> Loop<F> {
+    fn run(mut self, inbox: &Receiver<Order>) -> Result<(), Failure> {
+        let end = self.serve(inbox);
+        match self.spares.stop() {
+            // The preparer stopped because this thread had already found a failure.
+            Ok(()) | Err(WalError::Poisoned) => {}
+            // This thread only knows that the log is poisoned; the preparer has the cause.
+            Err(error) => return Err(error.into()),
+        }
+        match end? {
+            End::Close => Ok(self.worker.close()?),
+            End::Abandon => Ok(()),
+        }
+    }
+
+    /// Carries out orders until one of them ends the thread.
+    fn serve(&mut self, inbox: &Receiver<Order>) -> Result<End, Failure> {
+        let mut full = false;
+        let mut dirty = false;
+        loop {
+            let patience = match (full, dirty) {
+                (_, true) => CONTROL_SYNC_DELAY,
+                (true, false) => FULL_RETRY_DELAY,
+                (false, false) => Duration::from_secs(3600),
+            };
+            let mut writes = full;
+            let next = match inbox.recv_timeout(patience) {
+                Ok(first) => self.take(first, inbox, &mut writes),
+                Err(RecvTimeoutError::Timeout) if std::mem::take(&mut dirty) => {
+                    let begun = Instant::now();
+                    if !self.delay.wait() {
+                        return Ok(End::Abandon);
+                    }
+                    self.worker.idle()?;
+                    let _ = self.reports.send(FromLog::IdleSync(micros_since(begun)));
+                    continue;
+                }
+                Err(RecvTimeoutError::Timeout) if full => Next::Work,
+                Err(RecvTimeoutError::Timeout) => continue,
+                Err(RecvTimeoutError::Disconnected) => Next::End(End::Abandon),
+            };
+            if let Next::End(End::Abandon) = next {
+                return Ok(End::Abandon);
+            }
+            let begun = Instant::now();
+            if writes && !self.delay.wait() {
+                return Ok(End::Abandon);
+            }
+            full = self.work(begun)?;
+            dirty = true;
+            if let Next::End(end) = next {
+                return Ok(end);
+            }
+        }
+    }
+
+    /// Takes all waiting orders. Sets `writes` if one of them writes to the log.
+    fn take(&mut self, first: Order, inbox: &Receiver<Order>, writes: &mut bool) -> Next {
+        let mut next = Some(first);
+        while let Some(order) = next {
+            match order {
+                Order::Job(job) => {
+                    *writes |= !matches!(job, LogJob::NoteCommit(_));
+                    self.worker.push(job);
+                }
+                Order::UseReserve => self.uses_reserve = true,
+                Order::Look => {}
+                Order::Close => return Next::End(End::Close),
+                Order::Abandon => return Next::End(End::Abandon),
+            }
+            next = inbox.try_recv().ok();
+        }
+        Next::Work
+    }
+
+    /// Writes what was taken. `begun`: when the disk began to work on it.
+    fn work(&mut self, begun: Instant) -> Result<bool, Failure> {
+        let mut report = match std::mem::take(&mut self.uses_reserve) {
+            true => self.worker.work_in_reserve()?,
+            false => self.worker.work()?,
+        };
+        report.sync_us = Some(micros_since(begun));
+        report.full |= self.lacks_free_space()?;
+        let full = report.full;
+        self.spares.top_up(report.prepared_bytes);
+        let _ = self.reports.send(FromLog::Report(report));
+        Ok(full)
+    }
+
+    /// The state grows with the entries in segments that are allocated already. So the room for its
+    /// snapshot may be gone before the next allocation fails.
+    fn lacks_free_space(&mut self) -> Result<bool, WalError> {
+        if self
+            .had_space_at
+            .is_some_and(|at| at.elapsed() < MEASURE_INTERVAL)
+        {
+            return Ok(false);
+        }
+        let lacks = self.worker.lacks_free_space()?;
+        self.had_space_at = (!lacks).then(Instant::now);
+        Ok(lacks)
+    }
+}
+
+/// Starts the thread that allocates and zeroes segments ahead of need, so that an append never
+/// waits for it. The log thread is notified of the result.
+///
+/// The first segment is prepared at once: the tail may be almost full, and then a leader could
+/// propose nothing. Without proposals the log thread has no work that would request a segment, so
+/// the preparer retries a full disk by itself.
+fn start_preparer<F: Fs>(
+    preparer: Preparer<F>,
+    orders: Sender<Order>,
+) -> std::io::Result<PreparerThread> {
+    let mut full = false;
+    PreparerThread::start(preparer, move |result| {
+        let look = match result {
+            // If no segment was made, there are enough or the log has reached its limit: nothing
+            // has changed.
+            Ok(made) => {
+                full = false;
+                *made
+            }
+            Err(error @ WalError::NoSpace { .. }) => {
+                if !full {
+                    tracing::warn!(%error, "no segment could be prepared ahead");
+                }
+                full = true;
+                false
+            }
+            // The log is poisoned; its own thread reports that when it looks.
+            Err(error) => {
+                tracing::error!(%error, "no segment could be prepared ahead");
+                true
+            }
+        };
+        if look {
+            // A log thread that has ended has reported the reason.
+            let _ = orders.send(Order::Look);
+        }
+    })
+}
+
+fn micros_since(begun: Instant) -> u32 {
+    u32::try_from(begun.elapsed().as_micros()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use raft_core::{Persist, PersistId};
+    use raft_log::fs::{OsFs, SimFs};
+    use raft_log::{Binding, Options, Wal};
+    use tokio::sync::mpsc::UnboundedReceiver;
+
+    use super::*;
+
+    const DEADLINE: Duration = Duration::from_secs(30);
+    const EIO: i32 = 5;
+
+    /// The log in `dir`, new if there is none.
+    fn log<F: Fs>(fs: &F, dir: &Path, segment_bytes: u64) -> Wal<F> {
+        let binding = Binding {
+            cluster: 1,
+            node: 1,
+        };
+        let options = Options {
+            segment_bytes,
+            max_bytes: 16 * segment_bytes,
+            reserve_bytes: 0,
+            spare_segments: 8,
+        };
+        if !fs.exists(dir).unwrap() {
+            Wal::create(fs, dir, binding, &options).unwrap();
+        }
+        Wal::open(fs, dir, binding, options).unwrap().0
+    }
+
+    fn simulated(disk: &SimFs) -> Wal<SimFs> {
+        log(disk, Path::new("/data/log"), 64 << 10)
+    }
+
+    /// Repeats `look` until it finds something.
+    fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+        let begun = Instant::now();
+        loop {
+            if let Some(found) = look() {
+                return found;
+            }
+            assert!(begun.elapsed() < DEADLINE, "no {what}");
+            std::thread::yield_now();
+        }
+    }
+
+    /// The failure that the log thread reports.
+    fn failure(mut reports: UnboundedReceiver<FromLog>) -> Failure {
+        wait_for("failure", || match reports.try_recv() {
+            Ok(FromLog::Failed(failure)) => Some(failure),
+            Ok(FromLog::Report(_) | FromLog::IdleSync(_) | FromLog::IdentityStored(_)) | Err(_) => {
+                None
+            }
+        })
+    }
+
+    #[test]
+    fn space_that_returns_is_noticed_without_any_work() {
+        let disk = SimFs::new(1);
+        let wal = simulated(&disk);
+        let (orders, looks) = channel();
+        disk.set_capacity(Some(0));
+        let calls = disk.calls();
+        let spares = start_preparer(wal.preparer(), orders).unwrap();
+        wait_for("attempt", || (disk.calls() > calls).then_some(()));
+        assert!(looks.try_recv().is_err(), "a look without a segment");
+        disk.set_capacity(None);
+        assert!(matches!(looks.recv_timeout(DEADLINE), Ok(Order::Look)));
+        assert!(wal.prepared_bytes() > 0, "a look without a segment");
+        spares.stop().unwrap();
+    }
+
+    #[test]
+    fn failed_preparation_makes_the_log_look_at_once() {
+        let disk = SimFs::new(2);
+        let wal = simulated(&disk);
+        let (orders, looks) = channel();
+        disk.fail_call(disk.calls() + 2, EIO);
+        let spares = start_preparer(wal.preparer(), orders).unwrap();
+        assert!(matches!(looks.recv_timeout(DEADLINE), Ok(Order::Look)));
+        assert!(matches!(spares.stop(), Err(WalError::Io(_))));
+    }
+
+    /// The cause is reported, and not only that the log is poisoned, which is all that its own
+    /// thread finds.
+    #[test]
+    fn failed_preparation_is_the_failure_of_the_node() {
+        let disk = SimFs::new(3);
+        let worker = LogWorker::new(simulated(&disk));
+        disk.fail_call(disk.calls() + 2, EIO);
+        let (sender, reports) = tokio::sync::mpsc::unbounded_channel();
+        let thread = LogThread::start(worker, sender).unwrap();
+        let failed = failure(reports);
+        assert!(failed.file.is_some(), "{failed}");
+        assert_eq!(thread.close(), Err(failed));
+    }
+
+    #[test]
+    fn directory_is_free_when_the_log_was_ended_while_a_segment_was_prepared() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().join("log");
+        for closes in [true, false, true] {
+            let worker = LogWorker::new(log(&OsFs, &dir, 8 << 20));
+            let (sender, _reports) = tokio::sync::mpsc::unbounded_channel();
+            let thread = LogThread::start(worker, sender).unwrap();
+            wait_for("segment in the making", || {
+                let names = OsFs.list(&dir).unwrap();
+                names.into_iter().find(|name| name.ends_with(".tmp"))
+            });
+            match closes {
+                true => thread.close().unwrap(),
+                false => thread.abandon().unwrap(),
+            }
+        }
+    }
+
+    fn part(id: u64) -> LogJob {
+        LogJob::Persist(Persist {
+            id: PersistId(id),
+            hard_state: None,
+            snapshot: None,
+            snapshot_keeps_log: false,
+            repaired: Vec::new(),
+            entries: Vec::new(),
+        })
+    }
+
+    /// Waits until this part is reported durable.
+    fn wait_persisted(reports: &mut UnboundedReceiver<FromLog>, id: u64) {
+        wait_for("report", || match reports.try_recv() {
+            Ok(FromLog::Report(report)) if report.persisted == Some(PersistId(id)) => Some(()),
+            Ok(FromLog::Report(_) | FromLog::IdleSync(_) | FromLog::IdentityStored(_)) | Err(_) => {
+                None
+            }
+            Ok(FromLog::Failed(failure)) => panic!("{failure}"),
+        });
+    }
+
+    /// The delays are longer than any test runs: it ends only because they are changed.
+    #[test]
+    fn slow_disk_holds_up_the_log_until_it_is_quick_again_or_the_node_crashes() {
+        let ever = Duration::from_secs(24 * 3600);
+        let disk = SimFs::new(5);
+        let worker = LogWorker::new(simulated(&disk));
+        let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
+        let thread = LogThread::start(worker, sender).unwrap();
+        thread.slow_down(ever);
+        thread.push(part(1));
+        thread.slow_down(Duration::ZERO);
+        wait_persisted(&mut reports, 1);
+        thread.slow_down(ever);
+        for id in 2..1000 {
+            // Enough jobs that a thread which does not wait would write some of them before it is
+            // stopped.
+            thread.push(part(id));
+            std::thread::yield_now();
+        }
+        thread.abandon().unwrap();
+        while let Ok(report) = reports.try_recv() {
+            match report {
+                FromLog::Report(report) => {
+                    assert_eq!(report.persisted, None, "written on a disk that hangs");
+                }
+                FromLog::IdleSync(_) => {}
+                FromLog::IdentityStored(_) | FromLog::Failed(_) => panic!("{report:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn slow_sync_of_an_idle_log_is_reported() {
+        let worker = LogWorker::new(simulated(&SimFs::new(6)));
+        let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
+        let thread = LogThread::start(worker, sender).unwrap();
+        thread.slow_down(Duration::from_millis(20));
+        thread.push(part(1));
+        wait_for("slow sync", || {
+            matches!(reports.try_recv(), Ok(FromLog::IdleSync(20_000..))).then_some(())
+        });
+        thread.abandon().unwrap();
+    }
+
+    #[test]
+    fn log_thread_that_panics_is_a_failure_of_the_node() {
+        let worker = LogWorker::new(simulated(&SimFs::new(4)));
+        let (sender, reports) = tokio::sync::mpsc::unbounded_channel();
+        let thread = LogThread::start(worker, sender).unwrap();
+        thread.push(part(2));
+        thread.push(part(1));
+        failure(reports);
+        assert!(thread.abandon().is_err());
+    }
+}

@@ -1,0 +1,38 @@
+//! Connects the log and the snapshots, which share a disk: the log leaves room for the next
+//! snapshot, and takes the reserve when the driver says so. See `docs/design/008`.
+
+use raft_core::LogIndex;
+use raft_log::fs::OsFs;
+
+use crate::config::LogConfig;
+use crate::node::event_loop::Shell;
+use crate::storage::open::Recovered;
+
+/// Segments that stay free beside the snapshot: one for the entries that delete keys, and two by
+/// which the state can still grow, because the tail and a spare are allocated when the log is full.
+const FREE_SEGMENTS: u64 = 3;
+
+/// Makes the log leave the space that freeing space needs: a snapshot and some segments. The
+/// reserve counts towards those.
+pub(crate) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogConfig) {
+    let snapshots = recovered.snapshots.clone();
+    let floor = LogIndex(recovered.wal.floor().0);
+    snapshots.note_state(recovered.store.snapshot_bytes(), floor);
+    let segments_bytes = FREE_SEGMENTS.saturating_mul(config.segment_bytes);
+    let beside_bytes = segments_bytes.saturating_sub(config.reserve_bytes);
+    let headroom = move || snapshots.headroom_bytes().saturating_add(beside_bytes);
+    recovered.wal.keep_free(headroom);
+}
+
+impl Shell {
+    /// Passes on what the last turn has changed.
+    pub(crate) fn follow_room(&mut self) {
+        let snapshot_bytes = self.driver.store().snapshot_bytes();
+        self.tasks
+            .dir
+            .note_state(snapshot_bytes, self.driver.durable_floor());
+        if self.driver.take_reserve_order() {
+            self.log.use_reserve();
+        }
+    }
+}

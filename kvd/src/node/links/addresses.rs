@@ -1,0 +1,373 @@
+//! Learns where peers are if they are not at their addresses in the member table, and passes that
+//! on to other nodes. The rules are in [`addresses`](crate::peers::addresses).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvd_api::names::check_address;
+use raft_core::NodeId;
+use raft_log::fs::OsFs;
+use raft_net::{Endpoint, Hello, Lane};
+use tokio::sync::{Mutex, mpsc};
+
+use crate::config::Config;
+use crate::node::event_loop::Shell;
+use crate::peers::addresses::{AddressBook, may_replace, means_the_same};
+use crate::peers::wire::addresses::FoundAt;
+use crate::peers::wire::peer;
+use crate::peers::wire::peer::{LINEAGE_PROTOCOL, PeerMessage};
+use crate::storage::data_dir::ADDRESSES;
+use crate::storage::identity::NodeIdentity;
+use crate::tick::TICK_MS;
+
+/// Ticks between two checks whether linked members still answer at their addresses in the table.
+/// Longer than one check takes.
+const CHECK_TICKS: u64 = 10_000 / TICK_MS;
+
+/// Ticks between two checks whether this node still listens on its own address in the table.
+const OWN_CHECK_TICKS: u64 = 1_000 / TICK_MS;
+
+/// A peer with a link.
+#[derive(Clone, Copy, Debug)]
+struct Linked {
+    remote: SocketAddr,
+    /// The protocol version in its handshake.
+    protocol: u16,
+}
+
+impl Linked {
+    /// Whether its release knows messages about addresses.
+    fn knows_addresses(&self) -> bool {
+        self.protocol >= LINEAGE_PROTOCOL
+    }
+}
+
+pub(crate) struct Addresses {
+    file: Arc<Mutex<PathBuf>>,
+    book: AddressBook,
+    /// Addresses in the configuration file that were changed since this node joined.
+    configured: BTreeMap<u64, String>,
+    linked: BTreeMap<u64, Linked>,
+    /// When the link to each peer was last lost.
+    lost: BTreeMap<u64, Instant>,
+    moved: mpsc::UnboundedReceiver<FoundAt>,
+    moved_sender: mpsc::UnboundedSender<FoundAt>,
+}
+
+impl Addresses {
+    /// Reads what earlier starts have learned, and what the configuration file says.
+    pub(crate) fn open(config: &Config, identity: &NodeIdentity<OsFs>) -> Addresses {
+        let file = config.node.data.join(ADDRESSES);
+        let (moved_sender, moved) = mpsc::unbounded_channel();
+        let changed = identity.members().iter().filter_map(|joined| {
+            let configured = config.cluster.members.get(&joined.name)?;
+            (*configured != joined.address).then(|| (joined.id, configured.clone()))
+        });
+        Addresses {
+            book: read(&file),
+            file: Arc::new(Mutex::new(file)),
+            configured: changed.collect(),
+            linked: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            moved,
+            moved_sender,
+        }
+    }
+
+    /// Gives the network the known addresses of these peers to try.
+    pub(crate) fn suggest(&self, endpoint: &Endpoint, peers: impl IntoIterator<Item = u64>) {
+        for peer in peers {
+            endpoint.set_hints(peer, self.hints(peer));
+        }
+    }
+
+    /// The addresses of a peer beside the one in the table, the newest learned one first.
+    pub(crate) fn hints(&self, peer: u64) -> Vec<String> {
+        let learnt = self.book.of(peer).iter();
+        learnt.chain(self.configured.get(&peer)).cloned().collect()
+    }
+
+    /// The peers with a link.
+    pub(crate) fn linked_peers(&self) -> BTreeSet<u64> {
+        self.linked.keys().copied().collect()
+    }
+
+    /// The peers whose link was lost within this time.
+    pub(crate) fn lost_within(&self, time: Duration) -> BTreeSet<u64> {
+        let lost = self.lost.iter().filter(|(_, at)| at.elapsed() < time);
+        lost.map(|(id, _)| *id).collect()
+    }
+
+    /// The protocol version of a peer with a link.
+    pub(crate) fn protocol_of(&self, peer: u64) -> Option<u16> {
+        self.linked.get(&peer).map(|linked| linked.protocol)
+    }
+
+    /// The peers with a link that know all messages of this release.
+    pub(crate) fn current_peers(&self) -> BTreeSet<u64> {
+        let current = self.linked.iter().filter(|(_, it)| it.knows_addresses());
+        current.map(|(id, _)| *id).collect()
+    }
+
+    /// Writes the address book on a thread that may wait for a disk. The file is not synced: what
+    /// is lost is learned again.
+    fn save(&self) {
+        let (file, text) = (self.file.clone(), self.book.to_text());
+        tokio::spawn(async move {
+            // The lock keeps the writes in order, so that the newest one is the last.
+            let file = file.lock_owned().await;
+            let written = tokio::task::spawn_blocking(move || {
+                let new = file.with_extension("new");
+                std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &*file))
+            });
+            if let Err(error) = written.await.expect("writing a file does not panic") {
+                tracing::warn!(%error, "learned addresses of members not saved");
+            }
+        });
+    }
+}
+
+fn read(file: &Path) -> AddressBook {
+    match std::fs::read_to_string(file) {
+        Ok(text) => AddressBook::from_text(&text),
+        Err(error) if error.kind() == ErrorKind::NotFound => AddressBook::default(),
+        Err(error) => {
+            tracing::warn!(file = %file.display(), %error, "learned addresses of members not read");
+            AddressBook::default()
+        }
+    }
+}
+
+impl Shell {
+    /// Handles a new link: remembers where the peer was reached, and tells it where the other
+    /// members are.
+    pub(crate) fn found_peer(&mut self, peer: u64, hello: &Hello) {
+        let Some(stats) = self.endpoint.peer_stats(peer) else {
+            return; // The link is gone already.
+        };
+        let linked = Linked {
+            remote: stats.remote,
+            protocol: hello.version,
+        };
+        self.addresses.linked.insert(peer, linked);
+        let newest = self.addresses.book.newest();
+        let own = self.driver.node().id().0;
+        let others = newest.filter(|(member, _)| ![peer, own].contains(member));
+        let others: Vec<FoundAt> = others
+            .map(|(member, address)| found_at(member, address))
+            .collect();
+        self.send_addresses(peer, &others);
+        let address = stats.remote.to_string();
+        if self.listed_address(peer).is_some_and(|it| it != address)
+            && self.learn_address(peer, &address)
+        {
+            self.send_to_all(&found_at(peer, &address));
+        }
+    }
+
+    pub(crate) fn lost_peer(&mut self, peer: u64) {
+        self.addresses.lost.insert(peer, Instant::now());
+        self.addresses.linked.remove(&peer);
+    }
+
+    /// Handles addresses of members that a peer has found.
+    pub(crate) fn handle_addresses(&mut self, from: u64, found: Vec<FoundAt>) {
+        for FoundAt {
+            member,
+            address,
+            moved_from,
+        } in found
+        {
+            if check_address(&address).is_err() {
+                tracing::debug!(from, member, address, "unusable address dropped");
+                continue;
+            }
+            if let Some(listed) = moved_from {
+                self.handle_move(from, member, &listed, &address);
+            }
+            let is_known = self.addresses.book.of(member).contains(&address);
+            let listed = self.listed_address(member);
+            if !is_known
+                && member != self.driver.node().id().0
+                && listed.is_some_and(|it| it != address)
+            {
+                self.learn_address(member, &address);
+            }
+        }
+    }
+
+    /// Handles address changes from operators and from this node's own checks. To be called with
+    /// each tick.
+    pub(crate) fn follow_addresses(&mut self) {
+        for (member, address) in self.driver.take_suggested_addresses() {
+            tracing::info!(%member, address, "another address of a member was given");
+            self.learn_address(member.0, &address);
+        }
+        while let Ok(moved) = self.addresses.moved.try_recv() {
+            self.send_addresses(moved.member, std::slice::from_ref(&moved));
+        }
+        if self.driver.ticks().is_multiple_of(CHECK_TICKS) {
+            self.find_moved_members();
+        }
+        if self.driver.ticks().is_multiple_of(OWN_CHECK_TICKS) {
+            self.find_own_move();
+        }
+    }
+
+    /// Forgets removed members, and lets the network try known addresses of new ones: other nodes
+    /// may have reported them earlier.
+    pub(crate) fn follow_members_addresses(&mut self, members: &[u64], removed: &BTreeSet<u64>) {
+        self.addresses.book.forget(removed);
+        self.addresses
+            .suggest(&self.endpoint, members.iter().copied());
+    }
+
+    /// A peer reports that a member no longer answers at its address in the table. That member
+    /// decides whether this is true: the peer may only lack a route to it.
+    fn handle_move(&mut self, from: u64, member: u64, listed: &str, address: &str) {
+        if member == self.driver.node().id().0 {
+            if self.is_here(listed) {
+                return;
+            }
+            self.send_to_all(&FoundAt {
+                moved_from: Some(listed.to_owned()),
+                ..found_at(member, address)
+            });
+        } else if from != member {
+            return;
+        }
+        self.driver.note_moved(NodeId(member), listed, address);
+    }
+
+    /// Notices the move of the only member, which no peer can report.
+    ///
+    /// The address book says where this node last listened on its listed address. Without that
+    /// note nothing changes: behind address translation a node never listens there.
+    fn find_own_move(&mut self) {
+        let own = self.driver.node().id();
+        let Some(listed) = self.listed_address(own.0) else {
+            return;
+        };
+        if self.is_here(&listed) {
+            if self.addresses.book.learn(own.0, &listed) {
+                self.addresses.save();
+            }
+        } else if self.driver.members().len() == 1
+            && self.addresses.book.of(own.0).first() == Some(&listed)
+            && let Some(address) = self.own_address(&listed)
+            && may_replace(&listed, address)
+        {
+            self.driver.note_moved(own, &listed, &address.to_string());
+        }
+    }
+
+    /// Where this node listens instead of `listed`. If it listens on all addresses, only the
+    /// configuration can say which one of another machine is meant.
+    fn own_address(&self, listed: &str) -> Option<SocketAddr> {
+        let local = self.endpoint.local_addr();
+        let parse = |address: &str| address.parse::<SocketAddr>().ok();
+        let configured = self.addresses.configured.get(&self.driver.node().id().0);
+        let candidates = [
+            Some(local).filter(|it| !it.ip().is_unspecified()),
+            configured.and_then(|address| parse(address)),
+            parse(listed).map(|it| SocketAddr::new(it.ip(), local.port())),
+        ];
+        let mut candidates = candidates.into_iter().flatten();
+        candidates.find(|address| self.is_here(&address.to_string()))
+    }
+
+    /// Whether this node listens on an address, as far as this machine can tell.
+    fn is_here(&self, address: &str) -> bool {
+        let local = self.endpoint.local_addr();
+        let Ok(address) = address.parse::<SocketAddr>() else {
+            return true; // A name may stand for anything.
+        };
+        match local.ip().is_unspecified() {
+            // Only an address of this machine can be bound.
+            true => address.port() == local.port() && UdpSocket::bind((address.ip(), 0)).is_ok(),
+            false => address == local,
+        }
+    }
+
+    /// Finds members that are linked from another address than the table has, and that no longer
+    /// answer at the one in the table.
+    fn find_moved_members(&self) {
+        for (peer, linked) in &self.addresses.linked {
+            let listed = self.listed_address(*peer);
+            let Some(listed) = listed.filter(|listed| may_replace(listed, linked.remote)) else {
+                continue;
+            };
+            let (endpoint, tell) = (self.endpoint.clone(), self.addresses.moved_sender.clone());
+            let moved = FoundAt {
+                moved_from: Some(listed.clone()),
+                ..found_at(*peer, &linked.remote.to_string())
+            };
+            tokio::spawn(async move {
+                let (member, new) = (moved.member, moved.address.clone());
+                if endpoint.answers(member, &new).await && !endpoint.answers(member, &listed).await
+                {
+                    // The send fails if the node is ending.
+                    let _ = tell.send(moved);
+                }
+            });
+        }
+    }
+
+    fn learn_address(&mut self, member: u64, address: &str) -> bool {
+        let is_new = self.addresses.book.learn(member, address);
+        if is_new {
+            self.addresses.save();
+            self.addresses.suggest(&self.endpoint, [member]);
+        }
+        is_new
+    }
+
+    /// The address of a member in the table.
+    fn listed_address(&self, member: u64) -> Option<String> {
+        let members = self.driver.members().into_iter();
+        let mut listed = members.filter(|listed| listed.id == member);
+        listed.next().map(|listed| listed.address)
+    }
+
+    fn send_to_all(&self, found: &FoundAt) {
+        for peer in self.addresses.linked.keys() {
+            self.send_addresses(*peer, std::slice::from_ref(found));
+        }
+    }
+
+    /// Sends a peer those addresses that mean the same machine from where the peer is.
+    fn send_addresses(&self, to: u64, found: &[FoundAt]) {
+        let Some(linked) = self
+            .addresses
+            .linked
+            .get(&to)
+            .filter(|it| it.knows_addresses())
+        else {
+            return;
+        };
+        let means_the_same = |found: &&FoundAt| {
+            let seen = found.address.parse::<SocketAddr>();
+            seen.is_ok_and(|seen| means_the_same(seen, linked.remote))
+        };
+        let found: Vec<FoundAt> = found.iter().filter(means_the_same).cloned().collect();
+        if found.is_empty() {
+            return;
+        }
+        let frame = peer::encode(self.cluster, &PeerMessage::Addresses(found));
+        if let Err(error) = self.endpoint.send(to, Lane::Urgent, frame) {
+            tracing::debug!(to, %error, "addresses not passed on");
+        }
+    }
+}
+
+fn found_at(member: u64, address: &str) -> FoundAt {
+    FoundAt {
+        member,
+        address: address.to_owned(),
+        moved_from: None,
+    }
+}

@@ -1,0 +1,100 @@
+//! Lets the handshake of a peer wait until the [`Admission`](crate::peers::admission::Admission) has
+//! decided whether its link may be made.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use raft_net::Hello;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::node::event_loop::Shell;
+use crate::peers::admission::Knock;
+use crate::peers::lineage::Incarnation;
+
+/// A handshake that waits.
+pub(crate) struct Handshake {
+    peer: u64,
+    start: Incarnation,
+    remote: SocketAddr,
+    decided: oneshot::Sender<bool>,
+}
+
+/// The side of the handshakes.
+#[derive(Clone)]
+pub(crate) struct Knocker(mpsc::UnboundedSender<Handshake>);
+
+impl Knocker {
+    /// Whether the link may be made. It may not if the loop has ended.
+    pub(crate) async fn passes(&self, hello: &Hello, remote: SocketAddr) -> bool {
+        let (decided, decision) = oneshot::channel();
+        let handshake = Handshake {
+            peer: hello.node,
+            start: Incarnation {
+                counter: hello.boot_counter,
+                id: hello.boot_id,
+            },
+            remote,
+            decided,
+        };
+        self.0.send(handshake).is_ok() && decision.await == Ok(true)
+    }
+}
+
+/// The side of the loop.
+pub(crate) struct Knocks {
+    /// The endpoint bounds the number of handshakes.
+    pub(crate) arrived: mpsc::UnboundedReceiver<Handshake>,
+    waiting: BTreeMap<Knock, oneshot::Sender<bool>>,
+    /// Where each peer ran when this process last admitted it.
+    last_places: BTreeMap<u64, SocketAddr>,
+}
+
+impl Knocks {
+    pub(crate) fn new() -> (Knocker, Knocks) {
+        let (knocker, arrived) = mpsc::unbounded_channel();
+        let knocks = Knocks {
+            arrived,
+            waiting: BTreeMap::new(),
+            last_places: BTreeMap::new(),
+        };
+        (Knocker(knocker), knocks)
+    }
+}
+
+impl Shell {
+    pub(crate) fn handle_knock(&mut self, handshake: Handshake) {
+        let is_in_place = self.is_in_place(handshake.peer, handshake.remote);
+        let knock = self
+            .admission
+            .knock(handshake.peer, handshake.start, is_in_place);
+        self.knocks.waiting.insert(knock, handshake.decided);
+    }
+
+    /// Lets the decided handshakes go on.
+    pub(crate) fn follow_knocks(&mut self) {
+        for (knock, passes) in self.admission.take_decisions() {
+            if let Some(decided) = self.knocks.waiting.remove(&knock) {
+                // The send fails if the handshake has timed out.
+                let _ = decided.send(passes);
+            }
+        }
+    }
+
+    /// Remembers the address of a peer that was admitted.
+    pub(crate) fn note_place(&mut self, peer: u64) {
+        if let Some(stats) = self.endpoint.peer_stats(peer) {
+            self.knocks.last_places.insert(peer, stats.remote);
+        }
+    }
+
+    /// Whether a peer comes from the address at which it ran last, or from its listed one while it
+    /// runs nowhere else.
+    fn is_in_place(&self, peer: u64, remote: SocketAddr) -> bool {
+        if self.knocks.last_places.get(&peer) == Some(&remote) {
+            return true;
+        }
+        let listed = self.driver.members().into_iter().find(|it| it.id == peer);
+        let listed = listed.and_then(|member| member.address.parse().ok());
+        listed == Some(remote) && !self.admission.is_open(peer)
+    }
+}

@@ -1,0 +1,11 @@
+//! What a node tells about itself: records, metrics, and names in its log.
+
+pub(crate) mod events;
+pub(crate) mod gathering;
+pub(crate) mod metrics;
+pub(crate) mod names;
+pub(crate) mod process;
+pub(crate) mod recent;
+pub(crate) mod recorder;
+pub mod records;
+pub(crate) mod tally;

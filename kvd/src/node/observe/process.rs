@@ -1,0 +1,60 @@
+//! What the system knows of this process.
+
+use std::fs;
+
+use rustix::param::{clock_ticks_per_second, page_size};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct ProcessFacts {
+    pub(crate) cpu_seconds: f64,
+    pub(crate) resident_bytes: u64,
+    pub(crate) open_files: u64,
+}
+
+impl ProcessFacts {
+    /// `None` where `/proc` is not as on Linux.
+    pub(crate) fn read() -> Option<ProcessFacts> {
+        let stat = fs::read_to_string("/proc/self/stat").ok()?;
+        let open_files = fs::read_dir("/proc/self/fd").ok()?.count() as u64;
+        Some(parse(&stat)?.with(open_files))
+    }
+
+    fn with(self, open_files: u64) -> ProcessFacts {
+        ProcessFacts { open_files, ..self }
+    }
+}
+
+/// Reads a line of `/proc/PID/stat`, see proc(5). The name of the program is in parentheses and may
+/// hold anything, so the fields are counted from the last closing one: it is followed by field 3.
+fn parse(stat: &str) -> Option<ProcessFacts> {
+    let (_, fields) = stat.rsplit_once(')')?;
+    let fields: Vec<&str> = fields.split_whitespace().collect();
+    let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
+    let ticks = field(14)? + field(15)?;
+    Some(ProcessFacts {
+        cpu_seconds: ticks as f64 / clock_ticks_per_second() as f64,
+        resident_bytes: field(24)? * page_size() as u64,
+        open_files: 0,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn facts_are_those_of_this_process() {
+        let read = ProcessFacts::read().unwrap();
+        assert!(read.resident_bytes > 1 << 20, "{read:?}");
+        assert!(read.open_files >= 3, "{read:?}");
+    }
+
+    #[test]
+    fn name_of_the_program_may_hold_anything() {
+        let stat = "7 (a) b) S 1 2 3 4 5 6 7 8 9 10 250 50 13 14 15 16 17 18 19 20 3 22";
+        let read = parse(stat).unwrap();
+        assert_eq!(read.resident_bytes, 3 * page_size() as u64);
+        assert!(read.cpu_seconds > 0.0);
+        assert_eq!(parse("7 (a"), None);
+    }
+}

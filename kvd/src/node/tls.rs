@@ -1,0 +1,4 @@
+//! The certificates of a running node.
+
+pub(crate) mod certificates;
+pub(crate) mod expiry;

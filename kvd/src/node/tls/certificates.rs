@@ -1,0 +1,488 @@
+//! Keeps the certificates of a running node current: loads changed files, and stores renewed
+//! certificates, trusted authorities and revocations.
+//!
+//! One task does both, one step at a time, so that the certificates in use are always the ones on
+//! the disk.
+
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use bytes::Bytes;
+use kvd_api::auth::Principal;
+use kvd_api::control::TrustChange;
+use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
+use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
+use kvd_client::durable_file;
+use raft_net::pki::replace_certificate;
+use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::MissedTickBehavior;
+
+use super::expiry;
+use crate::driver::refuse_rights;
+use crate::exit::Failure;
+use crate::node::clients::Reply;
+
+/// How often the files are checked. Changed files are loaded once two checks in a row find the same
+/// state, because several files are usually replaced one after the other.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the log repeats that a certificate ends soon.
+const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
+/// Distinguishes changed or replaced files from earlier ones. `None`: the file does not exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp([Option<FileStamp>; CREDENTIAL_FILES.len()]);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct FileStamp {
+    device: u64,
+    inode: u64,
+    bytes: u64,
+    /// Seconds and nanoseconds. Changes with content, mode and owner.
+    changed: (i64, i64),
+}
+
+impl Stamp {
+    pub(crate) fn of(dir: &Path) -> Stamp {
+        Stamp(CREDENTIAL_FILES.map(|name| {
+            let found = std::fs::metadata(dir.join(name)).ok()?;
+            Some(FileStamp {
+                device: found.dev(),
+                inode: found.ino(),
+                bytes: found.size(),
+                changed: (found.ctime(), found.ctime_nsec()),
+            })
+        }))
+    }
+}
+
+/// The successor of the node's certificate, as PEM.
+struct Renewal {
+    certificate: String,
+    authorities: Option<String>,
+}
+
+enum Order {
+    /// Load the files now.
+    Load,
+    LoadFrom(PathBuf, oneshot::Sender<Result<(), String>>),
+    /// Answer a request whose rights are checked.
+    Answer {
+        by: String,
+        request: Box<Request>,
+        reply: Reply,
+    },
+}
+
+/// A handle on the task that keeps the certificates current.
+pub(crate) struct Certificates {
+    orders: mpsc::UnboundedSender<Order>,
+    endpoint: Arc<Endpoint>,
+    warned: Option<Instant>,
+    unusable: watch::Receiver<Option<String>>,
+}
+
+impl Certificates {
+    /// Starts the task for the certificates in `dir`; `loaded` is the state of the files that are
+    /// in use already.
+    pub(crate) fn keep(
+        dir: PathBuf,
+        access: Access,
+        loaded: Stamp,
+        endpoint: Arc<Endpoint>,
+    ) -> Certificates {
+        let (orders, inbox) = mpsc::unbounded_channel();
+        let (tell_unusable, unusable) = watch::channel(None);
+        let keeper = Keeper {
+            unusable: tell_unusable,
+            dir,
+            access,
+            endpoint: endpoint.clone(),
+            seen: loaded.clone(),
+            refused: None,
+            loaded,
+        };
+        tokio::spawn(keeper.run(inbox));
+        Certificates {
+            orders,
+            endpoint,
+            warned: None,
+            unusable,
+        }
+    }
+
+    /// Loads the files now, changed or not.
+    pub(crate) fn load(&self) {
+        self.order(Order::Load);
+    }
+
+    /// Loads the files of a directory, which replaces the present one if they can be used.
+    pub(crate) fn load_from(&self, dir: PathBuf, done: oneshot::Sender<Result<(), String>>) {
+        self.order(Order::LoadFrom(dir, done));
+    }
+
+    fn order(&self, order: Order) {
+        // The task ends only with the runtime.
+        let _ = self.orders.send(order);
+    }
+
+    /// Whether a request concerns certificates. The driver does not handle these.
+    pub(crate) fn handles(&self, frame: &RequestFrame) -> bool {
+        matches!(
+            frame.body,
+            Request::Certificate
+                | Request::RenewCertificate { .. }
+                | Request::Deny { .. }
+                | Request::DenyList
+                | Request::HasSeen { .. }
+                | Request::Trust(_)
+        )
+    }
+
+    /// Answers a request about certificates.
+    pub(crate) fn handle(&self, principal: &Principal, request: &Request, reply: Reply) {
+        if let Some(refusal) = refuse_rights(principal, request) {
+            return reply.send(Response::Refused(refusal));
+        }
+        let (by, request) = (principal.name.clone(), Box::new(request.clone()));
+        self.order(Order::Answer { by, request, reply });
+    }
+
+    /// Warnings about certificates that end soon, which the log repeats once a day, and about files
+    /// that cannot be loaded.
+    pub(crate) fn warnings(&mut self) -> Vec<String> {
+        let mut warnings = expiry::warnings(&self.endpoint.credentials(), SystemTime::now());
+        if warnings.is_empty() {
+            self.warned = None;
+        } else if self
+            .warned
+            .is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL)
+        {
+            self.warned = Some(Instant::now());
+            for warning in &warnings {
+                tracing::warn!("{warning}");
+            }
+        }
+        let unusable = self.unusable.borrow();
+        warnings.extend(unusable.iter().map(|why| {
+            format!("its certificate files cannot be loaded, so it would not start again: {why}")
+        }));
+        warnings
+    }
+}
+
+/// The task.
+struct Keeper {
+    dir: PathBuf,
+    access: Access,
+    endpoint: Arc<Endpoint>,
+    /// The files at the last check.
+    seen: Stamp,
+    /// The files in use.
+    loaded: Stamp,
+    /// The files that were logged as unusable.
+    refused: Option<Stamp>,
+    /// Why the files in `dir` could not be loaded at the last attempt.
+    unusable: watch::Sender<Option<String>>,
+}
+
+impl Keeper {
+    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>) {
+        let mut clock = tokio::time::interval(CHECK_INTERVAL);
+        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                order = orders.recv() => match order {
+                    None => return,
+                    // The error is logged.
+                    Some(Order::Load) => drop(self.load_from(self.dir.clone()).await),
+                    // The caller may have stopped waiting.
+                    Some(Order::LoadFrom(dir, done)) => drop(done.send(self.load_from(dir).await)),
+                    Some(Order::Answer { by, request, reply }) => {
+                        reply.send_result(self.answer(&by, *request).await);
+                    }
+                },
+                _ = clock.tick() => self.check().await,
+            }
+        }
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "other requests go to the driver"
+    )]
+    async fn answer(&mut self, by: &str, request: Request) -> Result<Response, String> {
+        let present = self.endpoint.credentials();
+        match request {
+            Request::Certificate => {
+                let certificate = Bytes::copy_from_slice(present.certificate());
+                Ok(Response::Certificate { certificate })
+            }
+            Request::DenyList => {
+                let lines = present
+                    .deny_list()
+                    .entries()
+                    .flat_map(|entry| [entry, "\n"]);
+                Ok(Response::DenyList {
+                    lines: lines.collect(),
+                })
+            }
+            Request::HasSeen { who } => Ok(Response::Seen {
+                seen: self.endpoint.has_seen_client(&who),
+            }),
+            Request::RenewCertificate {
+                certificate,
+                authorities,
+            } => {
+                tracing::info!(by, "renewed certificate received");
+                self.renew(Renewal {
+                    certificate,
+                    authorities,
+                })
+                .await
+            }
+            Request::Deny { who } => {
+                tracing::info!(by, who, "a client is to be refused");
+                self.deny(who).await
+            }
+            Request::Trust(change) => {
+                tracing::info!(
+                    by,
+                    trusted = change.trusted,
+                    "change of an authority received"
+                );
+                let access = self.access;
+                in_background(&self.dir, move |dir| store_trust(dir, access, &change)).await?;
+                self.load_stored().await
+            }
+            _ => Ok(Response::Refused(Refusal::Unsupported)),
+        }
+    }
+
+    /// Loads changed files once they stay the same. Unusable files are tried again at each check: a
+    /// certificate may become valid later.
+    async fn check(&mut self) {
+        let found = in_background(&self.dir, Stamp::of).await;
+        let is_settled = found == self.seen;
+        self.seen = found;
+        let has_failed = self.unusable.borrow().is_some();
+        if is_settled && (has_failed || self.seen != self.loaded) {
+            // The error is logged.
+            let _ = self.load().await;
+        }
+    }
+
+    /// Loads files on request. A failure is logged even if it was logged before.
+    async fn load_from(&mut self, dir: PathBuf) -> Result<(), String> {
+        self.refused = None;
+        let before = std::mem::replace(&mut self.dir, dir);
+        let unusable_before = self.unusable.borrow().clone();
+        let loaded = self.load().await;
+        if loaded.is_err() && self.dir != before {
+            self.dir = before;
+            self.unusable.send_replace(unusable_before);
+        }
+        loaded
+    }
+
+    async fn load(&mut self) -> Result<(), String> {
+        let access = self.access;
+        let load = move |dir: &Path| (Stamp::of(dir), Credentials::load_with(dir, access));
+        let (stamp, loaded) = in_background(&self.dir, load).await;
+        let loaded = loaded.map_err(|error| (file_of(&error), error.to_string()));
+        let used = loaded.and_then(|new| {
+            let reloaded = self.endpoint.reload_and_retire(new);
+            reloaded.map_err(|error| ("node.pem", error.to_string()))
+        });
+        match used {
+            Ok(()) => {
+                tracing::info!("certificates reloaded");
+                self.refused = None;
+                self.loaded = stamp;
+                self.unusable.send_replace(None);
+                Ok(())
+            }
+            Err((file, reason)) => {
+                let file = self.dir.join(file);
+                if self.refused.as_ref() != Some(&stamp) {
+                    tracing::error!(file = %file.display(), reason, "the certificates in use stay");
+                    self.refused = Some(stamp);
+                }
+                let why = format!("{}: {reason}", file.display());
+                self.unusable.send_replace(Some(why.clone()));
+                Err(why)
+            }
+        }
+    }
+
+    /// Stores a renewed certificate and uses it.
+    async fn renew(&mut self, renewal: Renewal) -> Result<Response, String> {
+        let authorities = renewal.authorities.as_ref().map(String::as_bytes);
+        let present = self.endpoint.credentials();
+        let renewed = present.renewed(renewal.certificate.as_bytes(), authorities);
+        renewed.map_err(|error| error.to_string())?;
+        in_background(&self.dir, move |dir| store(dir, &renewal)).await?;
+        self.load_stored().await
+    }
+
+    /// Adds a client to the deny list and uses the list.
+    async fn deny(&mut self, who: String) -> Result<Response, String> {
+        self.check_client(&who)?;
+        in_background(&self.dir, move |dir| add_denied(dir, &who)).await?;
+        self.load_stored().await
+    }
+
+    /// Refuses what cannot be a client. A denied node would be cut off from its cluster.
+    fn check_client(&self, who: &str) -> Result<(), String> {
+        check_client_or_serial(who)?;
+        if let Some(node) = self.endpoint.node_known_as(who) {
+            return Err(format!(
+                "{who} stands for the node {node}; kvctl member remove {node} removes it"
+            ));
+        }
+        if self.endpoint.credentials().has_authority_with_serial(who) {
+            return Err(format!(
+                "{who} stands for an authority; kvctl cert renew --authority replaces it"
+            ));
+        }
+        match is_certificate_file_name(who) && !self.endpoint.has_seen_client(who) {
+            true => Err(format!("{who} is the name of a file, not of a client")),
+            false => Ok(()),
+        }
+    }
+
+    async fn load_stored(&mut self) -> Result<Response, String> {
+        match self.load().await {
+            Ok(()) => Ok(Response::Done),
+            Err(why) => Err(format!("it was stored but cannot be used: {why}")),
+        }
+    }
+}
+
+/// Adds an authority to `ca.pem`, or removes it. The change is checked against the files, because
+/// the next start reads those.
+fn store_trust(dir: &Path, access: Access, change: &TrustChange) -> Result<(), String> {
+    let file = dir.join("ca.pem");
+    let stored = Credentials::load_with(dir, access)
+        .map_err(|error| format!("{}: {error}", dir.join(file_of(&error)).display()))?;
+    let present = std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
+    let changed = stored
+        .change_trust(
+            &present,
+            &change.authority,
+            change.trusted,
+            &change.signature,
+        )
+        .map_err(|error| format!("{}: {error}", file.display()))?;
+    if changed == present {
+        return Ok(());
+    }
+    durable_file::update(&file, changed.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
+}
+
+/// Adds a line to the deny list, unless it is there already.
+fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
+    let file = dir.join("deny");
+    let mut text = String::from_utf8_lossy(&read_or_empty(&file)?).into_owned();
+    if DenyList::parse(&text).contains(who) {
+        return Ok(());
+    }
+    if !text.is_empty() && !text.ends_with('\n') {
+        text.push('\n');
+    }
+    text.push_str(who);
+    text.push('\n');
+    durable_file::update(&file, text.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
+}
+
+fn read_or_empty(file: &Path) -> Result<Vec<u8>, String> {
+    match std::fs::read(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| failed(file, &error)),
+    }
+}
+
+/// Why a file in the directory of the certificates could not be read or written.
+fn failed(file: &Path, error: &io::Error) -> String {
+    let is_closed = [ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied];
+    let help = match is_closed.contains(&error.kind()) {
+        true => {
+            "; a systemd unit needs ReadWritePaths= with this directory, and the service must own \
+             it"
+        }
+        false => "",
+    };
+    format!("{}: {error}{help}", file.display())
+}
+
+/// Writes a renewed certificate after checking that it fits the other files: somebody may be
+/// replacing them at the same time.
+fn store(dir: &Path, renewal: &Renewal) -> Result<(), String> {
+    let [ca, certificate, key, _] = CREDENTIAL_FILES.map(|name| dir.join(name));
+    let read = |file: &Path| std::fs::read(file).map_err(|error| failed(file, &error));
+    let authorities = match &renewal.authorities {
+        Some(text) => text.clone().into_bytes(),
+        None => read(&ca)?,
+    };
+    let new = renewal.certificate.as_bytes();
+    Credentials::from_pem(&authorities, new, &read(&key)?)
+        .map_err(|error| format!("it does not fit the files in {}: {error}", dir.display()))?;
+    let write = |file: &Path, text: &[u8]| {
+        let written = durable_file::update(file, text, 0o644);
+        written.map_err(|error| failed(file, &error))
+    };
+    if renewal.authorities.is_some() {
+        write(&ca, &authorities)?;
+    }
+    let present = String::from_utf8_lossy(&read_or_empty(&certificate)?).into_owned();
+    let replaced = replace_certificate(&present, &renewal.certificate);
+    write(
+        &certificate,
+        replaced.as_ref().map_or(new, String::as_bytes),
+    )
+}
+
+/// Loads the certificates of a node that starts.
+pub(crate) fn load(dir: &Path, access: Access) -> Result<Credentials, Failure> {
+    let loaded = Credentials::load_with(dir, access);
+    loaded.map_err(|error| {
+        let file = dir.join(file_of(&error));
+        Failure::from(error).in_file(file)
+    })
+}
+
+/// The file that an error refers to.
+fn file_of(error: &CredentialError) -> &'static str {
+    let has_name = |path: &Path, name: &str| path.file_name().is_some_and(|it| it == name);
+    if let CredentialError::Missing { path }
+    | CredentialError::Unreadable { path, .. }
+    | CredentialError::WidePermissions { path, .. } = error
+    {
+        let mut names = CREDENTIAL_FILES.into_iter();
+        return names
+            .find(|name| has_name(path, name))
+            .unwrap_or("node.pem");
+    }
+    if let CredentialError::Malformed { what: "CA", .. } = error {
+        return "ca.pem";
+    }
+    let is_of_key = matches!(error, CredentialError::Malformed { what: "key", .. });
+    match is_of_key || *error == CredentialError::KeyMismatch {
+        true => "node.key",
+        false => "node.pem",
+    }
+}
+
+/// Runs file operations on a thread that may wait for the disk.
+async fn in_background<T: Send + 'static>(
+    dir: &Path,
+    work: impl FnOnce(&Path) -> T + Send + 'static,
+) -> T {
+    let dir = dir.to_owned();
+    let done = tokio::task::spawn_blocking(move || work(&dir)).await;
+    done.expect("looking at certificates does not panic")
+}

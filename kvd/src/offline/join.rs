@@ -1,0 +1,414 @@
+//! `kvd join`: makes the files of a node from its secret bundle, once.
+//!
+//! The identity is written last, after everything else is synced. So a directory with an identity
+//! is complete, and an interrupted join can be repeated. If the identity exists, a second join is
+//! refused: the node must never start again with an empty log, because it would have forgotten its
+//! votes.
+
+mod failure;
+mod files;
+mod settings;
+
+use std::fmt::Write as _;
+use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::SystemTime;
+
+use kvd_client::bundle::{Bundle, BundleError, JoinTerms, TOKEN_PREFIX};
+use raft_log::{Binding, CreateError, OpenError, OsFs, Wal};
+use raft_net::{CredentialError, Credentials};
+
+use self::settings::Settings;
+use crate::cli::args::JoinArgs;
+use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX};
+use crate::exit::{ExitCode, Failure};
+use crate::offline::lost_quorum;
+use crate::offline::restore;
+use crate::offline::restore::Carried;
+use crate::storage::data_dir::{log_dir, snapshot_dir};
+use crate::storage::identity;
+use crate::storage::identity::{IdentityError, NewIdentity};
+use crate::storage::snapshots::SnapshotDirError;
+
+/// The systemd unit that `--start` enables.
+const UNIT: &str = "kvd.service";
+/// The system user that runs the unit.
+const USER: &str = "kvd";
+
+/// The most bytes of a token that are read from standard input.
+const TOKEN_BYTES_MAX: u64 = 2 << 20;
+
+/// Why a node could not join.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum JoinError {
+    /// The bundle cannot be used.
+    #[error(transparent)]
+    Bundle(#[from] BundleError),
+    /// The certificate in the bundle cannot be used.
+    #[error("the certificate in the bundle cannot be used: {0}")]
+    Credentials(#[from] CredentialError),
+    /// The certificate in the bundle belongs to another node than the bundle.
+    #[error("the bundle is for {expected}, its certificate for {found}")]
+    OtherNode {
+        /// The node in the bundle.
+        expected: String,
+        /// The node in the certificate.
+        found: String,
+    },
+    /// The identity exists already, or could not be made.
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    /// The log could not be made.
+    #[error(transparent)]
+    Create(#[from] CreateError),
+    /// The log of an interrupted join belongs to another node, or is not empty.
+    #[error("{} holds the log of another node or of an earlier start: join needs an empty \
+             directory", .dir.display())]
+    ForeignLog {
+        /// The directory of the log.
+        dir: PathBuf,
+    },
+    /// A log of an interrupted join could not be opened.
+    #[error(transparent)]
+    Open(OpenError),
+    /// The state in the bundle is damaged, or cannot be stored.
+    #[error("the state in the bundle: {0}")]
+    State(#[from] SnapshotDirError),
+    /// The bundle leads to an invalid configuration.
+    #[error("the configuration made from the bundle is refused: {0}")]
+    Config(#[from] ConfigError),
+    /// A file could not be written.
+    #[error("{}: {source}", .file.display())]
+    Io {
+        /// The file or directory.
+        file: PathBuf,
+        /// The error of the system.
+        source: std::io::Error,
+    },
+}
+
+/// The result of a join.
+#[derive(Debug)]
+pub struct Joined {
+    /// The paths of the files.
+    pub places: Places,
+    /// The configuration as `kvd run` will read it.
+    pub config: Config,
+    /// The name under which an older configuration file was kept.
+    pub kept: Option<PathBuf>,
+}
+
+/// The result of a join, with what only its report tells.
+struct Outcome {
+    joined: Joined,
+    /// The copy of the former key and certificates.
+    kept_tls: Option<PathBuf>,
+    notes: Vec<String>,
+}
+
+/// Carries out `kvd join` and prints the result.
+///
+/// # Errors
+/// The failure has the exit code and the text of the last log line.
+pub fn run(args: &JoinArgs) -> Result<(), Failure> {
+    // The error for a missing file would print the secret.
+    if args.bundle.to_string_lossy().starts_with(TOKEN_PREFIX) && !args.bundle.exists() {
+        return Err(Failure::new(
+            ExitCode::Configuration,
+            "this is a token: put --token before it",
+        ));
+    }
+    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref())?;
+    let file = args.bundle.display();
+    let last = format!("{file} contains a private key and is no longer needed: remove it\n");
+    finish(&(report(&bundle, &outcome, args) + &last), args)
+}
+
+/// Carries out `kvd join --token` and prints the result. `args.bundle` is the token, or `-`.
+///
+/// # Errors
+/// As for [`run`].
+pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
+    let token = match args.bundle == Path::new("-") {
+        true => read_token()
+            .map_err(|error| Failure::new(ExitCode::Usage, format!("standard input: {error}")))?,
+        false => args.bundle.to_string_lossy().into_owned(),
+    };
+    let (bundle, terms) = Bundle::from_token(&token)?;
+    let outcome = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
+    finish(&report(&bundle, &outcome, args), args)
+}
+
+/// Reads one line from a terminal, or all of a pipe or file.
+fn read_token() -> std::io::Result<String> {
+    let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
+    let mut token = String::new();
+    if input.get_ref().is_terminal() {
+        std::io::stderr().write_all(b"token: ")?;
+        input.read_line(&mut token)?;
+    } else {
+        input.read_to_string(&mut token)?;
+    }
+    Ok(token)
+}
+
+fn finish(report: &str, args: &JoinArgs) -> Result<(), Failure> {
+    // The node has joined, even if its report cannot be printed.
+    let printed = std::io::stdout().write_all(report.as_bytes());
+    if let Err(error) = printed {
+        tracing::warn!(%error, "the node has joined; its report could not be written");
+    }
+    if args.start {
+        start_unit()?;
+    }
+    Ok(())
+}
+
+/// Makes this machine the node of the bundle in a file. The file may also carry a state: see
+/// [`restore`].
+///
+/// # Errors
+/// As for [`join`].
+pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Failure> {
+    join_with_file(file, dir).map(|(bundle, outcome)| (bundle, outcome.joined))
+}
+
+fn join_with_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Outcome), Failure> {
+    let in_bundle = |error: JoinError| {
+        let is_state = matches!(error, JoinError::State(SnapshotDirError::Refused { .. }));
+        if is_state {
+            let help = "copy the bundle again, and repeat the join";
+            return Failure::from(error).in_file(file).with_help(help);
+        }
+        match matches!(
+            error,
+            JoinError::Bundle(_) | JoinError::Credentials(_) | JoinError::OtherNode { .. }
+        ) {
+            true => Failure::from(error).in_file(file),
+            false => error.into(),
+        }
+    };
+    let (bundle, terms, state) =
+        restore::open_bundle(file).map_err(|error| in_bundle(error.into()))?;
+    let outcome = join_with(&bundle, &terms, dir, state).map_err(in_bundle)?;
+    Ok((bundle, outcome))
+}
+
+/// Makes this machine the node of a bundle. With `dir`, all files are below that directory.
+/// The node starts with an empty deny list; [`join_file`] takes the one in the file.
+///
+/// # Errors
+/// Any [`JoinError`]. The join can be repeated unless the identity was made.
+pub fn join(bundle: &Bundle, dir: Option<&Path>) -> Result<Joined, JoinError> {
+    join_with(bundle, &JoinTerms::default(), dir, None).map(|outcome| outcome.joined)
+}
+
+fn join_with(
+    bundle: &Bundle,
+    terms: &JoinTerms,
+    dir: Option<&Path>,
+    state: Option<Carried>,
+) -> Result<Outcome, JoinError> {
+    terms.check_time(SystemTime::now())?;
+    check_certificate(bundle)?;
+    let places = places(dir)?;
+    let fs = OsFs;
+    if identity::exists(&fs, &places.data)? || lost_quorum::is_interrupted(&places.data) {
+        return Err(IdentityError::Exists { dir: places.data }.into());
+    }
+    let former = files::read_former(&places.config)?;
+    let former = former.as_deref().map(String::from_utf8_lossy);
+    let longest = state.as_ref().map(|it| it.longest).unwrap_or_default();
+    // Checked before the first file is written, so that a refusal leaves nothing behind.
+    let Settings {
+        text,
+        config,
+        notes,
+    } = Settings::new(bundle, &places, former.as_deref(), longest)?;
+    let kept_tls = files::keep_former_key(&places.tls, bundle)?;
+    files::write_certificates(&places.tls, bundle, &terms.denied)?;
+    let kept = files::write_config(&places.config, &text)?;
+    make_data(&fs, &places.data, bundle, &config)?;
+    if let Some(state) = state {
+        state.install(&fs, bundle, &config)?;
+    }
+    if dir.is_none() {
+        files::give_to(USER, &[&places.tls, &places.data])?;
+    }
+    make_identity(&fs, &places.data, bundle)?;
+    if dir.is_none() {
+        files::give_to(USER, &[&places.data])?;
+    }
+    let joined = Joined {
+        places,
+        config,
+        kept,
+    };
+    Ok(Outcome {
+        joined,
+        kept_tls,
+        notes,
+    })
+}
+
+/// Checks that the bundle and its certificate name the same node: only the certificate counts
+/// later.
+fn check_certificate(bundle: &Bundle) -> Result<(), JoinError> {
+    let credentials = Credentials::from_pem(
+        bundle.ca_pem.as_bytes(),
+        bundle.cert_pem.as_bytes(),
+        bundle.key_pem.as_bytes(),
+    )?;
+    let expected = raft_net::Identity::Node {
+        cluster: bundle.cluster,
+        name: bundle.node.clone(),
+        id: bundle.node_id,
+    };
+    if *credentials.identity() == expected {
+        return Ok(());
+    }
+    Err(JoinError::OtherNode {
+        expected: expected.to_string(),
+        found: credentials.identity().to_string(),
+    })
+}
+
+fn places(dir: Option<&Path>) -> Result<Places, JoinError> {
+    let Some(dir) = dir else {
+        return Ok(Places::system());
+    };
+    let io_error = |source| JoinError::Io {
+        file: dir.to_owned(),
+        source,
+    };
+    std::fs::create_dir_all(dir).map_err(io_error)?;
+    Ok(Places::below(&dir.canonicalize().map_err(io_error)?))
+}
+
+/// Makes the data directory with an empty log.
+fn make_data(fs: &OsFs, data: &Path, bundle: &Bundle, config: &Config) -> Result<(), JoinError> {
+    files::make_private_dir(data)?;
+    files::make_private_dir(&snapshot_dir(data))?;
+    let log = log_dir(data);
+    files::make_private_dir(&log)?;
+    let binding = Binding {
+        cluster: bundle.cluster.0,
+        node: bundle.node_id,
+    };
+    let options = config.log.options();
+    match Wal::create(fs, &log, binding, &options) {
+        Ok(()) => Ok(()),
+        Err(CreateError::Exists { .. }) => check_empty(fs, &log, binding, options),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// An interrupted join leaves a complete log without an identity. It must belong to this node and
+/// be empty.
+fn check_empty(
+    fs: &OsFs,
+    log: &Path,
+    binding: Binding,
+    options: raft_log::Options,
+) -> Result<(), JoinError> {
+    let foreign = || JoinError::ForeignLog {
+        dir: log.to_owned(),
+    };
+    match Wal::open(fs, log, binding, options) {
+        Ok((_, opened)) if opened.last_index == 0 && opened.term == 0 => Ok(()),
+        Ok(_) | Err(OpenError::WrongBinding { .. }) => Err(foreign()),
+        Err(error) => Err(JoinError::Open(error)),
+    }
+}
+
+fn make_identity(fs: &OsFs, data: &Path, bundle: &Bundle) -> Result<(), JoinError> {
+    // A node that is not a member of its own first configuration never campaigns before the log
+    // makes it a voter.
+    let members = bundle
+        .members
+        .iter()
+        .filter(|member| !bundle.later || member.id != bundle.node_id)
+        .cloned()
+        .collect();
+    let new = NewIdentity {
+        cluster: bundle.cluster,
+        cluster_name: bundle.cluster_name.clone(),
+        node: bundle.node_id,
+        name: bundle.node.clone(),
+        members,
+    };
+    Ok(identity::create(fs, data, &new)?)
+}
+
+fn report(bundle: &Bundle, outcome: &Outcome, args: &JoinArgs) -> String {
+    let joined = &outcome.joined;
+    let mut text = String::new();
+    let places = &joined.places;
+    let lines = [
+        (&places.config, "configuration"),
+        (&places.tls, "certificates and key of this node"),
+        (&places.data, "data; never copy it"),
+    ];
+    // Writing to a String cannot fail.
+    let _ = writeln!(
+        text,
+        "Joined {} to cluster {} ({})",
+        bundle.node, bundle.cluster_name, bundle.cluster
+    );
+    for (path, what) in lines {
+        let _ = writeln!(text, "  {:30} {what}", path.display());
+    }
+    if let Some(kept) = &joined.kept {
+        let _ = writeln!(text, "  {:30} the former configuration", kept.display());
+    }
+    if let Some(kept) = &outcome.kept_tls {
+        let _ = writeln!(
+            text,
+            "  {:30} the former key and certificates",
+            kept.display()
+        );
+    }
+    for note in &outcome.notes {
+        let _ = writeln!(text, "  {note}");
+    }
+    if joined.config.node.socket.is_none() {
+        let _ = writeln!(
+            text,
+            "  no admin socket: its path would be longer than {SOCKET_PATH_BYTES_MAX} bytes"
+        );
+    }
+    if !args.start {
+        let _ = writeln!(text, "Next: {}", next_step(args));
+    }
+    text
+}
+
+fn next_step(args: &JoinArgs) -> String {
+    match &args.dir {
+        Some(dir) => format!("kvd run {}", dir.display()),
+        None => "systemctl enable --now kvd".to_owned(),
+    }
+}
+
+/// A restart, because a node that has lost its disk may still wait for it, with its old configuration.
+fn start_unit() -> Result<(), Failure> {
+    ["enable", "restart"].into_iter().try_for_each(systemctl)
+}
+
+fn systemctl(verb: &str) -> Result<(), Failure> {
+    let help = "the node has joined; start it by hand: kvd run";
+    let status = Command::new("systemctl")
+        .args([verb, UNIT])
+        .status()
+        .map_err(|error| Failure::start("systemctl", &error).with_help(help))?;
+    if status.success() {
+        return Ok(());
+    }
+    Err(Failure::new(
+        ExitCode::CannotStart,
+        format!("systemctl {verb} {UNIT} ended with {status}"),
+    )
+    .with_help("the node has joined; journalctl -u kvd shows why it did not start, and kvd install sets up a missing unit"))
+}

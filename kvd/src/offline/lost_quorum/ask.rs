@@ -1,0 +1,235 @@
+//! Asks the members where they stand, with the certificate of a stopped node.
+//!
+//! A question makes no link and presents no start, so nothing changes on either side.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use kvd_api::protocol::MemberAddress;
+use raft_net::{Access, Answer, ClusterId, ConnectError, Credentials, Identity, is_port_closed};
+use tokio::task::JoinSet;
+
+use super::answers::{Answers, Reply};
+use super::directory::Directory;
+use crate::config::{Config, Places, Sources};
+use crate::exit::Failure;
+use crate::peers::addresses::AddressBook;
+use crate::peers::wire::standing;
+use crate::storage::data_dir::ADDRESSES;
+
+/// How long a member may take to answer.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// Addresses that are asked at most, since each answer may name further ones.
+const ADDRESSES_MAX: usize = 512;
+
+/// An address of a member.
+#[derive(Clone, Debug)]
+struct Place {
+    member: MemberAddress,
+    /// Whether it is only a learned address, which may be long out of date.
+    is_hint: bool,
+}
+
+/// Whom to ask, and with which key.
+#[derive(Debug)]
+pub(super) struct Inquiry {
+    places: Vec<Place>,
+    /// The credentials, or why there are none.
+    key: Result<Credentials, String>,
+}
+
+impl Inquiry {
+    /// Collects the addresses of `members`, and finds a key of the cluster: through `config`, or
+    /// else beside a data directory, or else where the service has it.
+    ///
+    /// # Errors
+    /// `config` cannot be used, or a file with addresses cannot be read.
+    pub(super) fn prepare(
+        cluster: ClusterId,
+        members: &[MemberAddress],
+        dirs: &[Directory],
+        config: Option<&Path>,
+    ) -> Result<Inquiry, Failure> {
+        let setups = match config {
+            Some(file) => vec![Setup::of(&read_config(file)?)],
+            None => usual_setups(cluster, dirs),
+        };
+        let mut places = Vec::new();
+        let mut add = |member: &MemberAddress, address: &String, is_hint| {
+            let address = address.clone();
+            let member = MemberAddress {
+                address,
+                ..member.clone()
+            };
+            places.push(Place { member, is_hint });
+        };
+        members.iter().for_each(|it| add(it, &it.address, false));
+        let books: Result<Vec<_>, _> = dirs.iter().map(|dir| read_book(&dir.data)).collect();
+        let books = books?;
+        for member in members {
+            let learnt = books.iter().flat_map(|book| book.of(member.id));
+            let configured = setups.iter().flat_map(|it| &it.members);
+            let configured = configured.filter(|(name, _)| *name == member.name);
+            for address in learnt.chain(configured.map(|(_, address)| address)) {
+                add(member, address, true);
+            }
+        }
+        let key = find_key(cluster, &setups);
+        Ok(Inquiry { places, key })
+    }
+
+    /// Asks all members at once, and then those that they name.
+    ///
+    /// # Errors
+    /// No runtime can be started.
+    pub(super) fn ask(&self) -> Result<Answers, Failure> {
+        let key = match &self.key {
+            Ok(key) => key,
+            Err(why) => {
+                let mut answers = Answers::default();
+                for Place { member, .. } in &self.places {
+                    answers.note(member.id, &member.name, Reply::NotAsked(why.clone()));
+                }
+                return Ok(answers);
+            }
+        };
+        let ask = || {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            let runtime = runtime.enable_all().build()?;
+            let answers = runtime.block_on(ask_all(self.places.clone(), key));
+            // A name service that does not answer must not hold up the command.
+            runtime.shutdown_background();
+            Ok(answers)
+        };
+        // The caller may be a task of another runtime, on whose thread none can be started.
+        let asked: std::io::Result<Answers> = std::thread::scope(|scope| {
+            let asking = scope.spawn(ask);
+            asking.join().expect("asking does not panic")
+        });
+        asked.map_err(|error| Failure::start("the runtime", &error))
+    }
+}
+
+async fn ask_all(mut places: Vec<Place>, key: &Credentials) -> Answers {
+    let (mut answers, mut asked, mut tasks) = (Answers::default(), BTreeSet::new(), JoinSet::new());
+    loop {
+        for place in places.drain(..) {
+            let is_new = asked.insert((place.member.id, place.member.address.clone()));
+            if is_new && asked.len() <= ADDRESSES_MAX {
+                tasks.spawn(ask_one(place, key.clone()));
+            }
+        }
+        let Some(done) = tasks.join_next().await else {
+            return answers;
+        };
+        let (place, result) = done.expect("asking does not panic");
+        let member = &place.member;
+        let reply = match result {
+            Ok(answer) => {
+                let reply = reply_of(&answer);
+                let named = reply.standing().into_iter().flat_map(|it| &it.members);
+                places.extend(named.map(|member| Place {
+                    member: member.clone(),
+                    is_hint: false,
+                }));
+                // Another node may have taken over the address.
+                answers.note(answer.node, &answer.name, reply);
+                Reply::Silent
+            }
+            Err(ConnectError::TimedOut { .. }) => Reply::Silent,
+            Err(ConnectError::Resolve { .. }) if place.is_hint => Reply::Silent,
+            Err(ConnectError::Resolve { address, reason }) => {
+                Reply::NotAsked(format!("{address}: {reason}"))
+            }
+            Err(error) => Reply::NotAsked(format!("{}: {error}", member.address)),
+        };
+        answers.note(member.id, &member.name, reply);
+    }
+}
+
+async fn ask_one(place: Place, key: Credentials) -> (Place, Result<Answer, ConnectError>) {
+    let address = place.member.address.clone();
+    let result = tokio::select! {
+        result = raft_net::ask(&address, &key, standing::encode(None), PATIENCE) => result,
+        true = is_port_closed(&address) => Err(ConnectError::TimedOut {
+            address: address.clone(),
+            timeout: PATIENCE,
+        }),
+    };
+    (place, result)
+}
+
+fn reply_of(answer: &Answer) -> Reply {
+    match answer.payload.as_deref().map(standing::decode) {
+        None => Reply::OlderRelease,
+        Some(Ok(Some(standing))) => Reply::Answered(standing),
+        Some(Ok(None)) => Reply::NotAsked("it runs, but its answer is empty".to_owned()),
+        Some(Err(error)) => Reply::NotAsked(format!("it runs, but its answer is unknown: {error}")),
+    }
+}
+
+/// What a configuration says about asking.
+struct Setup {
+    tls: PathBuf,
+    /// Names and addresses.
+    members: Vec<(String, String)>,
+}
+
+impl Setup {
+    fn of(config: &Config) -> Setup {
+        Setup {
+            tls: config.tls.dir.clone(),
+            members: config.cluster.members.clone().into_iter().collect(),
+        }
+    }
+}
+
+fn read_config(file: &Path) -> Result<Config, Failure> {
+    Ok(Config::load(&Sources::from_process(file, Vec::new()))?.config)
+}
+
+/// The setups in the nodes' directories, and that of the service. The keys may still lie in their
+/// usual place if no configuration can be read, or if it names the former place of a directory.
+fn usual_setups(cluster: ClusterId, dirs: &[Directory]) -> Vec<Setup> {
+    let beside = dirs.iter().map(|dir| dir.home.as_path());
+    let mut setups = Vec::new();
+    for places in beside.map(Places::below).chain([Places::system()]) {
+        let config = read_config(&places.config).ok();
+        let config = config.filter(|config| config.cluster.id == cluster);
+        setups.extend(config.as_ref().map(Setup::of));
+        setups.push(Setup {
+            tls: places.tls,
+            members: Vec::new(),
+        });
+    }
+    setups
+}
+
+/// The first credentials of a node of the cluster, or the first reason why some cannot be used.
+fn find_key(cluster: ClusterId, setups: &[Setup]) -> Result<Credentials, String> {
+    let is_of_a_node =
+        |it: &Identity| matches!(it, Identity::Node { .. }) && it.cluster() == cluster;
+    let mut why = None;
+    for Setup { tls, .. } in setups.iter().filter(|it| it.tls.exists()) {
+        // Whether the group may have access is for the start of the node to decide.
+        let fault = match Credentials::load_with(tls, Access::Group) {
+            Ok(key) if is_of_a_node(key.identity()) => return Ok(key),
+            Ok(key) => format!("{} has the key of {}", tls.display(), key.identity()),
+            Err(error) => format!("the key in {} cannot be used: {error}", tls.display()),
+        };
+        why.get_or_insert(fault);
+    }
+    let missing = "no key of a node was found; name its kvd.toml with --config";
+    Err(why.unwrap_or_else(|| missing.to_owned()))
+}
+
+fn read_book(data: &Path) -> Result<AddressBook, Failure> {
+    let file = data.join(ADDRESSES);
+    match std::fs::read(&file) {
+        Ok(bytes) => Ok(AddressBook::from_text(&String::from_utf8_lossy(&bytes))),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(AddressBook::default()),
+        Err(error) => Err(Failure::storage(file, &error)),
+    }
+}
