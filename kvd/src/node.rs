@@ -5,9 +5,11 @@
 //! more than the protocol itself. The log has a thread of its own, because a sync blocks. Nothing
 //! on the first thread waits for a disk.
 
+mod asker;
 mod backup;
 mod boot;
 mod clients;
+mod control;
 mod disk;
 mod event_loop;
 mod http;
@@ -16,27 +18,27 @@ mod known_problems;
 mod links;
 pub(crate) mod observe;
 mod orders;
+mod outlet;
 mod tls;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use kvd_api::auth::Principal;
-use kvd_api::protocol::{Request, Response};
 use kvd_client::client::Client;
 use kvd_store::machine::Machines;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
+use self::control::{Control, Crash};
 use crate::config::Config;
 use crate::exit::Failure;
 
+pub use asker::Asker;
+pub use control::PendingOrder;
 pub use observe::names::{name_ids, name_ids_in_json};
-pub use orders::PendingOrder;
 
 /// A running node: its threads, and a way to talk to it in the same process.
 ///
@@ -44,7 +46,9 @@ pub use orders::PendingOrder;
 /// [`Node::shutdown`] hands leadership over first.
 pub struct Node {
     name: String,
-    controls: mpsc::Sender<Control>,
+    asker: Asker,
+    /// The loop ends when this is dropped.
+    _controls: mpsc::Sender<Control>,
     /// Commands of the node's owner never wait behind requests, and are never lost.
     orders: mpsc::UnboundedSender<Control>,
     removed: Arc<AtomicBool>,
@@ -54,44 +58,6 @@ pub struct Node {
     /// Closed when the thread ends.
     ended: mpsc::Receiver<()>,
 }
-
-/// What the owner of a node may ask of it.
-pub(crate) enum Control {
-    Shutdown,
-    Crash,
-    /// Load the certificates now.
-    Reload,
-    /// Load the certificates of this directory, and watch it if they can be used.
-    LoadFrom(PathBuf, oneshot::Sender<Result<(), String>>),
-    /// Take the values that can change while the node runs.
-    Reconfigure(Box<Config>, oneshot::Sender<()>),
-    /// Send orders of administrators here.
-    PassOrders(mpsc::UnboundedSender<PendingOrder>),
-    /// A request without a connection, made with the rights of this principal.
-    Ask {
-        principal: Principal,
-        request: Request,
-        answer: oneshot::Sender<Response>,
-    },
-    /// Ask all members for reports.
-    Survey(oneshot::Sender<links::overview::Overview>),
-    /// A client in the same process, over a stream of its own.
-    Connect(Box<clients::embedded::EmbeddedClient>),
-    /// Drop or delay datagrams to and from these addresses.
-    Impair(BTreeMap<SocketAddr, raft_net::Path>),
-    /// Pause until `resume` yields a value or is closed; `paused` is sent to when the pause has
-    /// begun.
-    Pause {
-        paused: std::sync::mpsc::Sender<()>,
-        resume: std::sync::mpsc::Receiver<Crash>,
-    },
-    /// Wait this long before each write to the log.
-    SlowDisk(Duration),
-}
-
-/// Ends a paused node.
-#[derive(Debug)]
-pub(crate) struct Crash;
 
 /// A paused node, see [`Node::pause`]. It resumes when this is dropped.
 #[derive(Debug)]
@@ -104,28 +70,6 @@ impl Paused {
     pub fn crash(self) {
         // The send fails if the node has ended already.
         let _ = self.crash.send(Crash);
-    }
-}
-
-/// A cheap way to ask a node in the same process, for the HTTP endpoint and the demo's shell.
-#[derive(Clone)]
-pub struct Asker {
-    /// Weak, so that the HTTP endpoint does not keep a dropped node alive.
-    controls: mpsc::WeakSender<Control>,
-}
-
-impl Asker {
-    /// Makes a request with the rights of `principal` and waits for the answer; `None` if the node
-    /// has ended.
-    pub async fn ask(&self, principal: Principal, request: Request) -> Option<Response> {
-        let (answer, answered) = oneshot::channel();
-        let ask = Control::Ask {
-            principal,
-            request,
-            answer,
-        };
-        self.controls.upgrade()?.send(ask).await.ok()?;
-        answered.await.ok()
     }
 }
 
@@ -171,7 +115,8 @@ impl Node {
         match started.recv() {
             Ok(bound) => Ok(Node {
                 name,
-                controls,
+                asker: bound.asker,
+                _controls: controls,
                 orders,
                 removed,
                 thread,
@@ -203,9 +148,7 @@ impl Node {
 
     /// A handle for requests to this node.
     pub fn asker(&self) -> Asker {
-        Asker {
-            controls: self.controls.downgrade(),
-        }
+        self.asker.clone()
     }
 
     /// A client of the cluster that connects through this node, without a certificate and without
@@ -218,7 +161,7 @@ impl Node {
     /// Outside of a tokio runtime.
     #[must_use]
     pub fn client(&self, timeout: Duration) -> Client {
-        clients::embedded::client(self.controls.downgrade(), timeout)
+        clients::embedded::client(self.asker.connector.clone(), timeout)
     }
 
     /// Asks the node to hand leadership over and stop.

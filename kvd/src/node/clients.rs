@@ -1,11 +1,13 @@
-//! Serves client connections, each with one task that reads requests and one that writes answers.
+//! Serves clients. A stream has one task that reads requests and one that writes answers; a
+//! [`connection`] inside the process needs none.
 
+pub(super) mod connection;
 pub(super) mod embedded;
 pub(super) mod unix_socket;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,58 +16,26 @@ use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
 use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
+use self::connection::Connector;
 use super::inbox::Inbox;
-use crate::driver::{ClientId, Event, answer_bytes};
+use super::outlet::{Answers, BATCH_BYTES, Outlet};
+use crate::driver::{ClientId, Event};
 
 /// Unanswered requests of one connection. Beyond this limit the connection is not read, and the
 /// stream's window slows the client down.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// Bytes of answers that are encoded ahead of writing.
-const WRITE_BYTES: usize = 1 << 20;
+/// Numbers the clients of one node, on any thread.
+#[derive(Clone, Default)]
+struct ClientIds(Arc<AtomicU64>);
 
-/// A client is slow while more bytes of answers than this wait to be encoded. The driver builds no
-/// further answers to its reads and watches.
-const SLOW_BYTES: usize = 4 << 20;
-
-/// Sends answers to the writer of one client.
-#[derive(Clone, Debug)]
-struct Outlet {
-    /// Each answer with its size.
-    sender: mpsc::UnboundedSender<(ResponseFrame, usize)>,
-    /// The size of the answers in the channel.
-    bytes: Arc<AtomicUsize>,
-}
-
-/// The answers that wait for the writer of one client.
-struct Answers {
-    receiver: mpsc::UnboundedReceiver<(ResponseFrame, usize)>,
-    bytes: Arc<AtomicUsize>,
-}
-
-impl Outlet {
-    fn new() -> (Outlet, Answers) {
-        let (sender, receiver) = mpsc::unbounded_channel();
-        let bytes = Arc::new(AtomicUsize::new(0));
-        let outlet = Outlet {
-            sender,
-            bytes: bytes.clone(),
-        };
-        (outlet, Answers { receiver, bytes })
-    }
-
-    /// Returns `false` if the client has disconnected.
-    fn send(&self, frame: ResponseFrame) -> bool {
-        let bytes = answer_bytes(&frame.body);
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.sender.send((frame, bytes)).is_ok()
-    }
-
-    fn is_slow(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) > SLOW_BYTES
+impl ClientIds {
+    /// Returns an id that no client has had.
+    fn next(&self) -> ClientId {
+        ClientId(self.0.fetch_add(1, Ordering::Relaxed) + 1)
     }
 }
 
@@ -97,14 +67,30 @@ pub(super) struct Clients {
     /// The clients that were reported as slow.
     slow: BTreeSet<ClientId>,
     writers: JoinSet<()>,
-    last: u64,
+    ids: ClientIds,
 }
 
 impl Clients {
-    /// Returns an id that no client has had.
-    pub(super) fn number(&mut self) -> ClientId {
-        self.last += 1;
-        ClientId(self.last)
+    /// Opens connections inside the process. To be called on the runtime of the node.
+    pub(super) fn connector(&self, inbox: Inbox) -> Connector {
+        Connector {
+            ids: self.ids.clone(),
+            inbox,
+            runtime: tokio::runtime::Handle::current(),
+        }
+    }
+
+    /// Adds a client, and returns its id and the queue of its answers.
+    pub(super) fn add(&mut self) -> (ClientId, Answers) {
+        let id = self.ids.next();
+        let (outlet, answers) = Outlet::new();
+        self.attach(id, outlet);
+        (id, answers)
+    }
+
+    /// Sends the answers for `client` to this outlet.
+    pub(super) fn attach(&mut self, client: ClientId, outlet: Outlet) {
+        self.outlets.insert(client, outlet);
     }
 
     /// Serves a client: one task reads its requests, one writes its answers, until either side ends
@@ -117,9 +103,7 @@ impl Clients {
         R: AsyncRead + Unpin + Send + 'static,
         W: AsyncWrite + Unpin + Send + 'static,
     {
-        let id = self.number();
-        let (outlet, answers) = Outlet::new();
-        self.outlets.insert(id, outlet);
+        let (id, answers) = self.add();
         while self.writers.try_join_next().is_some() {}
         let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         self.writers
@@ -244,17 +228,14 @@ async fn write_all<W: AsyncWrite + Unpin>(
     permits: &Semaphore,
 ) -> Result<(), FrameError> {
     let mut batch: Vec<Bytes> = Vec::new();
-    while let Some(first) = answers.receiver.recv().await {
+    while let Some(first) = answers.recv().await {
         let mut next = Some(first);
         let mut bytes = 0;
-        while let Some((answer, size)) = next {
-            answers.bytes.fetch_sub(size, Ordering::Relaxed);
+        while let Some(answer) = next {
             let frame = encode(&answer);
             bytes += frame.len();
             batch.push(frame);
-            next = (bytes < WRITE_BYTES)
-                .then(|| answers.receiver.try_recv().ok())
-                .flatten();
+            next = (bytes < BATCH_BYTES).then(|| answers.try_recv()).flatten();
         }
         sender.send_all(&batch).await?;
         permits.add_permits(batch.len());
@@ -331,7 +312,7 @@ mod tests {
     async fn answers_that_nobody_reads_are_not_encoded_ahead() {
         let (answers, _unread) = tokio::io::duplex(64);
         let (outlet, mut waiting) = Outlet::new();
-        let why = "x".repeat(WRITE_BYTES / 4);
+        let why = "x".repeat(BATCH_BYTES / 4);
         for id in 0..100 {
             let why = why.clone();
             let body = Response::Refused(Refusal::BadRequest { why });
@@ -342,7 +323,7 @@ mod tests {
         let writing = write_all(&mut sender, &mut waiting, &permits);
         let stuck = tokio::time::timeout(Duration::from_millis(50), writing).await;
         assert!(stuck.is_err(), "{stuck:?}");
-        let left = waiting.receiver.len();
+        let left = std::iter::from_fn(|| waiting.try_recv()).count();
         assert!(left >= 95, "{left} are left");
         assert_eq!(permits.available_permits(), 0, "nothing was delivered");
     }

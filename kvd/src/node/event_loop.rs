@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kvd_api::auth::{Principal, Role};
-use kvd_api::protocol::{MemberAddress, RequestFrame, Response, ResponseFrame};
+use kvd_api::protocol::{MemberAddress, ResponseFrame};
 use kvd_store::machine::Machines;
 use kvd_store::store::ApplyRefusal;
 use raft_core::{LogIndex, NodeId, Term};
@@ -19,11 +19,14 @@ use raft_net::{Endpoint, Identity, Impairment, Lane, NetEvent, PeerAddress, Send
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::{mpsc, oneshot};
 
+use super::asker::Asker;
 use super::backup::scheduled::ScheduledBackups;
 use super::backup::streams::BackupStreams;
+use super::clients::connection::Connector;
 use super::clients::unix_socket;
 use super::clients::unix_socket::SocketClient;
 use super::clients::{Clients, NewClient};
+use super::control::{Control, Crash, PendingOrder};
 use super::disk::facts::FactFinder;
 use super::disk::freshness::FreshnessKeeper;
 use super::disk::log_thread::{FromLog, LogThread};
@@ -46,7 +49,7 @@ use super::observe::recent::Recent;
 use super::observe::recorder::Recorder;
 use super::observe::tally::Tally;
 use super::tls::certificates::Certificates;
-use super::{Asker, Control, Crash, PendingOrder, boot, orders};
+use super::{boot, orders};
 use crate::config::Config;
 use crate::driver::{ClientId, Driver, Effect, Event};
 use crate::exit::{ExitCode, Failure};
@@ -89,10 +92,11 @@ const REMOVED_TICKS: u64 = 10_000 / TICK_MS;
 /// Ticks between two checks of the members that do not take part.
 const OUTSIDERS_TICKS: u64 = 10;
 
-/// Where a started node listens.
+/// How to reach a started node.
 pub(super) struct Bound {
     pub(super) address: SocketAddr,
     pub(super) http: Option<SocketAddr>,
+    pub(super) asker: Asker,
 }
 
 /// What the owner of the node sends to the loop, and how it learns that the node was removed.
@@ -116,7 +120,7 @@ pub(super) fn run(
         .build()
         .map_err(|error| Failure::start("the runtime", &error))?;
     let result = runtime.block_on(async move {
-        let shell = Shell::start(config, machines, Asker { controls }, &ready).await?;
+        let shell = Shell::start(config, machines, controls, &ready).await?;
         drop(ready);
         shell.run(inputs).await
     });
@@ -139,7 +143,7 @@ pub(super) struct Shell {
     http_watchers: WatcherPlaces,
     backups: BackupStreams,
     pub(super) scheduled: Option<ScheduledBackups>,
-    pub(super) controls: mpsc::WeakSender<Control>,
+    pub(super) connector: Connector,
     /// Closed unless the program that runs the node takes orders.
     pub(super) owner: mpsc::UnboundedSender<PendingOrder>,
     /// The identity file, which also decides which certificates are accepted.
@@ -175,7 +179,6 @@ pub(super) struct Shell {
     on_socket: mpsc::Receiver<SocketClient>,
     facts: FactFinder,
     pub(super) freshness: FreshnessKeeper,
-    asked: HashMap<ClientId, oneshot::Sender<Response>>,
     staged: HashMap<u64, oneshot::Sender<()>>,
     last_staged: u64,
     pub(super) cluster: u32,
@@ -206,12 +209,18 @@ impl Shell {
     async fn start(
         config: &Config,
         machines: Machines,
-        asker: Asker,
+        controls: mpsc::WeakSender<Control>,
         ready: &std::sync::mpsc::Sender<Bound>,
     ) -> Result<Shell, Failure> {
         let booted = boot::boot(config, machines)?;
-        let controls = asker.controls.clone();
         let (tell_inbox, inbox) = Inbox::new(INBOX_MAX);
+        let mut clients = Clients::default();
+        let connector = clients.connector(tell_inbox.clone());
+        let asker = Asker {
+            connector: connector.clone(),
+            controls,
+        };
+        let freshness = FreshnessKeeper::new(&config.node.data, clients.add());
         let (tell_reports, reports) = mpsc::unbounded_channel();
         let cluster = booted.cluster;
         let frame_bytes_max = booted.endpoint_options.client_frame_bytes_max;
@@ -250,7 +259,7 @@ impl Shell {
         let http = match config.http.listen {
             Some(listen) => {
                 let site = Site {
-                    asker,
+                    asker: asker.clone(),
                     metrics: metrics.clone(),
                     recent: recent.clone(),
                     live: LiveCache::default(),
@@ -264,9 +273,9 @@ impl Shell {
             }
             None => None,
         };
-        let (clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
+        let (accepted, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
-            unix_socket::listen(path, clients, frame_bytes_max)?;
+            unix_socket::listen(path, accepted, frame_bytes_max)?;
         }
         let failures = tell_reports.clone();
         let log = LogThread::start(booted.worker, tell_reports)
@@ -284,14 +293,18 @@ impl Shell {
         };
         let (dir, loaded) = (config.tls.dir.clone(), booted.certificate_files);
         let certificates = Certificates::keep(dir, config.access, loaded, endpoint.clone());
-        let scheduled = ScheduledBackups::start(config, controls.clone())
+        let scheduled = ScheduledBackups::start(config, connector.clone())
             .map_err(|error| Failure::start("a thread", &error))?;
         let (data, bytes) = (&config.node.data, config.recorder_bytes);
         let recorder =
             Recorder::start(data, bytes, &config.node.name, boot_counter, recent.clone())
                 .map_err(|error| Failure::start("a thread", &error))?;
         // The receiver is `Node::start`, which waits for this.
-        let _ = ready.send(Bound { address, http });
+        let _ = ready.send(Bound {
+            address,
+            http,
+            asker,
+        });
         let mut shell = Shell {
             driver: booted.driver,
             endpoint,
@@ -302,11 +315,11 @@ impl Shell {
             inbox,
             tasks,
             reader: booted.reader,
-            clients: Clients::default(),
+            clients,
             http_watchers,
             backups,
             scheduled,
-            controls,
+            connector,
             owner: mpsc::unbounded_channel().0,
             members,
             admission,
@@ -333,8 +346,7 @@ impl Shell {
             certificates,
             on_socket,
             facts: FactFinder::new(&config.node.data),
-            freshness: FreshnessKeeper::new(&config.node.data),
-            asked: HashMap::new(),
+            freshness,
             staged: HashMap::new(),
             last_staged: 0,
             cluster,
@@ -360,7 +372,7 @@ impl Shell {
             self.members.close(self.admission.lineage().clone()).await?;
             // Requests over HTTP that are open or still come are refused, and each watch says so.
             drop(inputs);
-            self.asked.clear();
+            drop(self.inbox);
             let watchers = tokio::time::timeout(DRAIN_PATIENCE, self.http_watchers.all_free());
             if let ((), Err(_)) = tokio::join!(self.clients.drain(DRAIN_PATIENCE), watchers) {
                 tracing::debug!("HTTP watchers left without their last event");
@@ -388,10 +400,11 @@ impl Shell {
                 _ = clock.tick() => Woken::Tick,
                 Some(handshake) = self.knocks.arrived.recv() => Woken::Knock(handshake),
                 Some(event) = self.network.recv() => Woken::Network(event),
-                Some(event) = self.inbox.recv() => Woken::Event(event),
-                Some(client) = self.on_socket.recv() => Woken::Socket(client),
+                // Before the inbox, which may never be empty. Every turn reads it anyway.
                 Some(order) = inputs.orders.recv() => Woken::Control(Some(order)),
                 control = inputs.controls.recv() => Woken::Control(control),
+                Some(client) = self.on_socket.recv() => Woken::Socket(client),
+                Some(event) = self.inbox.recv() => Woken::Event(event),
                 // Gives the connections a turn before the driver goes on.
                 () = tokio::task::yield_now(), if self.driver.has_more() => Woken::More,
             };
@@ -527,6 +540,9 @@ impl Shell {
             frame,
         } = &event
         {
+            if let Some(outlet) = queued.outlet {
+                self.clients.attach(*client, outlet);
+            }
             let reply = || self.clients.reply(*client, frame.id);
             if self.certificates.handles(frame) {
                 return self.certificates.handle(principal, &frame.body, reply());
@@ -682,27 +698,11 @@ impl Shell {
                     .get_or_insert(tokio::time::Instant::now() + STOP_PATIENCE);
                 self.driver.handle(Event::Shutdown);
             }
-            Some(Control::Ask {
-                principal,
-                request,
-                answer,
-            }) => {
-                let client = self.expect_answer(answer);
-                let frame = RequestFrame {
-                    id: 0,
-                    body: request,
-                };
-                self.tally.begin(client, &frame, self.clock_us);
-                self.driver.handle(Event::Request {
-                    client,
-                    principal,
-                    frame,
-                });
+            Some(Control::Ping(answer)) => {
+                // The caller may have stopped waiting.
+                let _ = answer.send(());
             }
             Some(Control::Survey(answer)) => self.begin_survey(answer),
-            Some(Control::Connect(client)) => {
-                self.clients.serve(*client, self.tasks.inbox.clone());
-            }
             Some(Control::Impair(addresses)) => self.endpoint.impair(&Impairment {
                 addresses,
                 ..Impairment::default()
@@ -717,13 +717,6 @@ impl Shell {
             Some(Control::SlowDisk(delay)) => self.log.slow_down(delay),
         }
         false
-    }
-
-    /// Registers a client without a connection, which makes one request.
-    pub(super) fn expect_answer(&mut self, answer: oneshot::Sender<Response>) -> ClientId {
-        let client = self.clients.number();
-        self.asked.insert(client, answer);
-        client
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -779,17 +772,8 @@ impl Shell {
 
     fn answer(&mut self, client: ClientId, frame: ResponseFrame) {
         self.tally.end(client, &frame, self.clock_us);
-        match self.asked.remove(&client) {
-            Some(answer) => {
-                self.tally.forget(client);
-                // The send fails if the caller has stopped waiting.
-                drop(answer.send(frame.body));
-            }
-            None => {
-                if self.clients.answer(client, frame) {
-                    self.driver.note_slow(client, true);
-                }
-            }
+        if self.clients.answer(client, frame) {
+            self.driver.note_slow(client, true);
         }
     }
 

@@ -56,7 +56,8 @@ pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
 
-use super::Asker;
+use super::asker::Asker;
+use super::clients::connection::Connection;
 use super::observe::metrics::{Format, Metrics, Peer};
 use super::observe::recent::Recent;
 use crate::config::ClusterConfig;
@@ -91,6 +92,8 @@ pub(super) struct Site {
 struct Endpoint {
     site: Arc<Site>,
     principal: Principal,
+    /// Ends with the request, so the node releases what a client that has left waited for.
+    connection: tokio::sync::Mutex<Connection>,
 }
 
 /// Serves at most `connections_max` concurrent connections. Returns the address where it listens.
@@ -304,14 +307,9 @@ async fn metrics_text(endpoint: Endpoint, headers: HeaderMap) -> HttpResponse {
 /// Alive as long as the loop answers. Other nodes do not matter, or an outage would make a
 /// supervisor restart healthy nodes.
 async fn alive(endpoint: Endpoint) -> HttpResponse {
-    match endpoint
-        .site
-        .asker
-        .ask(endpoint.principal, Request::Members)
-        .await
-    {
-        Some(_) => "ok\n".into_response(),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response(),
+    match endpoint.site.asker.is_alive().await {
+        true => "ok\n".into_response(),
+        false => (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response(),
     }
 }
 
@@ -365,11 +363,18 @@ fn passed(status: &NodeStatus) -> impl Iterator<Item = &'static str> {
 }
 
 impl Endpoint {
-    async fn ask(&self, request: Request) -> Response {
-        match self.site.asker.ask(self.principal.clone(), request).await {
-            Some(response) => response,
-            None => Response::Refused(Refusal::Stopping),
+    fn new(site: Arc<Site>, principal: Principal) -> Endpoint {
+        let connection = site.asker.connector.open(principal.clone()).into();
+        Endpoint {
+            site,
+            principal,
+            connection,
         }
+    }
+
+    async fn ask(&self, request: Request) -> Response {
+        let response = self.connection.lock().await.ask(request).await;
+        response.unwrap_or(Response::Refused(Refusal::Stopping))
     }
 
     /// As [`ask`](Endpoint::ask), for a request that needs past revisions. A new cluster keeps them

@@ -2,21 +2,29 @@
 
 use std::time::{Duration, Instant};
 
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 
+use super::outlet::Outlet;
 use crate::driver::Event;
 
 /// An event in the queue.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) event: Event,
+    /// Where the answers go, with the first request of a connection inside the process.
+    pub(super) outlet: Option<Outlet>,
     since: Instant,
 }
 
 impl Queued {
     fn new(event: Event) -> Queued {
-        let since = Instant::now();
-        Queued { event, since }
+        Queued {
+            event,
+            outlet: None,
+            since: Instant::now(),
+        }
     }
 
     /// How long it has waited, also for room in the queue.
@@ -44,6 +52,37 @@ impl Inbox {
     pub(super) async fn send(&self, event: Event) -> Result<(), Stopped> {
         let sent = self.0.send(Queued::new(event)).await;
         sent.map_err(|_| Stopped)
+    }
+
+    /// As [`send`](Inbox::send). Takes the outlet along, unless the call fails or is cancelled.
+    pub(super) async fn send_with_outlet(
+        &self,
+        event: Event,
+        outlet: &mut Option<Outlet>,
+    ) -> Result<(), Stopped> {
+        let mut queued = Queued::new(event);
+        let room = self.0.reserve().await.map_err(|_| Stopped)?;
+        queued.outlet = outlet.take();
+        room.send(queued);
+        Ok(())
+    }
+
+    /// Sends without waiting. If the queue is full, a task of `runtime` waits for room.
+    pub(super) fn send_soon(&self, event: Event, runtime: &Handle) {
+        if let Err(TrySendError::Full(queued)) = self.0.try_send(Queued::new(event)) {
+            let sender = self.0.clone();
+            runtime.spawn(async move { sender.send(queued).await.is_ok() });
+        }
+    }
+
+    /// Whether the node has stopped.
+    pub(super) fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    /// Waits until the node has stopped.
+    pub(super) async fn closed(&self) {
+        self.0.closed().await;
     }
 
     /// As [`send`](Inbox::send), on a thread that may wait.

@@ -11,25 +11,11 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::backup::scheduled::ScheduledBackups;
 use super::clients::Reply;
+use super::control::{Control, PendingOrder};
 use super::event_loop::Shell;
-use super::{Control, Node, boot};
+use super::{Node, boot};
 use crate::config::Config;
 use crate::driver::refuse_rights;
-
-/// An order of an administrator that waits for its answer. See [`Node::orders`].
-#[derive(Debug)]
-pub struct PendingOrder {
-    /// What to do.
-    pub order: NodeOrder,
-    reply: Reply,
-}
-
-impl PendingOrder {
-    /// Answers with a response, or with the reason why nothing was changed.
-    pub fn answer(self, result: Result<Response, String>) {
-        self.reply.send_result(result);
-    }
-}
 
 impl Node {
     /// Receives the orders of `kvctl node reload`, `log-level` and `stop`, whose rights are checked.
@@ -98,7 +84,7 @@ impl Shell {
         match &self.scheduled {
             Some(scheduled) => scheduled.configure(config),
             None => {
-                let started = ScheduledBackups::start(config, self.controls.clone());
+                let started = ScheduledBackups::start(config, self.connector.clone());
                 self.driver
                     .note_backup_failure(started.as_ref().err().map(ToString::to_string));
                 self.scheduled = started.unwrap_or_default();

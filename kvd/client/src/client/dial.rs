@@ -7,9 +7,7 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvd_api::protocol::{
-    CLIENT_VERSION, MemberAddress, Request, RequestFrame, Response, ResponseFrame,
-};
+use kvd_api::protocol::{CLIENT_VERSION, MemberAddress, Request, RequestFrame, Response};
 use raft_net::{
     ConnectError, Credentials, FrameReceiver, FrameSender, connect_client, is_port_closed,
 };
@@ -265,12 +263,8 @@ async fn greet(link: &mut Link) -> Result<Greeting, Reachability> {
 
 /// Sends one request and returns the response. The link must not carry other requests.
 pub(crate) async fn ask(link: &mut Link, body: Request) -> Result<Response, Reachability> {
-    link.send(RequestFrame { id: 0, body }.encode());
+    link.send(RequestFrame { id: 0, body });
     let frames = link.recv().await.map_err(Reachability::Lost)?;
-    let frame = frames
-        .first()
-        .ok_or_else(|| Reachability::Lost("an empty answer".to_owned()))?;
-    ResponseFrame::decode(frame)
-        .map(|response| response.body)
-        .map_err(|error| Reachability::Lost(format!("not the client protocol: {error}")))
+    let response = frames.into_iter().next().map(|frame| frame.body);
+    response.ok_or_else(|| Reachability::Lost("an empty answer".to_owned()))
 }

@@ -21,7 +21,7 @@ use super::address_book::AddressBook;
 use super::dial::{Dial, Greeting, Target, reach};
 use super::dial_attempts::{DialAttempts, STAGGER};
 use super::error::{Finding, Reachability};
-use super::link::Link;
+use super::link::{Arrived, Link};
 use super::pulse::Pulse;
 use super::requests::{Call, CallError, Requests, Step, Ticket};
 use super::seeds::Seeds;
@@ -116,7 +116,7 @@ impl Connected {
             id: OWN_FRAME,
             body: Request::Members,
         };
-        self.link.send(question.encode());
+        self.link.send(question);
         self.members_asked = Instant::now();
         self.members_awaited = true;
     }
@@ -293,7 +293,7 @@ impl Engine {
         for frame in frames {
             // An older node would close the stream, or call the request malformed.
             match knows(connected.link.protocol, &frame.body) {
-                true => connected.link.send(frame.encode()),
+                true => connected.link.send(frame),
                 false => unknown.push(frame.id),
             }
         }
@@ -310,7 +310,7 @@ impl Engine {
         }
     }
 
-    fn take_frames(&mut self, frames: Result<Vec<bytes::Bytes>, String>) {
+    fn take_frames(&mut self, frames: Arrived) {
         let frames = match frames {
             Ok(frames) => frames,
             Err(reason) => return self.lose_link(Reachability::Lost(reason)),
@@ -322,15 +322,10 @@ impl Engine {
         if let Some(pulse) = &mut self.pulse {
             pulse.note_answer(Instant::now());
         }
-        for frame in frames {
-            match ResponseFrame::decode(&frame) {
-                Ok(response) if response.id == OWN_FRAME => self.take_members(response.body),
-                Ok(response) => self.take_response(response),
-                Err(error) => {
-                    return self.lose_link(Reachability::Lost(format!(
-                        "not the client protocol: {error}"
-                    )));
-                }
+        for response in frames {
+            match response.id {
+                OWN_FRAME => self.take_members(response.body),
+                _ => self.take_response(response),
             }
         }
     }
@@ -701,7 +696,7 @@ fn knows(protocol: u16, request: &Request) -> bool {
 }
 
 /// The next frames of the link. Never completes without a link.
-async fn frames_of(connected: &mut Option<Connected>) -> Result<Vec<bytes::Bytes>, String> {
+async fn frames_of(connected: &mut Option<Connected>) -> Arrived {
     match connected {
         Some(connected) => connected.link.recv().await,
         None => std::future::pending().await,

@@ -1,6 +1,6 @@
-//! Turns one stream to a node into two channels of frames.
+//! Turns one connection to a node into two channels of frames.
 
-use bytes::Bytes;
+use kvd_api::protocol::{RequestFrame, ResponseFrame};
 use raft_net::{FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
@@ -13,10 +13,13 @@ const INCOMING_MAX: usize = 64;
 /// Runs when the link is closed deliberately, for example to notify the node.
 pub type Farewell = Box<dyn FnOnce() -> super::dial::Pending<()> + Send>;
 
+/// Responses that arrived together, or the reason why the link ended.
+pub(crate) type Arrived = Result<Vec<ResponseFrame>, String>;
+
 /// A stream of frames in both directions. Dropping it closes the stream.
 pub struct Link {
-    outgoing: mpsc::UnboundedSender<Bytes>,
-    incoming: mpsc::Receiver<Result<Vec<Bytes>, String>>,
+    outgoing: mpsc::UnboundedSender<RequestFrame>,
+    incoming: mpsc::Receiver<Arrived>,
     writer: JoinHandle<()>,
     reader: JoinHandle<()>,
     /// The protocol of the node. Known after its greeting.
@@ -41,26 +44,43 @@ impl Link {
         R: AsyncRead + Unpin + Send + 'static,
         W: AsyncWrite + Unpin + Send + 'static,
     {
+        Link::with_tasks(
+            |queued| write(queued, sender, farewell),
+            |arrived| read(receiver, arrived),
+        )
+    }
+
+    /// Creates a link from two tasks: one delivers the requests, the other supplies the responses.
+    /// A node uses it for clients in its own process. Must be called within a tokio runtime.
+    #[doc(hidden)]
+    pub fn with_tasks<W, R>(
+        writer: impl FnOnce(mpsc::UnboundedReceiver<RequestFrame>) -> W,
+        reader: impl FnOnce(mpsc::Sender<Arrived>) -> R,
+    ) -> Link
+    where
+        W: Future<Output = ()> + Send + 'static,
+        R: Future<Output = ()> + Send + 'static,
+    {
         let (outgoing, queued) = mpsc::unbounded_channel();
         let (arrived, incoming) = mpsc::channel(INCOMING_MAX);
         Link {
             outgoing,
             incoming,
-            writer: tokio::spawn(write(queued, sender, farewell)),
-            reader: tokio::spawn(read(receiver, arrived)),
+            writer: tokio::spawn(writer(queued)),
+            reader: tokio::spawn(reader(arrived)),
             protocol: 0,
         }
     }
 
     /// Queues a frame. Frames that are queued together are sent in one write. A broken link drops
     /// them, and [`Link::recv`] reports the reason.
-    pub(crate) fn send(&self, frame: Bytes) {
+    pub(crate) fn send(&self, frame: RequestFrame) {
         // Sending fails only if the writer has ended. `recv` then reports the end of the link.
         let _ = self.outgoing.send(frame);
     }
 
     /// Waits for frames, and returns all that have arrived; or the reason why the link ended.
-    pub(crate) async fn recv(&mut self) -> Result<Vec<Bytes>, String> {
+    pub(crate) async fn recv(&mut self) -> Arrived {
         match self.incoming.recv().await {
             Some(frames) => frames,
             None => Err("the connection was closed".to_owned()),
@@ -77,15 +97,15 @@ impl Link {
 }
 
 async fn write<W: AsyncWrite + Unpin>(
-    mut queued: mpsc::UnboundedReceiver<Bytes>,
+    mut queued: mpsc::UnboundedReceiver<RequestFrame>,
     mut sender: FrameSender<W>,
     farewell: Option<Farewell>,
 ) {
     let mut batch = Vec::new();
     while let Some(frame) = queued.recv().await {
-        batch.push(frame);
+        batch.push(frame.encode());
         while let Ok(frame) = queued.try_recv() {
-            batch.push(frame);
+            batch.push(frame.encode());
         }
         if sender.send_all(&batch).await.is_err() {
             // The reader reports the reason.
@@ -100,29 +120,36 @@ async fn write<W: AsyncWrite + Unpin>(
 
 async fn read<R: AsyncRead + Unpin>(
     mut receiver: FrameReceiver<R>,
-    arrived: mpsc::Sender<Result<Vec<Bytes>, String>>,
+    arrived: mpsc::Sender<Arrived>,
 ) {
     loop {
-        let batch = match receiver.recv().await {
-            Ok(Some(frame)) => take_rest(&mut receiver, frame),
-            Ok(None) => Err("the node closed the connection".to_owned()),
-            Err(error) => Err(error.to_string()),
-        };
-        let ended = batch.is_err();
-        if arrived.send(batch).await.is_err() || ended {
+        let mut batch = Vec::new();
+        let read = read_batch(&mut receiver, &mut batch).await;
+        // The responses before an error still count.
+        if !batch.is_empty() && arrived.send(Ok(batch)).await.is_err() {
+            return;
+        }
+        if let Err(reason) = read {
+            // The link may have been dropped.
+            let _ = arrived.send(Err(reason)).await;
             return;
         }
     }
 }
 
-/// All frames that arrived together with the first one.
-fn take_rest<R: AsyncRead + Unpin>(
+/// Waits for a response, and adds it to `batch` with all that arrived together with it.
+async fn read_batch<R: AsyncRead + Unpin>(
     receiver: &mut FrameReceiver<R>,
-    first: Bytes,
-) -> Result<Vec<Bytes>, String> {
-    let mut batch = vec![first];
+    batch: &mut Vec<ResponseFrame>,
+) -> Result<(), String> {
+    let first = receiver.recv().await.map_err(|error| error.to_string())?;
+    batch.push(decode(&first.ok_or("the node closed the connection")?)?);
     while let Some(frame) = receiver.try_recv().map_err(|error| error.to_string())? {
-        batch.push(frame);
+        batch.push(decode(&frame)?);
     }
-    Ok(batch)
+    Ok(())
+}
+
+fn decode(frame: &[u8]) -> Result<ResponseFrame, String> {
+    ResponseFrame::decode(frame).map_err(|error| format!("not the client protocol: {error}"))
 }

@@ -13,13 +13,13 @@ use std::io;
 use std::thread;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 pub(crate) use self::schedule::BackupState;
 use self::worker::Link;
 use super::series::Series;
 use crate::config::{BackupConfig, Config};
-use crate::node::Control;
+use crate::node::clients::connection::Connector;
 
 /// How long the end of a node waits for the thread, which may hang on the disk of the backups.
 const STOP_PATIENCE: Duration = hook::GRACE.saturating_mul(2);
@@ -33,9 +33,9 @@ pub(crate) struct ScheduledBackups {
 
 impl ScheduledBackups {
     /// Starts the thread if backups are configured.
-    pub(crate) fn start(
+    pub(in crate::node) fn start(
         config: &Config,
-        controls: mpsc::WeakSender<Control>,
+        connector: Connector,
     ) -> io::Result<Option<ScheduledBackups>> {
         if config.backup.is_none() {
             return Ok(None);
@@ -46,7 +46,7 @@ impl ScheduledBackups {
             series: Series::new(config.cluster.id, &config.cluster.name, &config.node.name),
             data: config.node.data.clone(),
             reserve_bytes: config.log.reserve_bytes,
-            controls,
+            connector,
             settings: followed,
             state: published,
         };

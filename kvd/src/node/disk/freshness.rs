@@ -11,10 +11,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::protocol::{Consistency, Request, RequestFrame, Response};
-use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use crate::driver::Event;
+use crate::driver::{ClientId, Event};
 use crate::node::event_loop::Shell;
+use crate::node::outlet::Answers;
 use crate::storage::data_dir::FRESHNESS;
 use crate::storage::freshness::{Freshness, Moment};
 
@@ -24,8 +24,11 @@ const TIMEOUT_MS: u32 = 1_000;
 pub(crate) struct FreshnessKeeper {
     file: Arc<PathBuf>,
     known: Freshness,
-    /// When the cluster was asked, and the channel for the answer.
-    asked: Option<(u64, oneshot::Receiver<Response>)>,
+    /// The client in whose name the loop asks.
+    client: ClientId,
+    answers: Answers,
+    /// When the cluster was asked, until it answers.
+    asked: Option<u64>,
     /// Confirmed by a quorum, but the local log may not be durable up to there yet.
     answered: Option<Moment>,
     /// When the last read was asked that a quorum has confirmed, in milliseconds since 1970.
@@ -35,10 +38,15 @@ pub(crate) struct FreshnessKeeper {
 }
 
 impl FreshnessKeeper {
-    pub(crate) fn new(data: &Path) -> FreshnessKeeper {
+    pub(in crate::node) fn new(
+        data: &Path,
+        (client, answers): (ClientId, Answers),
+    ) -> FreshnessKeeper {
         FreshnessKeeper {
             file: Arc::new(data.join(FRESHNESS)),
             known: Freshness::default(),
+            client,
+            answers,
             asked: None,
             answered: None,
             confirmed_ms: None,
@@ -55,18 +63,14 @@ impl FreshnessKeeper {
 
     /// Takes the answer, if it has arrived.
     fn take_answer(&mut self) {
-        let Some((at_ms, mut answer)) = self.asked.take() else {
+        let Some(answer) = self.answers.try_recv() else {
             return;
         };
-        match answer.try_recv() {
-            Ok(Response::Range { applied, .. }) => {
-                let index = applied;
-                self.answered = Some(Moment { at_ms, index });
-                self.confirmed_ms = Some(at_ms);
-            }
-            Err(TryRecvError::Empty) => self.asked = Some((at_ms, answer)),
-            // Without a quorum there is no answer, and the last known moment stays.
-            Ok(_) | Err(TryRecvError::Closed) => {}
+        // Without a quorum the answer is a refusal, and the last known moment stays.
+        if let (Some(at_ms), Response::Range { applied, .. }) = (self.asked.take(), answer.body) {
+            let index = applied;
+            self.answered = Some(Moment { at_ms, index });
+            self.confirmed_ms = Some(at_ms);
         }
     }
 
@@ -114,8 +118,7 @@ impl Shell {
         if self.freshness.asked.is_some() || self.is_stopping() || self.driver.leader().is_none() {
             return;
         }
-        let (answer, answered) = oneshot::channel();
-        self.freshness.asked = Some((now_ms(), answered));
+        self.freshness.asked = Some(now_ms());
         let query = RangeQuery {
             count_only: true,
             ..RangeQuery::new(KeyRange::Key("freshness".into()))
@@ -125,9 +128,8 @@ impl Shell {
             query,
             timeout_ms: TIMEOUT_MS,
         };
-        let client = self.expect_answer(answer);
         self.driver.handle(Event::Request {
-            client,
+            client: self.freshness.client,
             principal: Principal::new(Role::Internal, "freshness"),
             frame: RequestFrame { id: 0, body },
         });

@@ -120,8 +120,7 @@ impl FromRequestParts<Arc<Site>> for Endpoint {
     async fn from_request_parts(parts: &mut Parts, site: &Arc<Site>) -> Result<Self, HttpResponse> {
         let principal = Extension::<Principal>::from_request_parts(parts, site).await;
         let Extension(principal) = principal.map_err(|error| error.into_response())?;
-        let site = site.clone();
-        Ok(Endpoint { site, principal })
+        Ok(Endpoint::new(site.clone(), principal))
     }
 }
 

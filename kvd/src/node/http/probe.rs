@@ -35,8 +35,7 @@ async fn answer(site: Arc<Site>, request: Request) -> HttpResponse {
     if let Err(why) = check_headers(request.headers(), false) {
         return (StatusCode::FORBIDDEN, why).into_response();
     }
-    let principal = http_principal();
-    let endpoint = Endpoint { site, principal };
+    let endpoint = Endpoint::new(site, http_principal());
     let (head, _) = request.into_parts();
     let whole = match (head.method, head.uri.path()) {
         (Method::GET | Method::HEAD, "/livez") => alive(endpoint).await,

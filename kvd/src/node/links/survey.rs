@@ -16,7 +16,6 @@ use super::overview::Overview;
 use crate::driver::refuse_rights;
 use crate::node::clients::Reply;
 use crate::node::event_loop::Shell;
-use crate::node::{Asker, Control};
 use crate::peers::wire::peer::{PeerMessage, VITALS_VERSION};
 use crate::peers::wire::report::MemberReport;
 use crate::tick::TICK_MS;
@@ -43,16 +42,6 @@ pub(crate) struct Survey {
 /// Whether a request needs the links of the node. The driver does not measure them.
 pub(crate) fn is_asked(frame: &RequestFrame) -> bool {
     matches!(frame.body, Request::Vitals | Request::Survey)
-}
-
-impl Asker {
-    /// Asks all members for reports. `None` if the node has ended.
-    pub(crate) async fn survey(&self) -> Option<Overview> {
-        let (answer, answered) = oneshot::channel();
-        let controls = self.controls.upgrade()?;
-        controls.send(Control::Survey(answer)).await.ok()?;
-        answered.await.ok()
-    }
 }
 
 impl Shell {

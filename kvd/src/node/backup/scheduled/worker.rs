@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::folder::Folder;
 use super::hook::{CHECK_INTERVAL, Hook};
 use super::record_file::RecordFile;
 use super::schedule::{BackupState, Schedule, Step};
 use crate::config::BackupConfig;
-use crate::node::Control;
 use crate::node::backup::series::{Backup, Series};
+use crate::node::clients::connection::Connector;
 use crate::node::clients::embedded;
 
 /// Timeout of a request to the own node.
@@ -22,7 +22,7 @@ pub(super) struct Link {
     pub(super) series: Series,
     pub(super) data: PathBuf,
     pub(super) reserve_bytes: u64,
-    pub(super) controls: mpsc::WeakSender<Control>,
+    pub(super) connector: Connector,
     /// `None` turns backups off. Closed when the node ends.
     pub(super) settings: watch::Receiver<Option<BackupConfig>>,
     pub(super) state: watch::Sender<BackupState>,
@@ -177,7 +177,7 @@ impl Worker<'_> {
             return self.schedule.on_saved(Err(why), began, self.now());
         }
         self.record.store(self.schedule.record());
-        let client = embedded::client(self.link.controls.clone(), TIMEOUT);
+        let client = embedded::client(self.link.connector.clone(), TIMEOUT);
         let mut settings = self.link.settings.clone();
         let saved = tokio::select! {
             biased;
