@@ -1,13 +1,18 @@
 //! The program `kvd`: parses arguments, runs a command, returns an exit code.
 
-pub(crate) mod args;
-pub mod demo;
+mod args;
+pub(crate) mod commands;
+pub(crate) mod demo;
 mod install;
+pub(crate) mod join;
 mod logging;
 mod manual;
 mod node_files;
 mod program;
+pub(crate) mod recover;
+mod released;
 mod report;
+pub(crate) mod restore;
 mod service;
 mod wal;
 
@@ -20,8 +25,10 @@ use kvd_client::node_dir::config_file;
 use tracing::Level;
 
 pub use self::args::*;
+use self::commands::{Command, ConfigCommand, NodeSettings};
 use self::logging::Logging;
-use self::program::{AnyVerb, LaterVerb, Program};
+use self::program::Program;
+pub use self::released::*;
 use self::report::{CORRECT_SETTINGS, Report, Task};
 use self::service::Ended;
 
@@ -31,12 +38,12 @@ const REMOVED: u8 = 67;
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
-    let program = Program::parse();
+    let program = Program::from_process();
     let filter = program.log.as_deref().filter(|it| !it.is_empty());
     let filter = filter.unwrap_or(default_filter(&program.command));
     let logging = Logging::start(filter, program.log_format);
-    let task = Task::of(&program);
-    match run(program, &logging) {
+    let task = Task::of(&program.command);
+    match run(program.command, &logging) {
         Ok(Ended::Stopped) => std::process::ExitCode::SUCCESS,
         Ok(Ended::Removed) => {
             logging.say(
@@ -63,50 +70,42 @@ pub fn main() -> std::process::ExitCode {
 /// The shell of a demo is easier to read without the log lines of its nodes. Small network buffers
 /// only matter under load. The shell reports a damaged log in its own words, and a node that
 /// was paused refuses the handshakes that its peers gave up meanwhile.
-fn default_filter(verb: &AnyVerb) -> &'static str {
-    match verb {
-        AnyVerb::First(Verb::Demo(DemoArgs {
-            no_shell: false, ..
-        })) => {
-            "warn,raft_net::socket=error,kvd::node[{corruption}]=off,kvd::node::event_loop[{reason}]=error"
-        }
-        AnyVerb::First(Verb::Demo(_) | Verb::Dev(_)) => "warn,raft_net::socket=error",
-        AnyVerb::First(_) | AnyVerb::Later(_) => "info",
+fn default_filter(command: &Command) -> &'static str {
+    if matches!(command, Command::Demo { args, .. } if !args.no_shell) {
+        "warn,raft_net::socket=error,kvd::node[{corruption}]=off,kvd::node::event_loop[{reason}]=error"
+    } else if matches!(command, Command::Demo { .. } | Command::Dev(_)) {
+        "warn,raft_net::socket=error"
+    } else {
+        "info"
     }
 }
 
-fn run(program: Program, logging: &Logging) -> Result<Ended, Failure> {
+fn run(command: Command, logging: &Logging) -> Result<Ended, Failure> {
     raft_log::exit_on_unreadable_pages()
         .map_err(|error| Failure::start("the SIGBUS handler", &error))?;
-    let verb = match program.command {
-        AnyVerb::First(verb) => verb,
-        AnyVerb::Later(verb) => return run_later(verb).map(|()| Ended::Stopped),
-    };
-    match verb {
-        Verb::Run(args) => {
-            let (sources, loaded) = load(args, logging)?;
-            return service::run(sources, loaded, program.wait_for_data, logging);
+    match command {
+        Command::Run {
+            node,
+            wait_for_data,
+        } => {
+            let (sources, loaded) = load(&node, logging)?;
+            return service::run(sources, loaded, wait_for_data.unwrap_or_default(), logging);
         }
-        Verb::Demo(args) => demo::run_under(&args, &program.conditions)?,
-        Verb::Dev(args) => demo::run_dev(&args)?,
-        Verb::Join(args) if program.is_token => crate::offline::join::run_with_token(&args)?,
-        Verb::Join(args) => crate::offline::join::run(&args)?,
-        Verb::Config(args) => config(args.verb, logging)?,
-        Verb::Wal(args) => wal::run(args.verb, program.dump_format)?,
-        Verb::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
+        Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
+        Command::Dev(args) => demo::run_dev(&args)?,
+        Command::Join { args, token: true } => join::run_with_token(&args)?,
+        Command::Join { args, token: false } => join::run(&args)?,
+        Command::Config(command) => config(&command, logging)?,
+        Command::Wal(command) => wal::run(command)?,
+        Command::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
+        Command::Restore(args) => print(&restore::run(&args)?)?,
+        Command::Recover(command) => recover::run(command, print)?,
+        Command::Install => print(&install::run()?)?,
+        Command::Completions { shell } => print(&manual::completions(shell))?,
+        Command::Man { dir } => print(&manual::man(&dir)?)?,
+        Command::Help { words } => print_help(&words)?,
     }
     Ok(Ended::Stopped)
-}
-
-fn run_later(verb: LaterVerb) -> Result<(), Failure> {
-    match verb {
-        LaterVerb::Restore(args) => print(&crate::offline::restore::run(&args)?),
-        LaterVerb::Recover(command) => crate::offline::lost_quorum::run_command(command, print),
-        LaterVerb::Install => print(&install::run()?),
-        LaterVerb::Completions { shell } => print(&manual::completions(shell)),
-        LaterVerb::Man { dir } => print(&manual::man(&dir)?),
-        LaterVerb::Help { words } => print_help(&words),
-    }
 }
 
 fn print_help(words: &[String]) -> Result<(), Failure> {
@@ -132,14 +131,14 @@ fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-fn load(args: RunArgs, logging: &Logging) -> Result<(Sources, Loaded), Failure> {
-    node_files::refuse_data_dir(&args.config)?;
-    let sources = Sources::from_process(&args.config, args.settings.given);
+fn load(node: &NodeSettings, logging: &Logging) -> Result<(Sources, Loaded), Failure> {
+    node_files::refuse_data_dir(node.path())?;
+    let sources = Sources::from_process(node.path(), node.flags.settings.given.clone());
     let loaded = Config::load(&sources).map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
         logging.say(Level::WARN, &warning.to_string());
     }
-    node_files::refuse_two_data_dirs(&args.config, &loaded.config)?;
+    node_files::refuse_two_data_dirs(node.path(), &loaded.config)?;
     Ok((sources, loaded))
 }
 
@@ -164,18 +163,18 @@ fn explain(error: &ConfigError, logging: &Logging) -> Failure {
     }
 }
 
-fn config(verb: ConfigVerb, logging: &Logging) -> Result<(), Failure> {
-    match verb {
-        ConfigVerb::Check(args) => {
-            let file = config_file(&args.config);
-            let (_, loaded) = load(args, logging)?;
+fn config(command: &ConfigCommand, logging: &Logging) -> Result<(), Failure> {
+    match command {
+        ConfigCommand::Check(node) => {
+            let file = config_file(node.path());
+            let (_, loaded) = load(node, logging)?;
             node_files::check_key_mode(&loaded.config)?;
             print(&format!("{}: ok\n", file.display()))
         }
-        ConfigVerb::Show(args) => {
-            let (_, loaded) = load(args, logging)?;
+        ConfigCommand::Show(node) => {
+            let (_, loaded) = load(node, logging)?;
             print(&loaded.show())
         }
-        ConfigVerb::Default => print(&crate::config::default_file()),
+        ConfigCommand::Default => print(&crate::config::default_file()),
     }
 }

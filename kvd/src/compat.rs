@@ -1,7 +1,40 @@
-//! Paths that releases have made public. They are hidden from the documentation.
+//! Paths that releases have made public, and that the documentation hides: old names, and internals
+//! that the simulator and the tests use too. New items below these paths are not promised to stay.
 
-pub use crate::cli::demo;
+pub(crate) mod inside;
+
+pub use kvd_api::names;
+pub use kvd_client::durable_file;
+
+#[cfg(feature = "node")]
 pub use crate::node::observe::records as events;
+pub use crate::peers::wire;
+#[cfg(feature = "node")]
 pub use crate::peers::{addresses, admission, lineage};
-pub use crate::storage::open as recover;
-pub use crate::storage::{data_dir, freshness, identity, log_cache, log_worker, snapshots};
+#[cfg(feature = "node")]
+pub use crate::storage::{
+    data_dir, freshness, identity, log_cache, log_worker, open as recover, snapshots,
+};
+
+/// `kvd demo` and `kvd dev`.
+#[cfg(feature = "server")]
+pub mod demo {
+    use crate::cli::DemoArgs;
+    pub use crate::cli::demo::{DemoConditions, print_above, run_dev, run_under};
+    use crate::exit::Failure;
+
+    /// Runs `kvd demo` with a good network and fast disks.
+    ///
+    /// # Errors
+    /// As for [`run_under`].
+    pub fn run(args: &DemoArgs) -> Result<(), Failure> {
+        run_under(args, &DemoConditions::default())
+    }
+}
+
+/// The old name of [`kvd_client::bootstrap`].
+#[deprecated(note = "use `kvd::bootstrap`")]
+pub mod found {
+    pub use kvd_client::bootstrap::*;
+    pub use kvd_client::bootstrap::{BootstrapError as FoundError, NewCluster as Founding};
+}

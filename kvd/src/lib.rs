@@ -1,18 +1,35 @@
 //! A replicated, strongly consistent key-value store: the embeddable node, and the client that
 //! talks to a cluster.
 //!
-//! The pure parts never touch a file, a clock or a socket: bytes, time and chance come in as
-//! arguments.
+//! # Modules
 //!
-//! - [`machine`]: state machines of your own, replicated as the store is;
-//! - [`kv`]: what is replicated - commands, the envelope around them in the log, the store,
-//!   sessions, snapshots;
-//! - [`wire`]: requests of clients and messages between nodes as bytes.
+//! To talk to a cluster:
+//!
+//! - [`client`] reads, writes and watches keys, and manages the cluster.
+//! - [`kv`] has the commands and their results, and the store that executes them.
+//! - [`contexts`] reads the addresses and keys that `kvctl` has saved.
+//!
+//! To run nodes in your program, in the order of use:
+//!
+//! - [`machine`] lets you replicate a state machine of your own beside the keys.
+//! - [`bootstrap`] makes the keys of a new cluster, and a [`bundle`] for each node.
+//! - [`join`] makes the files of a node from its bundle.
+//! - [`config`] loads and checks the settings of a node.
+//! - [`node`] starts and stops a node, and gives a client of it.
+//! - [`exit`] has the error with which a node fails to start, or stops.
+//!
+//! After a disaster:
+//!
+//! - [`backup`] reads and checks backup files.
+//! - [`restore`] makes a new cluster from the state of an old one.
+//! - [`lost_quorum`] continues a cluster whose majority is lost for good.
+//!
+//! # Example
 //!
 //! A counter of three nodes in one process, each with a directory, a certificate and a log:
 //!
 //! ```no_run
-//! # #[cfg(feature = "server")] {
+//! # #[cfg(feature = "node")] {
 //! use std::time::Duration;
 //! use kvd::machine::{Never, State, StateMachine, View};
 //! use kvd::{bootstrap::NewCluster, join::join, node::Node};
@@ -53,76 +70,108 @@
 //! # }
 //! ```
 //!
-//! Feature `client` alone gives what a program needs to talk to a cluster; feature `server`
-//! (default) is the node.
+//! # Features
+//!
+//! | feature | what it gives |
+//! |---|---|
+//! | `client` | `client`, `kv`, `contexts`, `machine`, `bootstrap`, `bundle` and `backup` |
+//! | `node` | all modules above |
+//! | `server` (default) | `node`, and the program `kvd` with its command line and demo |
+//!
+//! A program that embeds a node needs only `default-features = false, features = ["node"]`.
 
 #![forbid(unsafe_code)]
-
-pub mod kv;
-pub mod machine;
-mod peers;
-pub use kvd_api::names;
-pub use kvd_client::{backup, bootstrap, contexts, durable_file};
-pub use peers::wire;
-
-/// The file with which one node joins a cluster: [`kvd_client::bundle`].
-pub mod bundle {
-    pub use kvd_client::bundle::*;
-
-    /// The old name of [`MemberAddress`](kvd_api::members::MemberAddress).
-    #[deprecated(note = "use `kvd::wire::client::MemberAddress`")]
-    pub type BundleMember = kvd_api::members::MemberAddress;
-}
-
-/// The client: [`kvd_client::client`].
-pub mod client {
-    pub use kvd_client::client::*;
-
-    // An alias with `type` would not let programs import the variants of an enum.
-    /// The old name of [`Reachability`].
-    pub use kvd_client::client::Reachability as Found;
-
-    /// The old name of [`ClusterStatus`].
-    #[deprecated(note = "use `ClusterStatus`")]
-    pub type Survey = ClusterStatus;
-
-    /// The old name of [`MemberList`].
-    #[deprecated(note = "use `MemberList`")]
-    pub type MemberTable = MemberList;
-}
-
-/// The old name of [`bootstrap`].
-#[deprecated(note = "use `kvd::bootstrap`")]
-pub mod found {
-    pub use crate::bootstrap::*;
-    pub use crate::bootstrap::{BootstrapError as FoundError, NewCluster as Founding};
-}
-
-#[cfg(feature = "server")]
-pub mod cli;
-#[cfg(feature = "server")]
-mod compat;
-#[cfg(feature = "server")]
-pub mod config;
-#[cfg(feature = "server")]
-pub mod driver;
-#[cfg(feature = "server")]
-pub mod exit;
-#[cfg(feature = "server")]
-pub mod node;
-#[cfg(feature = "server")]
-mod offline;
-#[cfg(feature = "server")]
-mod storage;
-#[cfg(feature = "server")]
-mod tick;
+#![cfg_attr(
+    not(feature = "server"),
+    allow(
+        dead_code,
+        reason = "only the program calls some functions of the node"
+    )
+)]
 
 #[cfg(feature = "server")]
 #[doc(hidden)]
-pub use compat::*;
-#[cfg(feature = "server")]
-pub use offline::{join, lost_quorum, restore};
+pub mod cli;
+mod compat;
+#[cfg(feature = "node")]
+pub mod config;
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub mod driver;
+#[cfg(feature = "node")]
+pub mod exit;
+pub mod kv;
+pub mod machine;
+#[cfg(feature = "node")]
+pub mod node;
+#[cfg(feature = "node")]
+mod offline;
+mod peers;
+#[cfg(feature = "node")]
+mod storage;
+#[cfg(feature = "node")]
+mod tick;
 
-#[cfg(all(doctest, feature = "server"))]
+#[doc(hidden)]
+pub use compat::*;
+#[doc(inline)]
+pub use kvd_client::{backup, bootstrap, contexts};
+
+/// The secret file with which one node joins a cluster.
+pub mod bundle {
+    #[doc(hidden)]
+    pub use crate::compat::inside::bundle::*;
+    #[doc(inline)]
+    pub use kvd_client::bundle::*;
+}
+
+/// The client of a cluster. It finds the leader, and repeats a write so that it happens once.
+pub mod client {
+    #[doc(hidden)]
+    pub use crate::compat::inside::client::*;
+    #[doc(inline)]
+    pub use kvd_api::protocol::Consistency;
+    #[doc(inline)]
+    pub use kvd_client::client::*;
+}
+
+/// Makes the files of a node from its bundle, once.
+///
+/// An interrupted join can be repeated. A second join is refused, because a node that starts again
+/// with an empty log has forgotten its votes.
+#[cfg(feature = "node")]
+pub mod join {
+    #[cfg(feature = "server")]
+    #[doc(hidden)]
+    pub use crate::compat::inside::join::*;
+    pub use crate::offline::join::*;
+}
+
+/// Continues a cluster after its majority was lost for good.
+///
+/// [`plan`](lost_quorum::plan()) compares the surviving data directories, and reports what may be
+/// missing in the newest. [`recover`](lost_quorum::recover()) makes the node of that directory the
+/// only member, and excludes all others for good. Certificates and addresses stay valid.
+#[cfg(feature = "node")]
+pub mod lost_quorum {
+    #[cfg(feature = "server")]
+    #[doc(hidden)]
+    pub use crate::compat::inside::lost_quorum::*;
+    pub use crate::offline::lost_quorum::*;
+}
+
+/// Makes a new cluster that starts with the state of an old one.
+///
+/// The new cluster has a new id, new keys and new nodes, so no part of the old one can take part in
+/// it. [`FirstState`](restore::FirstState) has an example.
+#[cfg(feature = "node")]
+pub mod restore {
+    #[cfg(feature = "server")]
+    #[doc(hidden)]
+    pub use crate::compat::inside::restore::*;
+    pub use crate::offline::restore::*;
+}
+
+#[cfg(all(doctest, feature = "node"))]
 #[doc = include_str!("../README.md")]
 struct Readme;

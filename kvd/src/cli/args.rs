@@ -1,33 +1,14 @@
-//! The command line of `kvd`.
+//! Groups of arguments that releases have made public. They cannot grow, so a new option goes into
+//! the command that contains the group.
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use crate::config::key::{KEYS, Key};
 
 /// The default path of the configuration file.
 pub const DEFAULT_CONFIG: &str = "/etc/kvd/kvd.toml";
-
-/// A replicated, strongly consistent key-value store.
-#[derive(Debug, Parser)]
-#[command(
-    name = "kvd",
-    version = env!("KVD_VERSION"),
-    disable_help_subcommand = true
-)]
-pub struct Cli {
-    /// The command.
-    #[command(subcommand)]
-    pub command: Verb,
-    /// What to log: error, warn, info, debug, trace, or a filter like raft_net=debug [default:
-    /// info; in a demo: warn].
-    #[arg(long, global = true, env = "KVD_LOG", value_name = "FILTER")]
-    pub log: Option<String>,
-    /// Format of log lines.
-    #[arg(long, global = true, env = "KVD_LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t = LogFormat::Auto)]
-    pub log_format: LogFormat,
-}
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -40,133 +21,6 @@ pub enum LogFormat {
     Json,
 }
 
-/// The commands of release `ed58980`. Later commands are defined in the program only: a new variant
-/// here would break programs that match on this enum.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
-    /// Run a node that has joined, in the foreground.
-    Run(RunArgs),
-    /// Run a whole cluster in this process, with a shell.
-    Demo(DemoArgs),
-    /// Run one node without a shell, to develop against.
-    Dev(DevArgs),
-    /// Make this machine a member, from its bundle.
-    Join(JoinArgs),
-    /// Check or print the configuration.
-    Config(ConfigArgs),
-    /// Read a log, also while the node runs.
-    Wal(WalArgs),
-    /// Print the version.
-    Version,
-}
-
-/// The commands of `kvd recover`. A directory is the data directory of a node, or one made by
-/// `kvd join --dir`. Its node must not run.
-#[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum RecoverCommand {
-    /// Ask the members, compare the surviving directories, and report what may be missing; changes
-    /// nothing.
-    #[non_exhaustive]
-    Plan {
-        /// Directories or data directories of nodes that are stopped.
-        #[arg(value_name = "DIR", required = true)]
-        dirs: Vec<PathBuf>,
-        /// Format of the plan.
-        #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = PlanFormat::Text)]
-        output: PlanFormat,
-        /// Where the key is.
-        #[command(flatten)]
-        key: AskingKey,
-    },
-    /// Continue with the newest directory alone, and exclude all other members.
-    #[non_exhaustive]
-    Apply {
-        /// Directories or data directories of nodes that are stopped.
-        #[arg(value_name = "DIR", required = true)]
-        dirs: Vec<PathBuf>,
-        /// Name of the cluster, for scripts; without it the program asks.
-        #[arg(long, value_name = "NAME")]
-        confirm: Option<String>,
-        /// Give up these members although they answer or could not be asked; what only they have
-        /// is lost.
-        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-        abandon: Vec<String>,
-        /// Where the key is.
-        #[command(flatten)]
-        key: AskingKey,
-    },
-    /// Let a node start again that a mistaken recovery has excluded.
-    #[non_exhaustive]
-    Readmit {
-        /// The node's directory, or its data directory.
-        #[arg(value_name = "DIR")]
-        dir: PathBuf,
-        /// Go on although these members could not be asked.
-        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-        abandon: Vec<String>,
-        /// Where the key is.
-        #[command(flatten)]
-        key: AskingKey,
-    },
-}
-
-/// The key with which `kvd recover` asks the members.
-#[derive(Debug, Default, clap::Args)]
-#[non_exhaustive]
-pub struct AskingKey {
-    /// Configuration of a node, whose key is used to ask the members [default: kvd.toml beside DIR,
-    /// or /etc/kvd/kvd.toml].
-    #[arg(short, long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-}
-
-/// The arguments of `kvd recover` in release `b645346`.
-#[derive(Debug, clap::Args)]
-pub struct RecoverArgs {
-    /// The command.
-    #[command(subcommand)]
-    pub verb: RecoverVerb,
-}
-
-/// The commands of `kvd recover` in release `b645346`.
-#[derive(Debug, Subcommand)]
-pub enum RecoverVerb {
-    /// Compare the surviving directories.
-    Plan {
-        /// Directories or data directories of nodes that are stopped.
-        #[arg(value_name = "DIR", required = true)]
-        dirs: Vec<PathBuf>,
-        /// Format of the plan.
-        #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = PlanFormat::Text)]
-        output: PlanFormat,
-    },
-    /// Continue with the newest directory alone.
-    Apply {
-        /// Directories or data directories of nodes that are stopped.
-        #[arg(value_name = "DIR", required = true)]
-        dirs: Vec<PathBuf>,
-        /// Name of the cluster, for scripts; without it the program asks.
-        #[arg(long, value_name = "NAME")]
-        confirm: Option<String>,
-    },
-}
-
-impl From<RecoverVerb> for RecoverCommand {
-    fn from(verb: RecoverVerb) -> RecoverCommand {
-        let key = AskingKey::default();
-        match verb {
-            RecoverVerb::Plan { dirs, output } => RecoverCommand::Plan { dirs, output, key },
-            RecoverVerb::Apply { dirs, confirm } => RecoverCommand::Apply {
-                dirs,
-                confirm,
-                abandon: Vec::new(),
-                key,
-            },
-        }
-    }
-}
-
 /// The format of a recovery plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum PlanFormat {
@@ -174,35 +28,6 @@ pub enum PlanFormat {
     Text,
     /// One JSON object.
     Json,
-}
-
-/// `kvd wal`
-#[derive(Debug, clap::Args)]
-pub struct WalArgs {
-    /// The command.
-    #[command(subcommand)]
-    pub verb: WalVerb,
-}
-
-/// The commands of `kvd wal`. The output is JSON lines; nothing is written to the directory.
-#[derive(Debug, Subcommand)]
-pub enum WalVerb {
-    /// Print segments, floor, watermark, term and vote.
-    Inspect(WalDir),
-    /// Read every record; exit code 65 if anything is damaged.
-    Verify(WalDir),
-    /// Print entries.
-    Dump {
-        /// The directory.
-        #[command(flatten)]
-        dir: WalDir,
-        /// First index.
-        #[arg(long, value_name = "INDEX", default_value_t = 0)]
-        from: u64,
-        /// Last index.
-        #[arg(long, value_name = "INDEX", default_value_t = u64::MAX, hide_default_value = true)]
-        to: u64,
-    },
 }
 
 /// The directory of a log.
@@ -290,25 +115,6 @@ pub struct RestoreArgs {
     pub no_context: bool,
 }
 
-/// `kvd config`
-#[derive(Debug, clap::Args)]
-pub struct ConfigArgs {
-    /// The command.
-    #[command(subcommand)]
-    pub verb: ConfigVerb,
-}
-
-/// The commands of `kvd config`.
-#[derive(Debug, Subcommand)]
-pub enum ConfigVerb {
-    /// Report all problems at once.
-    Check(RunArgs),
-    /// Print every value and its origin.
-    Show(RunArgs),
-    /// Print a file with every key at its default.
-    Default,
-}
-
 /// One flag per configuration key, made from the table of keys.
 #[derive(Clone, Debug, Default)]
 pub struct SettingFlags {
@@ -349,34 +155,5 @@ impl Args for SettingFlags {
 
     fn augment_args_for_update(command: Command) -> Command {
         SettingFlags::augment_args(command)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_key_of_the_configuration_is_a_flag_of_run() {
-        let cli = Cli::try_parse_from(["kvd", "run", "--raft-election-timeout", "1s"]).unwrap();
-        let Verb::Run(run) = cli.command else {
-            panic!("not run");
-        };
-        let given: Vec<(String, String)> = run
-            .settings
-            .given
-            .into_iter()
-            .map(|(key, value)| (key.path(), value))
-            .collect();
-        assert_eq!(
-            given,
-            [("raft.election_timeout".to_owned(), "1s".to_owned())]
-        );
-    }
-
-    #[test]
-    fn start_and_dir_exclude_each_other() {
-        let error = Cli::try_parse_from(["kvd", "join", "n1.kvd", "--dir", "d", "--start"]);
-        assert_eq!(error.unwrap_err().exit_code(), 2);
     }
 }

@@ -47,15 +47,8 @@ pub use self::output::print_above;
 /// Runs `kvd demo`.
 ///
 /// # Errors
-/// The cluster could not be started, or a line of a script failed.
-pub fn run(args: &DemoArgs) -> Result<(), Failure> {
-    run_under(args, &DemoConditions::default())
-}
-
-/// Runs `kvd demo` with a bad network or slow disks, or with a drawing at the end.
-///
-/// # Errors
-/// As for [`run`]; or the drawing could not be written.
+/// The cluster could not be started, a line of a script failed, or the drawing could not be
+/// written.
 pub fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Failure> {
     let script = open_script(args.script.as_deref())?;
     let signals = Signals::catch()?;

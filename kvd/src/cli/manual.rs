@@ -17,7 +17,7 @@ const SECTION: &str = "8";
 
 pub(crate) fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
-    let root = Program::command();
+    let root = Program::with_help();
     let subjects: Vec<Command> = root.get_subcommands().map(only_names).collect();
     let mut root = root.mut_subcommand("help", |help| only_names(&help).subcommands(subjects));
     clap_complete::generate(shell, &mut root, "kvd", &mut script);
@@ -33,7 +33,7 @@ fn only_names(command: &Command) -> Command {
 
 /// Writes the manual pages into a directory, and reports how many.
 pub(crate) fn man(dir: &Path) -> Result<String, Failure> {
-    let mut command = Program::command();
+    let mut command = Program::with_help();
     command.build();
     let written = fs::create_dir_all(dir).and_then(|()| write_pages(&command, dir));
     let count = written.map_err(|error| {

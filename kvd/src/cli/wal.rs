@@ -7,7 +7,8 @@ use std::io::{BufWriter, ErrorKind, Write};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use crate::cli::args::{WalDir, WalVerb};
+use crate::cli::args::WalDir;
+use crate::cli::commands::{DumpFormat, WalCommand};
 use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use crate::storage::data_dir::{log_dir, snapshot_dir};
 use crate::storage::open::RecoverError;
@@ -20,18 +21,22 @@ use raft_log::print::{PrintError, What, print_with};
 use raft_log::{Depth, Inspection, ReadError, inspect};
 
 use self::script::Script;
-use crate::cli::program::DumpFormat;
 
 /// The log is read in pieces of this size.
 const READ_BYTES: u64 = 1 << 20;
 
 type Log = Inspection<ReadOnlyFs>;
 
-pub(crate) fn run(verb: WalVerb, format: DumpFormat) -> Result<(), Failure> {
-    let (WalDir { dir }, what) = match verb {
-        WalVerb::Inspect(dir) => (dir, What::Inspect),
-        WalVerb::Verify(dir) => (dir, What::Verify),
-        WalVerb::Dump { dir, from, to } => (dir, What::Dump { from, to }),
+pub(crate) fn run(command: WalCommand) -> Result<(), Failure> {
+    let (WalDir { dir }, what, format) = match command {
+        WalCommand::Inspect(dir) => (dir, What::Inspect, DumpFormat::Json),
+        WalCommand::Verify(dir) => (dir, What::Verify, DumpFormat::Json),
+        WalCommand::Dump {
+            dir,
+            from,
+            to,
+            output,
+        } => (dir, What::Dump { from, to }, output),
     };
     if dir.is_file() {
         let what = format!("{} is a file, not a directory", dir.display());

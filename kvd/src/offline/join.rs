@@ -1,4 +1,4 @@
-//! `kvd join`: makes the files of a node from its secret bundle, once.
+//! Makes the files of a node from its secret bundle, once.
 //!
 //! The identity is written last, after everything else is synced. So a directory with an identity
 //! is complete, and an interrupted join can be repeated. If the identity exists, a second join is
@@ -9,20 +9,16 @@ mod failure;
 mod files;
 mod settings;
 
-use std::fmt::Write as _;
-use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::SystemTime;
 
-use kvd_client::bundle::{Bundle, BundleError, JoinTerms, TOKEN_PREFIX};
+use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use raft_log::{Binding, CreateError, OpenError, OsFs, Wal};
 use raft_net::{CredentialError, Credentials};
 
 use self::settings::Settings;
-use crate::cli::args::JoinArgs;
-use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX};
-use crate::exit::{ExitCode, Failure};
+use crate::config::{Config, ConfigError, Places};
+use crate::exit::Failure;
 use crate::offline::lost_quorum;
 use crate::offline::restore;
 use crate::offline::restore::Carried;
@@ -31,13 +27,8 @@ use crate::storage::identity;
 use crate::storage::identity::{IdentityError, NewIdentity};
 use crate::storage::snapshots::SnapshotDirError;
 
-/// The systemd unit that `--start` enables.
-const UNIT: &str = "kvd.service";
-/// The system user that runs the unit.
+/// The system user that runs the service.
 const USER: &str = "kvd";
-
-/// The most bytes of a token that are read from standard input.
-const TOKEN_BYTES_MAX: u64 = 2 << 20;
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
@@ -101,73 +92,15 @@ pub struct Joined {
 }
 
 /// The result of a join, with what only its report tells.
-struct Outcome {
-    joined: Joined,
+pub(crate) struct Outcome {
+    pub(crate) joined: Joined,
     /// The copy of the former key and certificates.
-    kept_tls: Option<PathBuf>,
-    notes: Vec<String>,
-}
-
-/// Carries out `kvd join` and prints the result.
-///
-/// # Errors
-/// The failure has the exit code and the text of the last log line.
-pub fn run(args: &JoinArgs) -> Result<(), Failure> {
-    // The error for a missing file would print the secret.
-    if args.bundle.to_string_lossy().starts_with(TOKEN_PREFIX) && !args.bundle.exists() {
-        return Err(Failure::new(
-            ExitCode::Configuration,
-            "this is a token: put --token before it",
-        ));
-    }
-    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref())?;
-    let file = args.bundle.display();
-    let last = format!("{file} contains a private key and is no longer needed: remove it\n");
-    finish(&(report(&bundle, &outcome, args) + &last), args)
-}
-
-/// Carries out `kvd join --token` and prints the result. `args.bundle` is the token, or `-`.
-///
-/// # Errors
-/// As for [`run`].
-pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
-    let token = match args.bundle == Path::new("-") {
-        true => read_token()
-            .map_err(|error| Failure::new(ExitCode::Usage, format!("standard input: {error}")))?,
-        false => args.bundle.to_string_lossy().into_owned(),
-    };
-    let (bundle, terms) = Bundle::from_token(&token)?;
-    let outcome = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
-    finish(&report(&bundle, &outcome, args), args)
-}
-
-/// Reads one line from a terminal, or all of a pipe or file.
-fn read_token() -> std::io::Result<String> {
-    let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
-    let mut token = String::new();
-    if input.get_ref().is_terminal() {
-        std::io::stderr().write_all(b"token: ")?;
-        input.read_line(&mut token)?;
-    } else {
-        input.read_to_string(&mut token)?;
-    }
-    Ok(token)
-}
-
-fn finish(report: &str, args: &JoinArgs) -> Result<(), Failure> {
-    // The node has joined, even if its report cannot be printed.
-    let printed = std::io::stdout().write_all(report.as_bytes());
-    if let Err(error) = printed {
-        tracing::warn!(%error, "the node has joined; its report could not be written");
-    }
-    if args.start {
-        start_unit()?;
-    }
-    Ok(())
+    pub(crate) kept_tls: Option<PathBuf>,
+    pub(crate) notes: Vec<String>,
 }
 
 /// Makes this machine the node of the bundle in a file. The file may also carry a state: see
-/// [`restore`].
+/// [`FirstState`](restore::FirstState).
 ///
 /// # Errors
 /// As for [`join`].
@@ -175,7 +108,10 @@ pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Fa
     join_with_file(file, dir).map(|(bundle, outcome)| (bundle, outcome.joined))
 }
 
-fn join_with_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Outcome), Failure> {
+pub(crate) fn join_with_file(
+    file: &Path,
+    dir: Option<&Path>,
+) -> Result<(Bundle, Outcome), Failure> {
     let in_bundle = |error: JoinError| {
         let is_state = matches!(error, JoinError::State(SnapshotDirError::Refused { .. }));
         if is_state {
@@ -205,7 +141,7 @@ pub fn join(bundle: &Bundle, dir: Option<&Path>) -> Result<Joined, JoinError> {
     join_with(bundle, &JoinTerms::default(), dir, None).map(|outcome| outcome.joined)
 }
 
-fn join_with(
+pub(crate) fn join_with(
     bundle: &Bundle,
     terms: &JoinTerms,
     dir: Option<&Path>,
@@ -340,75 +276,4 @@ fn make_identity(fs: &OsFs, data: &Path, bundle: &Bundle) -> Result<(), JoinErro
         members,
     };
     Ok(identity::create(fs, data, &new)?)
-}
-
-fn report(bundle: &Bundle, outcome: &Outcome, args: &JoinArgs) -> String {
-    let joined = &outcome.joined;
-    let mut text = String::new();
-    let places = &joined.places;
-    let lines = [
-        (&places.config, "configuration"),
-        (&places.tls, "certificates and key of this node"),
-        (&places.data, "data; never copy it"),
-    ];
-    // Writing to a String cannot fail.
-    let _ = writeln!(
-        text,
-        "Joined {} to cluster {} ({})",
-        bundle.node, bundle.cluster_name, bundle.cluster
-    );
-    for (path, what) in lines {
-        let _ = writeln!(text, "  {:30} {what}", path.display());
-    }
-    if let Some(kept) = &joined.kept {
-        let _ = writeln!(text, "  {:30} the former configuration", kept.display());
-    }
-    if let Some(kept) = &outcome.kept_tls {
-        let _ = writeln!(
-            text,
-            "  {:30} the former key and certificates",
-            kept.display()
-        );
-    }
-    for note in &outcome.notes {
-        let _ = writeln!(text, "  {note}");
-    }
-    if joined.config.node.socket.is_none() {
-        let _ = writeln!(
-            text,
-            "  no admin socket: its path would be longer than {SOCKET_PATH_BYTES_MAX} bytes"
-        );
-    }
-    if !args.start {
-        let _ = writeln!(text, "Next: {}", next_step(args));
-    }
-    text
-}
-
-fn next_step(args: &JoinArgs) -> String {
-    match &args.dir {
-        Some(dir) => format!("kvd run {}", dir.display()),
-        None => "systemctl enable --now kvd".to_owned(),
-    }
-}
-
-/// A restart, because a node that has lost its disk may still wait for it, with its old configuration.
-fn start_unit() -> Result<(), Failure> {
-    ["enable", "restart"].into_iter().try_for_each(systemctl)
-}
-
-fn systemctl(verb: &str) -> Result<(), Failure> {
-    let help = "the node has joined; start it by hand: kvd run";
-    let status = Command::new("systemctl")
-        .args([verb, UNIT])
-        .status()
-        .map_err(|error| Failure::start("systemctl", &error).with_help(help))?;
-    if status.success() {
-        return Ok(());
-    }
-    Err(Failure::new(
-        ExitCode::CannotStart,
-        format!("systemctl {verb} {UNIT} ended with {status}"),
-    )
-    .with_help("the node has joined; journalctl -u kvd shows why it did not start, and kvd install sets up a missing unit"))
 }

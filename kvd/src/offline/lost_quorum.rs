@@ -18,7 +18,6 @@
 mod answers;
 mod apply;
 mod ask;
-mod command;
 mod directory;
 mod examine;
 mod plan;
@@ -26,8 +25,8 @@ mod print;
 mod readmit;
 mod switch;
 
-pub use self::command::{run, run_command};
 pub use self::plan::{Fault, Loss, Plan, Survivor};
+pub(crate) use self::readmit::readmit;
 pub(crate) use self::switch::{complete, is_interrupted};
 
 use std::path::{Path, PathBuf};
@@ -35,7 +34,7 @@ use std::path::{Path, PathBuf};
 use kvd_store::machine::Machines;
 use raft_core::Term;
 
-use self::answers::{Answers, Obstacle};
+use self::answers::{Answers, Obstacle, Reply};
 use self::ask::Inquiry;
 use self::directory::Directory;
 use self::examine::{Examined, examine};
@@ -83,7 +82,7 @@ impl Survivors {
     }
 
     /// Asks the members, and corrects the plan by their answers.
-    fn ask(&mut self) -> Result<(), Failure> {
+    pub(crate) fn ask(&mut self) -> Result<(), Failure> {
         let mut off = self.plan.newest().lineage.known.left_behind();
         off.extend(self.plan.survivors.iter().map(|it| it.node));
         self.answers = self.inquiry.ask()?;
@@ -106,8 +105,20 @@ impl Survivors {
         self.obstacle_in_plan().filter(|_| !is_overridden)
     }
 
+    /// Refuses the recovery if the answers of the members speak against it.
+    pub(crate) fn check_members(&self) -> Result<(), Failure> {
+        let obstacle = self.obstacle();
+        obstacle.map_or(Ok(()), |obstacle| Err(self.refusal(obstacle)))
+    }
+
+    /// The names of the members that run, as a list for people. `None` if no member runs.
+    pub(crate) fn running(&self) -> Option<String> {
+        let names = self.answers.names(Reply::is_running);
+        (!names.is_empty()).then(|| print::list(&names))
+    }
+
     /// The command that starts the node of the newest directory.
-    fn start_command(&self) -> String {
+    pub(crate) fn start_command(&self) -> String {
         let newest = &self.plan.newest().dir;
         let dir = self.dirs.iter().find(|dir| dir.data == *newest);
         dir.expect("the plan was made from them").start_command()

@@ -2,25 +2,7 @@
 //!
 //! The new cluster has a new id, new keys and new nodes, so no part of the old one can take part in
 //! it. All nodes start with the same state, and are founded together like those of any new cluster
-//! (`docs/design/012`). To restore a [`Store`] in a program:
-//!
-//! ```no_run
-//! use std::time::SystemTime;
-//! use kvd::bootstrap::{NewCluster, bundle_file};
-//! use kvd::{join::join_file, restore::FirstState};
-//!
-//! # fn example(old: kvd::kv::Store) -> Result<(), Box<dyn std::error::Error>> {
-//! let nodes = [("n1", "10.0.0.1:7400"), ("n2", "10.0.0.2:7400"), ("n3", "10.0.0.3:7400")];
-//! let cluster = NewCluster::new("prod", nodes)?;
-//! let dir = std::path::Path::new("prod");
-//! // As `NewCluster::write`, but each bundle also carries the state.
-//! FirstState::of(old, SystemTime::now()).write(&cluster, dir)?;
-//! // On each server, once, as `kvd join n1.kvd` does:
-//! let (_, joined) = join_file(&bundle_file(dir, "n1"), Some("/srv/n1".as_ref()))?;
-//! let node = kvd::node::Node::start(joined.config)?;
-//! # Ok(())
-//! # }
-//! ```
+//! (`docs/design/012`).
 //!
 //! A bundle with a state consists of the line `kvd-restored VERSION BUNDLE_BYTES INDEX`, the text
 //! of the bundle, and a snapshot that ends with the entry INDEX. `kvd join` puts the snapshot into
@@ -28,9 +10,7 @@
 //! snapshot from a leader. In version 2 the line goes on with the lengths of the longest key and
 //! value, from which `kvd join` sets the limits of the node.
 
-mod command;
 mod draft;
-mod ports;
 mod sizes;
 
 use std::fs::{File, OpenOptions};
@@ -51,7 +31,6 @@ use crate::storage::snapshots::{
     CLUSTER_VERSION, RECEIVED_BYTES_MAX, SnapshotDir, SnapshotDirError, SnapshotOptions,
 };
 
-pub use command::run;
 pub(crate) use sizes::Longest;
 
 /// First word of a bundle with a state.
@@ -65,9 +44,29 @@ const BUNDLE_BYTES_MAX: u64 = 1 << 20;
 /// Term of the last entry in the first state. No leader ever had this term.
 const FIRST_TERM: Term = Term(1);
 /// The state is copied in pieces of this size.
-const PIECE_BYTES: usize = 256 << 10;
+pub(crate) const PIECE_BYTES: usize = 256 << 10;
 
 /// The state with which a new cluster starts.
+///
+/// To restore a [`Store`] in a program:
+///
+/// ```no_run
+/// use std::time::SystemTime;
+/// use kvd::bootstrap::{NewCluster, bundle_file};
+/// use kvd::{join::join_file, restore::FirstState};
+///
+/// # fn example(old: kvd::kv::Store) -> Result<(), Box<dyn std::error::Error>> {
+/// let nodes = [("n1", "10.0.0.1:7400"), ("n2", "10.0.0.2:7400"), ("n3", "10.0.0.3:7400")];
+/// let cluster = NewCluster::new("prod", nodes)?;
+/// let dir = std::path::Path::new("prod");
+/// // As `NewCluster::write`, but each bundle also carries the state.
+/// FirstState::of(old, SystemTime::now()).write(&cluster, dir)?;
+/// // On each server, once, as `kvd join n1.kvd` does:
+/// let (_, joined) = join_file(&bundle_file(dir, "n1"), Some("/srv/n1".as_ref()))?;
+/// let node = kvd::node::Node::start(joined.config)?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct FirstState(Store);
 

@@ -3,16 +3,16 @@
 //! Pure code: it turns a frame into a value or a typed error. `raft-net` splits streams into
 //! frames.
 
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod addresses;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod lineage;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod peer;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod records;
 pub mod report;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub(crate) mod standing;
 
 pub use kvd_api::{DecodeError, status};

@@ -29,8 +29,8 @@ static MEDIUM: LazyLock<Medium> = LazyLock::new(|| {
 /// Like `println!`, but does not panic. A tone may come first: `say!(Bad: "{node} crashed")`.
 macro_rules! say {
     ($tone:ident: $($words:tt)*) => {
-        $crate::demo::output::line(&$crate::demo::text::Text::new(
-            $crate::demo::text::Tone::$tone,
+        $crate::cli::demo::output::line(&$crate::cli::demo::text::Text::new(
+            $crate::cli::demo::text::Tone::$tone,
             std::fmt::format(format_args!($($words)*)),
         ))
     };

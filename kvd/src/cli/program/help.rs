@@ -65,11 +65,6 @@ pub(super) fn arrange(root: Command) -> Command {
     root.max_term_width(COLUMNS_MAX)
         .help_template(template)
         .after_help(section("First steps", FIRST_STEPS))
-        .mut_arg("log_format", |format| {
-            format
-                .help("Format of log lines: auto, text or json")
-                .hide_possible_values(true)
-        })
         .mut_subcommands(|command| with_examples(command.args(&hidden), "kvd"))
 }
 
@@ -134,18 +129,18 @@ mod tests {
 
     #[test]
     fn every_command_has_examples_that_parse() {
-        let mut root = Program::command();
+        let mut root = Program::with_help();
         root.build();
         check_examples(&root);
         for example in EXAMPLES {
-            let parsed = Program::command().try_get_matches_from(example.split(' '));
+            let parsed = Program::with_help().try_get_matches_from(example.split(' '));
             assert!(parsed.is_ok(), "{example}: {parsed:?}");
         }
     }
 
     #[test]
     fn every_command_is_in_one_group() {
-        let root = Program::command();
+        let root = Program::with_help();
         let mut all: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
         let mut grouped = GROUPS.map(|(_, names)| names).concat();
         all.sort_unstable();

@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::args::{ConfigVerb, Verb};
 use kvd_client::node_dir::config_file;
 
-use crate::cli::program::{AnyVerb, LaterVerb, Program};
+use crate::cli::commands::{Command, ConfigCommand};
 
 /// A command, with the paths that advice refers to.
 #[derive(Debug)]
@@ -32,37 +31,33 @@ pub(crate) enum Task {
 }
 
 impl Task {
-    pub(crate) fn of(program: &Program) -> Task {
-        match &program.command {
-            AnyVerb::First(verb) => Task::of_verb(verb, program.is_token),
-            AnyVerb::Later(LaterVerb::Restore(args)) => Task::Restore {
-                backup: args.file.clone(),
-            },
-            AnyVerb::Later(LaterVerb::Recover(_)) => Task::Recover,
-            AnyVerb::Later(_) => Task::Other,
-        }
-    }
-
-    fn of_verb(verb: &Verb, is_token: bool) -> Task {
-        let node = |path: &Path| Task::Node {
-            config: config_file(path),
-        };
-        match verb {
-            Verb::Join(args) => Task::Join {
-                bundle: (!is_token).then(|| args.bundle.clone()),
+    pub(crate) fn of(command: &Command) -> Task {
+        match command {
+            Command::Join { args, token } => Task::Join {
+                bundle: (!token).then(|| args.bundle.clone()),
                 dir: args.dir.clone(),
             },
-            Verb::Run(args) => node(&args.config),
-            Verb::Config(args) => match &args.verb {
-                ConfigVerb::Check(args) | ConfigVerb::Show(args) => node(&args.config),
-                ConfigVerb::Default => Task::Other,
+            Command::Run { node, .. }
+            | Command::Config(ConfigCommand::Check(node) | ConfigCommand::Show(node)) => {
+                Task::Node {
+                    config: config_file(node.path()),
+                }
+            }
+            Command::Restore(args) => Task::Restore {
+                backup: args.file.clone(),
             },
-            Verb::Demo(args) => Task::Demo {
+            Command::Demo { args, .. } => Task::Demo {
                 script: args.script.clone(),
             },
-            Verb::Dev(_) => Task::Demo { script: None },
-            Verb::Wal(_) => Task::Wal,
-            Verb::Version => Task::Other,
+            Command::Dev(_) => Task::Demo { script: None },
+            Command::Wal(_) => Task::Wal,
+            Command::Recover(_) => Task::Recover,
+            Command::Config(ConfigCommand::Default)
+            | Command::Version
+            | Command::Install
+            | Command::Completions { .. }
+            | Command::Man { .. }
+            | Command::Help { .. } => Task::Other,
         }
     }
 

@@ -147,7 +147,7 @@ impl Plan {
     }
 
     /// The names of all voters but the one that continues.
-    pub(super) fn others(&self) -> Vec<String> {
+    pub(crate) fn others(&self) -> Vec<String> {
         let own = NodeId(self.newest().node);
         self.names_of(self.voters.iter().copied().filter(|id| *id != own))
     }

@@ -18,7 +18,7 @@ use crate::storage::identity::NodeIdentity;
 
 /// Removes the stored refusal, and returns the text for the operator. The members in `abandoned`
 /// need not be asked.
-pub(super) fn readmit(
+pub(crate) fn readmit(
     dir: &Path,
     abandoned: &[String],
     config: Option<&Path>,

@@ -12,7 +12,7 @@ pub(crate) struct Longest {
 }
 
 impl Longest {
-    pub(super) fn of(store: &Store) -> Longest {
+    pub(crate) fn of(store: &Store) -> Longest {
         let mut longest = Longest::default();
         let mut query = RangeQuery::new(KeyRange::All);
         loop {
@@ -42,7 +42,7 @@ impl Longest {
     }
 
     /// As [`Longest::beyond`], for the default limits.
-    pub(super) fn beyond_defaults(self) -> Vec<(&'static str, u64)> {
+    pub(crate) fn beyond_defaults(self) -> Vec<(&'static str, u64)> {
         let limits = CommandLimits::default();
         self.beyond(limits.key_bytes as u64, limits.value_bytes as u64)
     }

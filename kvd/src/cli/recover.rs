@@ -4,26 +4,16 @@ use std::io::{self, BufRead as _, Write as _};
 
 use kvd_store::machine::Machines;
 
-use super::answers::Reply;
-use super::print::list;
-use super::readmit::readmit;
-use super::{Survivors, plan_with, recover};
-use crate::cli::args::{PlanFormat, RecoverArgs, RecoverCommand};
+use crate::cli::args::PlanFormat;
+use crate::cli::commands::RecoverCommand;
 use crate::exit::{ExitCode, Failure};
-
-/// As [`run_command`], with the arguments of release `b645346`.
-///
-/// # Errors
-/// As for [`run_command`].
-pub fn run(args: RecoverArgs, print: impl Fn(&str) -> Result<(), Failure>) -> Result<(), Failure> {
-    run_command(args.verb.into(), print)
-}
+use crate::offline::lost_quorum::{Survivors, plan_with, readmit, recover};
 
 /// Carries out `kvd recover`. `print` writes to standard output.
 ///
 /// # Errors
 /// The failure has the exit code and the text of the last log line.
-pub fn run_command(
+pub(crate) fn run(
     command: RecoverCommand,
     print: impl Fn(&str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
@@ -44,13 +34,13 @@ pub fn run_command(
             let mut survivors = plan_with(&dirs, &Machines::new(), key.config.as_deref())?;
             print(&survivors.text())?;
             survivors.abandon(abandon)?;
-            check_members(&survivors)?;
+            survivors.check_members()?;
             let is_typed = confirm.is_none();
             check_name(&survivors, confirm)?;
             if is_typed {
                 // Members may have come back while the question was open.
                 survivors.ask()?;
-                check_members(&survivors)?;
+                survivors.check_members()?;
             }
             apply(survivors, print)
         }
@@ -58,11 +48,6 @@ pub fn run_command(
             print(&readmit(&dir, &abandon, key.config.as_deref())?)
         }
     }
-}
-
-fn check_members(survivors: &Survivors) -> Result<(), Failure> {
-    let obstacle = survivors.obstacle();
-    obstacle.map_or(Ok(()), |obstacle| Err(survivors.refusal(obstacle)))
 }
 
 /// Checks the name of the cluster, so that a wrong directory does not cost another cluster its
@@ -100,10 +85,8 @@ fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> R
     let (newest, lost) = (survivors.plan().newest(), survivors.plan().others());
     let (name, cluster) = (newest.name.clone(), newest.cluster_name.clone());
     let start = survivors.start_command();
-    let running = match &survivors.answers.names(Reply::is_running)[..] {
-        [] => String::new(),
-        names => format!("  stop kvd on {}\n", list(names)),
-    };
+    let running = survivors.running();
+    let running = running.map_or_else(String::new, |names| format!("  stop kvd on {names}\n"));
     let kept = recover(survivors)?;
     print(&format!(
         "recovered\n  {name} is the only member of {cluster}; excluded for good: {}\n  \

@@ -1,5 +1,7 @@
 //! `kvd restore`: makes a new cluster from a backup file.
 
+mod ports;
+
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
@@ -14,10 +16,10 @@ use kvd_client::bootstrap::{self, BootstrapError, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
 use kvd_store::{SnapshotReader, Store};
 
-use super::{FirstState, Longest, PIECE_BYTES, ports};
 use crate::cli::args::RestoreArgs;
 use crate::config::unit::format_bytes;
 use crate::exit::{ExitCode, Failure};
+use crate::offline::restore::{FirstState, Longest, PIECE_BYTES};
 
 /// Carries out `kvd restore`, and returns a report.
 ///

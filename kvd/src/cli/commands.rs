@@ -1,0 +1,199 @@
+//! The commands of `kvd` and their arguments. The doc comments are the help.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+
+use crate::cli::args::{DemoArgs, DevArgs, JoinArgs, PlanFormat, RestoreArgs, RunArgs, WalDir};
+use crate::cli::demo::DemoConditions;
+use crate::config::unit::parse_duration;
+
+/// A command of `kvd`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Run a node that has joined, in the foreground.
+    Run {
+        #[command(flatten)]
+        node: NodeSettings,
+        /// Wait this long for a disk, if the data directory is empty or missing.
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        wait_for_data: Option<Duration>,
+    },
+    /// Run a whole cluster in this process, with a shell.
+    Demo {
+        #[command(flatten)]
+        args: DemoArgs,
+        #[command(flatten)]
+        conditions: DemoConditions,
+    },
+    /// Run one node without a shell, to develop against.
+    Dev(DevArgs),
+    /// Make this machine a member, from its bundle.
+    Join {
+        #[command(flatten)]
+        args: JoinArgs,
+        /// BUNDLE is a token from `kvctl member add --token`; `-` reads it from standard input.
+        #[arg(long)]
+        token: bool,
+    },
+    /// Check or print the configuration.
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Read a log, also while the node runs.
+    #[command(subcommand)]
+    Wal(WalCommand),
+    /// Print the version.
+    Version,
+    /// Make a new cluster from a backup.
+    Restore(RestoreArgs),
+    /// Continue after a majority of the nodes was lost for good.
+    #[command(subcommand)]
+    Recover(RecoverCommand),
+    /// Copy the programs to /usr/local/bin, and set up the service.
+    Install,
+    /// Print a script that completes commands in a shell.
+    Completions {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Write the manual pages into a directory.
+    Man {
+        /// The directory, which is created if needed.
+        dir: PathBuf,
+    },
+    /// Print the help of a command.
+    Help {
+        /// The command, such as `wal dump`.
+        #[arg(value_name = "COMMAND")]
+        words: Vec<String>,
+    },
+}
+
+impl Command {
+    /// Where the settings of a node come from, if the command reads them.
+    pub(crate) fn node_settings(&self) -> Option<&NodeSettings> {
+        if let Command::Run { node, .. }
+        | Command::Config(ConfigCommand::Check(node) | ConfigCommand::Show(node)) = self
+        {
+            return Some(node);
+        }
+        None
+    }
+}
+
+/// Where the settings of a node come from.
+#[derive(Debug, Args)]
+pub(crate) struct NodeSettings {
+    #[command(flatten)]
+    pub(crate) flags: RunArgs,
+    /// Configuration file, or a node's directory; the same as --config.
+    #[arg(value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+}
+
+impl NodeSettings {
+    /// The file or directory. `FILE` overrides `KVD_CONFIG`, as `--config` does.
+    pub(crate) fn path(&self) -> &Path {
+        self.file.as_ref().unwrap_or(&self.flags.config)
+    }
+}
+
+/// The commands of `kvd config`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Report all problems at once.
+    Check(NodeSettings),
+    /// Print every value and its origin.
+    Show(NodeSettings),
+    /// Print a file with every key at its default.
+    Default,
+}
+
+/// The commands of `kvd wal`. They write nothing to the directory.
+#[derive(Debug, Subcommand)]
+pub(crate) enum WalCommand {
+    /// Print segments, floor, watermark, term and vote.
+    Inspect(WalDir),
+    /// Read every record; exit code 65 if anything is damaged.
+    Verify(WalDir),
+    /// Print entries.
+    Dump {
+        #[command(flatten)]
+        dir: WalDir,
+        /// First index.
+        #[arg(long, value_name = "INDEX", default_value_t = 0)]
+        from: u64,
+        /// Last index.
+        #[arg(long, value_name = "INDEX", default_value_t = u64::MAX, hide_default_value = true)]
+        to: u64,
+        /// Format of the entries.
+        #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = DumpFormat::Json)]
+        output: DumpFormat,
+    },
+}
+
+/// The format of `kvd wal dump`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DumpFormat {
+    /// One JSON object for each entry.
+    Json,
+    /// The writes that took effect, one transaction a line, for kvctl txn --each.
+    Txn,
+}
+
+/// The commands of `kvd recover`. A directory is the data directory of a node, or one made by
+/// `kvd join --dir`. Its node must not run.
+#[derive(Debug, Subcommand)]
+pub(crate) enum RecoverCommand {
+    /// Ask the members, compare the surviving directories, and report what may be missing; changes
+    /// nothing.
+    Plan {
+        /// Directories or data directories of nodes that are stopped.
+        #[arg(value_name = "DIR", required = true)]
+        dirs: Vec<PathBuf>,
+        /// Format of the plan.
+        #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = PlanFormat::Text)]
+        output: PlanFormat,
+        /// Where the key is.
+        #[command(flatten)]
+        key: AskingKey,
+    },
+    /// Continue with the newest directory alone, and exclude all other members.
+    Apply {
+        /// Directories or data directories of nodes that are stopped.
+        #[arg(value_name = "DIR", required = true)]
+        dirs: Vec<PathBuf>,
+        /// Name of the cluster, for scripts; without it the program asks.
+        #[arg(long, value_name = "NAME")]
+        confirm: Option<String>,
+        /// Give up these members although they answer or could not be asked; what only they have
+        /// is lost.
+        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+        abandon: Vec<String>,
+        /// Where the key is.
+        #[command(flatten)]
+        key: AskingKey,
+    },
+    /// Let a node start again that a mistaken recovery has excluded.
+    Readmit {
+        /// The node's directory, or its data directory.
+        #[arg(value_name = "DIR")]
+        dir: PathBuf,
+        /// Go on although these members could not be asked.
+        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+        abandon: Vec<String>,
+        /// Where the key is.
+        #[command(flatten)]
+        key: AskingKey,
+    },
+}
+
+/// The key with which `kvd recover` asks the members.
+#[derive(Debug, Default, Args)]
+pub(crate) struct AskingKey {
+    /// Configuration of a node, whose key is used to ask the members [default: kvd.toml beside DIR,
+    /// or /etc/kvd/kvd.toml].
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+}

@@ -1,0 +1,147 @@
+//! `kvd join`: makes the files of a node from a bundle or a token, and says what comes next.
+
+use std::fmt::Write as _;
+use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::path::Path;
+use std::process::Command;
+
+use kvd_client::bundle::{Bundle, TOKEN_PREFIX};
+
+use crate::cli::args::JoinArgs;
+use crate::config::SOCKET_PATH_BYTES_MAX;
+use crate::exit::{ExitCode, Failure};
+use crate::offline::join::{Outcome, join_with, join_with_file};
+
+/// The systemd unit that `--start` enables.
+const UNIT: &str = "kvd.service";
+/// The most bytes of a token that are read from standard input.
+const TOKEN_BYTES_MAX: u64 = 2 << 20;
+
+/// Carries out `kvd join` and prints the result.
+///
+/// # Errors
+/// The failure has the exit code and the text of the last log line.
+pub fn run(args: &JoinArgs) -> Result<(), Failure> {
+    // The error for a missing file would print the secret.
+    if args.bundle.to_string_lossy().starts_with(TOKEN_PREFIX) && !args.bundle.exists() {
+        return Err(Failure::new(
+            ExitCode::Configuration,
+            "this is a token: put --token before it",
+        ));
+    }
+    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref())?;
+    let file = args.bundle.display();
+    let last = format!("{file} contains a private key and is no longer needed: remove it\n");
+    finish(&(report(&bundle, &outcome, args) + &last), args)
+}
+
+/// Carries out `kvd join --token` and prints the result. `args.bundle` is the token, or `-`.
+///
+/// # Errors
+/// As for [`run`].
+pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
+    let token = match args.bundle == Path::new("-") {
+        true => read_token()
+            .map_err(|error| Failure::new(ExitCode::Usage, format!("standard input: {error}")))?,
+        false => args.bundle.to_string_lossy().into_owned(),
+    };
+    let (bundle, terms) = Bundle::from_token(&token)?;
+    let outcome = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
+    finish(&report(&bundle, &outcome, args), args)
+}
+
+/// Reads one line from a terminal, or all of a pipe or file.
+fn read_token() -> std::io::Result<String> {
+    let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
+    let mut token = String::new();
+    if input.get_ref().is_terminal() {
+        std::io::stderr().write_all(b"token: ")?;
+        input.read_line(&mut token)?;
+    } else {
+        input.read_to_string(&mut token)?;
+    }
+    Ok(token)
+}
+
+fn finish(report: &str, args: &JoinArgs) -> Result<(), Failure> {
+    // The node has joined, even if its report cannot be printed.
+    let printed = std::io::stdout().write_all(report.as_bytes());
+    if let Err(error) = printed {
+        tracing::warn!(%error, "the node has joined; its report could not be written");
+    }
+    if args.start {
+        start_unit()?;
+    }
+    Ok(())
+}
+
+fn report(bundle: &Bundle, outcome: &Outcome, args: &JoinArgs) -> String {
+    let joined = &outcome.joined;
+    let mut text = String::new();
+    let places = &joined.places;
+    let lines = [
+        (&places.config, "configuration"),
+        (&places.tls, "certificates and key of this node"),
+        (&places.data, "data; never copy it"),
+    ];
+    // Writing to a String cannot fail.
+    let _ = writeln!(
+        text,
+        "Joined {} to cluster {} ({})",
+        bundle.node, bundle.cluster_name, bundle.cluster
+    );
+    for (path, what) in lines {
+        let _ = writeln!(text, "  {:30} {what}", path.display());
+    }
+    if let Some(kept) = &joined.kept {
+        let _ = writeln!(text, "  {:30} the former configuration", kept.display());
+    }
+    if let Some(kept) = &outcome.kept_tls {
+        let _ = writeln!(
+            text,
+            "  {:30} the former key and certificates",
+            kept.display()
+        );
+    }
+    for note in &outcome.notes {
+        let _ = writeln!(text, "  {note}");
+    }
+    if joined.config.node.socket.is_none() {
+        let _ = writeln!(
+            text,
+            "  no admin socket: its path would be longer than {SOCKET_PATH_BYTES_MAX} bytes"
+        );
+    }
+    if !args.start {
+        let _ = writeln!(text, "Next: {}", next_step(args));
+    }
+    text
+}
+
+fn next_step(args: &JoinArgs) -> String {
+    match &args.dir {
+        Some(dir) => format!("kvd run {}", dir.display()),
+        None => "systemctl enable --now kvd".to_owned(),
+    }
+}
+
+/// A restart, because a node that has lost its disk may still wait for it, with its old configuration.
+fn start_unit() -> Result<(), Failure> {
+    ["enable", "restart"].into_iter().try_for_each(systemctl)
+}
+
+fn systemctl(verb: &str) -> Result<(), Failure> {
+    let help = "the node has joined; start it by hand: kvd run";
+    let status = Command::new("systemctl")
+        .args([verb, UNIT])
+        .status()
+        .map_err(|error| Failure::start("systemctl", &error).with_help(help))?;
+    if status.success() {
+        return Ok(());
+    }
+    Err(Failure::new(
+        ExitCode::CannotStart,
+        format!("systemctl {verb} {UNIT} ended with {status}"),
+    )
+    .with_help("the node has joined; journalctl -u kvd shows why it did not start, and kvd install sets up a missing unit"))
+}
