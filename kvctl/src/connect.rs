@@ -319,12 +319,7 @@ pub(crate) fn credential_fault(error: CredentialError) -> Fault {
         ),
         CredentialError::NotSignedByCa { .. } => fault(ExitCode::NotAuthorised)
             .with_help("--ca and --cert must belong to the same cluster"),
-        CredentialError::Missing { .. }
-        | CredentialError::Unreadable { .. }
-        | CredentialError::Malformed { .. }
-        | CredentialError::KeyMismatch
-        | CredentialError::NoIdentity(_)
-        | _ => fault(ExitCode::Usage),
+        _ => fault(ExitCode::Usage),
     }
 }
 

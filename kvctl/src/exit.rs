@@ -65,7 +65,7 @@ impl From<&ClientError> for ExitCode {
             ClientError::Unknown { .. } => ExitCode::Unknown,
             ClientError::NotAuthorised { .. } => ExitCode::NotAuthorised,
             ClientError::Refused(_) | ClientError::Interrupted { .. } => ExitCode::Refused,
-            ClientError::Closed | _ => ExitCode::Internal,
+            _ => ExitCode::Internal,
         }
     }
 }

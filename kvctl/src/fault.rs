@@ -281,18 +281,7 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
         Refusal::QuorumAtRisk { .. } => fault.with_help(
             "start or mend those nodes first, or remove those that will never come back",
         ),
-        Refusal::NotLeader { .. }
-        | Refusal::NoLeader { .. }
-        | Refusal::NoQuorum { .. }
-        | Refusal::NotAuthorised { .. }
-        | Refusal::BadRequest { .. }
-        | Refusal::SessionExpired
-        | Refusal::SequenceGap
-        | Refusal::CommandCorrupt
-        | Refusal::Stopping
-        | Refusal::OutcomeUnknown { .. }
-        | Refusal::SequenceDone
-        | _ => fault,
+        _ => fault,
     }
 }
 

@@ -91,6 +91,7 @@
 //! that carries out everything a [`Ready`] asks for.
 #![no_std]
 #![forbid(unsafe_code)]
+#![warn(clippy::wildcard_enum_match_arm)]
 
 extern crate alloc;
 #[cfg(test)]

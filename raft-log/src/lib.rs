@@ -96,6 +96,7 @@
 //! called [`exit_on_unreadable_pages`] then ends with exit code 74 and the name of the file.
 //! Recovery reads with `pread`, where the same failure is an error.
 #![deny(unsafe_code)]
+#![warn(clippy::wildcard_enum_match_arm)]
 
 mod control;
 mod crc;

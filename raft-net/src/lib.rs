@@ -115,6 +115,7 @@
 //! `pki` (default): the module `pki`, which makes authorities and certificates. A server that only
 //! loads existing certificates does not need it.
 #![forbid(unsafe_code)]
+#![warn(clippy::wildcard_enum_match_arm)]
 
 mod accept;
 mod addresses;

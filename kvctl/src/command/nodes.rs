@@ -57,9 +57,7 @@ pub(super) fn fault_of(name: &str, error: &NodeError) -> Fault {
     let code = match error {
         NodeError::Unreachable(_) => ExitCode::Unreachable,
         NodeError::Refused(Refusal::NotAuthorised { .. }) => ExitCode::NotAuthorised,
-        NodeError::Older | NodeError::NotTaken { .. } | NodeError::Refused(_) | _ => {
-            ExitCode::Refused
-        }
+        _ => ExitCode::Refused,
     };
     let fault = Fault::new(
         code,
@@ -68,6 +66,6 @@ pub(super) fn fault_of(name: &str, error: &NodeError) -> Fault {
     match error {
         NodeError::Refused(refusal) => fault.with_kind(refusal.into()),
         NodeError::Older => fault.with_kind(ErrorKind::Unsupported),
-        NodeError::Unreachable(_) | NodeError::NotTaken { .. } | _ => fault,
+        _ => fault,
     }
 }

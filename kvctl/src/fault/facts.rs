@@ -53,7 +53,7 @@ impl From<&Refusal> for ErrorKind {
                 oldest: Some(oldest),
                 newest,
             },
-            Refusal::MembersRefused { .. } | Refusal::BadRequest { .. } | _ => ErrorKind::Refused,
+            _ => ErrorKind::Refused,
         }
     }
 }

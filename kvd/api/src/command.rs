@@ -499,6 +499,53 @@ pub enum OpResult {
 }
 
 impl OpResult {
+    /// The keys and values that this result holds. The size of a session depends on it, so all
+    /// versions must agree.
+    #[doc(hidden)]
+    pub fn items(&self) -> &[KeyValue] {
+        match self {
+            OpResult::Put { previous, .. } => previous.as_slice(),
+            OpResult::Deleted { previous, .. } => previous,
+            OpResult::Range(range) => &range.items,
+            OpResult::Incremented { .. }
+            | OpResult::NotANumber
+            | OpResult::Overflow
+            | OpResult::AnswerTooLarge { .. }
+            | OpResult::Answered { .. }
+            | OpResult::Rejected { .. }
+            | OpResult::WriteRefused { .. }
+            | OpResult::LeaseGranted { .. }
+            | OpResult::NoSuchLease { .. }
+            | OpResult::LeaseExists { .. }
+            | OpResult::TooManyLeases { .. }
+            | OpResult::WrittenTwice { .. }
+            | OpResult::NoSuchRevision { .. } => &[],
+        }
+    }
+
+    /// The bytes that this result holds beside its items. All versions must agree on them too.
+    #[doc(hidden)]
+    pub fn text_bytes(&self) -> u64 {
+        match self {
+            OpResult::Answered { answer } => answer.len() as u64,
+            OpResult::Rejected { rejection } => rejection.len() as u64,
+            OpResult::WriteRefused { why } => why.len() as u64,
+            OpResult::WrittenTwice { key } => key.len() as u64,
+            OpResult::Put { .. }
+            | OpResult::Deleted { .. }
+            | OpResult::Range(_)
+            | OpResult::Incremented { .. }
+            | OpResult::NotANumber
+            | OpResult::Overflow
+            | OpResult::LeaseGranted { .. }
+            | OpResult::NoSuchLease { .. }
+            | OpResult::LeaseExists { .. }
+            | OpResult::TooManyLeases { .. }
+            | OpResult::NoSuchRevision { .. }
+            | OpResult::AnswerTooLarge { .. } => 0,
+        }
+    }
+
     /// Whether this step undid the whole command.
     pub fn is_undone(&self) -> bool {
         match self {

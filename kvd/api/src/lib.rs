@@ -15,6 +15,7 @@
 //! that they allocate is bounded by the size of their input.
 
 #![forbid(unsafe_code)]
+#![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod auth;
 pub mod bounded;

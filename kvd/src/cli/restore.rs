@@ -121,9 +121,6 @@ fn failure_of(error: BootstrapError) -> Failure {
         BootstrapError::NotEmpty { .. } => usage(error)
             .with_help("the keys of a cluster are never overwritten: choose another --dir"),
         BootstrapError::Io { file, source } => Failure::storage(file, source),
-        BootstrapError::Certificates(_)
-        | BootstrapError::Credentials(_)
-        | BootstrapError::Bundle(_) => Failure::new(ExitCode::CannotStart, error),
         _ => Failure::new(ExitCode::CannotStart, error),
     }
 }

@@ -154,6 +154,6 @@ fn failure_of(error: PrintError) -> Failure {
             std::process::exit(OUTPUT_CLOSED)
         }
         PrintError::Output(error) => Failure::new(ExitCode::StorageIo, format!("output: {error}")),
-        error @ (PrintError::Damaged { .. } | _) => Failure::new(ExitCode::DataDamaged, error),
+        error => Failure::new(ExitCode::DataDamaged, error),
     }
 }

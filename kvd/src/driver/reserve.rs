@@ -80,12 +80,7 @@ impl Replica {
             }
             Command::Lease(change) => matches!(change, LeaseChange::Revoke { .. }),
             Command::History(_) => true,
-            Command::CloseSession
-            | Command::KeepAlive
-            | Command::Members(_)
-            | Command::StateHash(_)
-            | Command::Custom(_)
-            | _ => false,
+            _ => false,
         }
     }
 

@@ -142,12 +142,6 @@ impl From<BundleError> for Failure {
         let code = match &error {
             BundleError::Permissions { .. } => ExitCode::Permissions,
             BundleError::Newer { .. } => ExitCode::FormatNewer,
-            BundleError::Io { .. }
-            | BundleError::NotABundle
-            | BundleError::NotAToken
-            | BundleError::Expired { .. }
-            | BundleError::Damaged { .. }
-            | BundleError::Invalid { .. } => ExitCode::Configuration,
             _ => ExitCode::Configuration,
         };
         Failure::new(code, &error)
@@ -248,7 +242,6 @@ impl From<IdentityError> for Failure {
 impl From<BindError> for Failure {
     fn from(error: BindError) -> Self {
         let code = match &error {
-            BindError::Socket { .. } => ExitCode::CannotStart,
             BindError::Tls { .. } | BindError::Identity { .. } => ExitCode::Configuration,
             _ => ExitCode::CannotStart,
         };

@@ -3,6 +3,8 @@
 //! Pure code: it turns a frame into a value or a typed error. `raft-net` splits streams into
 //! frames.
 
+#![warn(clippy::wildcard_enum_match_arm)]
+
 #[cfg(feature = "node")]
 pub mod addresses;
 #[cfg(feature = "node")]

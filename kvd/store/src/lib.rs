@@ -43,12 +43,13 @@
 //! - [`history`]: past revisions, and the changes that watchers receive.
 //! - [`map`]: the ordered map that holds the state. Its clones are cheap views.
 //!
-//! The enums of [`kvd_api`] are non-exhaustive. Every `match` in this package names all of their
-//! variants before its wildcard arm, so that clippy (`wildcard_enum_match_arm`) reports each place
-//! that does not handle a new variant. Both packages are released together and require exactly the
-//! same version of each other.
+//! The enums of [`kvd_api`] are non-exhaustive. A `match` that applies one of them names all
+//! variants, and its wildcard arm stands only for unknown ones. So clippy
+//! (`wildcard_enum_match_arm`) reports each place that does not handle a new variant. Both packages
+//! are released together and require exactly the same version of each other.
 
 #![forbid(unsafe_code)]
+#![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod history;
 pub mod lease;

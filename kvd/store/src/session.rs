@@ -78,49 +78,14 @@ impl Kept {
     fn bytes(&self) -> u64 {
         const BASE_BYTES: u64 = 64;
         const STEP_BYTES: u64 = 128;
-        let items = self.result.results.iter().flat_map(|result| match result {
-            OpResult::Put { previous, .. } => previous.as_slice(),
-            OpResult::Deleted { previous, .. } => previous,
-            OpResult::Range(range) => &range.items,
-            OpResult::Incremented { .. }
-            | OpResult::NotANumber
-            | OpResult::Overflow
-            | OpResult::AnswerTooLarge { .. }
-            | OpResult::Answered { .. }
-            | OpResult::Rejected { .. }
-            | OpResult::WriteRefused { .. }
-            | OpResult::LeaseGranted { .. }
-            | OpResult::NoSuchLease { .. }
-            | OpResult::LeaseExists { .. }
-            | OpResult::TooManyLeases { .. }
-            | OpResult::WrittenTwice { .. }
-            | OpResult::NoSuchRevision { .. } => &[],
-            _ => &[],
-        });
-        let answers = self.result.results.iter().map(|result| match result {
-            OpResult::Answered { answer } => answer.len() as u64,
-            OpResult::Rejected { rejection } => rejection.len() as u64,
-            OpResult::WriteRefused { why } => why.len() as u64,
-            OpResult::WrittenTwice { key } => key.len() as u64,
-            OpResult::Put { .. }
-            | OpResult::Deleted { .. }
-            | OpResult::Range(_)
-            | OpResult::Incremented { .. }
-            | OpResult::NotANumber
-            | OpResult::Overflow
-            | OpResult::LeaseGranted { .. }
-            | OpResult::NoSuchLease { .. }
-            | OpResult::LeaseExists { .. }
-            | OpResult::TooManyLeases { .. }
-            | OpResult::NoSuchRevision { .. }
-            | OpResult::AnswerTooLarge { .. } => 0,
-            _ => 0,
-        });
-        let answers: u64 = answers.sum();
-        let items: u64 = items
+        let results = &self.result.results;
+        let answers: u64 = results.iter().map(OpResult::text_bytes).sum();
+        let items: u64 = results
+            .iter()
+            .flat_map(OpResult::items)
             .map(|item| STEP_BYTES + (item.key.len() + item.value.len()) as u64)
             .sum();
-        BASE_BYTES + self.result.results.len() as u64 * STEP_BYTES + items + answers
+        BASE_BYTES + results.len() as u64 * STEP_BYTES + items + answers
     }
 }
 

@@ -148,15 +148,10 @@ impl ApplyRefusal {
 
 impl From<DecodeError> for ApplyRefusal {
     fn from(error: DecodeError) -> ApplyRefusal {
-        match error {
-            DecodeError::NewerVersion { found, known } => {
-                ApplyRefusal::NewerVersion { found, known }
-            }
-            DecodeError::Empty | DecodeError::Malformed | DecodeError::TrailingBytes { .. } => {
-                ApplyRefusal::Malformed
-            }
-            _ => ApplyRefusal::Malformed,
-        }
+        let DecodeError::NewerVersion { found, known } = error else {
+            return ApplyRefusal::Malformed;
+        };
+        ApplyRefusal::NewerVersion { found, known }
     }
 }
 
@@ -376,11 +371,12 @@ impl Store {
             | Command::CloseSession
             | Command::KeepAlive
             | Command::Members(_)
-            | Command::StateHash(_)
-            | _ => {
+            | Command::StateHash(_) => {
                 let (data, leases) = (&mut self.data, &self.leases);
                 transaction::run(data, leases, command, self.revision, &self.limits)
             }
+            // Skipping a command would make this state differ from that of the other members.
+            _ => return Err(ApplyRefusal::Malformed),
         };
         let is_new = result.revision > self.revision;
         self.revision = result.revision;

@@ -229,7 +229,7 @@ pub(crate) fn run(
         | Command::Lease(_)
         | Command::History(_)
         | Command::Custom(_) => execution.run([], true),
-        _ => execution.run([], true),
+        _ => unreachable!("the store refuses commands that it does not know"),
     }
 }
 

@@ -54,7 +54,7 @@ fn check_refusal(fs: &SimFs, error: &OpenError) {
             );
         }
         // The disk is healthy, no other process is there, and the options are valid.
-        OpenError::Locked { .. } | OpenError::Options(_) | OpenError::Io(_) | _ => {
+        _ => {
             panic!("no word about the files: {error}")
         }
     }
@@ -167,7 +167,7 @@ pub fn check_goes_on(fs: &SimFs, mut wal: Wal<SimFs>, found: Found) {
             Report::IndexDamaged(it) => {
                 it.check == Check::Unreadable || has_purged_records(fs, &it.file, &opened)
             }
-            Report::CopiesLost(_) | _ => false,
+            _ => false,
         };
         assert!(may_stay, "reported again: {report}");
     }

@@ -2,10 +2,6 @@
 //! memory of its process.
 
 #![allow(clippy::unwrap_used, reason = "a failed test may panic anywhere")]
-#![allow(
-    clippy::wildcard_enum_match_arm,
-    reason = "tests look for one event among all"
-)]
 
 mod addresses;
 mod admission;

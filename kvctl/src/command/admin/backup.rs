@@ -95,7 +95,7 @@ impl From<SaveError> for Fault {
             SaveError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {
                 Fault::usage(error)
             }
-            SaveError::Io { .. } | _ => {
+            _ => {
                 Fault::new(ExitCode::Internal, error).with_known(NOTHING_WRITTEN)
             }
         }

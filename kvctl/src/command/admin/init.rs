@@ -59,9 +59,7 @@ impl From<BootstrapError> for Fault {
                 .with_help("choose another directory with --dir"),
             BootstrapError::Certificates(error) => error.into(),
             BootstrapError::Bundle(error) => error.into(),
-            BootstrapError::Credentials(_) | BootstrapError::Io { .. } | _ => {
-                Fault::new(ExitCode::Internal, error.to_string())
-            }
+            _ => Fault::new(ExitCode::Internal, error.to_string()),
         }
     }
 }

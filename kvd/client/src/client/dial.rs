@@ -203,9 +203,7 @@ fn reachability_of(error: ConnectError) -> Reachability {
             Reachability::CertificateRejected(TOO_MANY_CONNECTIONS.to_owned())
         }
         ConnectError::Rejected(reason) => Reachability::CertificateRejected(reason.to_string()),
-        ConnectError::Socket(_) | ConnectError::Tls { .. } | ConnectError::Lost(_) | _ => {
-            Reachability::Lost(said)
-        }
+        _ => Reachability::Lost(said),
     }
 }
 

@@ -529,22 +529,6 @@ impl Requests {
             Refusal::Overloaded { .. } if may_move => Step::Elsewhere,
             Refusal::Overloaded { .. } if self.retry_overloaded => Step::Later,
             Refusal::SessionExpired if !open => self.begin_session(ticket, fresh_name),
-            Refusal::Overloaded { .. }
-            | Refusal::TooLarge { .. }
-            | Refusal::NoSpace
-            | Refusal::NotAuthorised { .. }
-            | Refusal::BadRequest { .. }
-            | Refusal::SessionExpired
-            | Refusal::SequenceReused
-            | Refusal::SequenceDone
-            | Refusal::Unsupported
-            | Refusal::MembersRefused { .. }
-            | Refusal::MembersBusy { .. }
-            | Refusal::NoMachine { .. }
-            | Refusal::NoSuchRevision { .. }
-            | Refusal::NoSuchLease { .. }
-            | Refusal::OlderMembers { .. }
-            | Refusal::QuorumAtRisk { .. } => self.give_up(ticket, open, refusal),
             _ => self.give_up(ticket, open, refusal),
         }
     }

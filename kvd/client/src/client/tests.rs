@@ -1,11 +1,6 @@
 //! Tests the client against scripted nodes over real frames. Time is simulated, so that tests never
 //! wait.
 
-#![allow(
-    clippy::wildcard_enum_match_arm,
-    reason = "a script names only the requests of its test"
-)]
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -114,10 +114,7 @@ fn failed(error: ReadlineError) -> Input {
     let error = match error {
         ReadlineError::Io(error) => error,
         ReadlineError::Errno(error) => error.into(),
-        error
-        @ (ReadlineError::Eof | ReadlineError::Interrupted | ReadlineError::Signal(_) | _) => {
-            io::Error::other(error)
-        }
+        error => io::Error::other(error),
     };
     match error.raw_os_error() {
         // The terminal was closed.

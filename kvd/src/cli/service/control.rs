@@ -65,9 +65,7 @@ impl Controller<'_> {
                 Ok(Response::Done)
             }
             NodeOrder::Stop => Ok(Response::Done),
-            NodeOrder::Drain | NodeOrder::Undrain | _ => {
-                Ok(Response::Refused(Refusal::Unsupported))
-            }
+            _ => Ok(Response::Refused(Refusal::Unsupported)),
         }
     }
 

@@ -66,13 +66,6 @@ pub(super) fn transaction_of(command: &Command) -> Option<Transaction> {
         Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
             Some(transaction.clone())
         }
-        Command::CloseSession
-        | Command::KeepAlive
-        | Command::Members(_)
-        | Command::StateHash(_)
-        | Command::Custom(_)
-        | Command::Lease(_)
-        | Command::History(_)
-        | _ => None,
+        _ => None,
     }
 }

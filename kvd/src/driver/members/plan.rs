@@ -296,11 +296,7 @@ pub(super) fn refusal_of(error: &ChangeError, replica: &Replica) -> Refusal {
         ChangeError::Configuration(raft_core::ConfigurationError::NoVoter) => {
             "no voter would be left".into()
         }
-        ChangeError::Configuration(_)
-        | ChangeError::NotJoint
-        | ChangeError::Unchanged
-        | ChangeError::NotSuccessor
-        | _ => error.to_string(),
+        _ => error.to_string(),
     };
     Refusal::MembersRefused { why }
 }

@@ -1,5 +1,7 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
+#![warn(clippy::wildcard_enum_match_arm)]
+
 use kvd_api::command::{Command, OpResult, STRICT_VERSION, command_crc};
 use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, CommandLimits};

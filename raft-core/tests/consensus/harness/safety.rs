@@ -1,11 +1,6 @@
 //! Checks after every step what must hold of the whole cluster (thesis, figure 3.2), by what the
 //! nodes show and send.
 
-#![allow(
-    clippy::wildcard_enum_match_arm,
-    reason = "a checker looks at the messages it knows something about"
-)]
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::{

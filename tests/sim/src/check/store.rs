@@ -47,10 +47,6 @@ pub(crate) fn has_changed(result: &OpResult) -> bool {
     match result {
         OpResult::Put { .. } | OpResult::Incremented { .. } => true,
         OpResult::Deleted { count, .. } => *count > 0,
-        OpResult::Range(_)
-        | OpResult::NotANumber
-        | OpResult::Overflow
-        | OpResult::AnswerTooLarge { .. }
-        | _ => false,
+        _ => false,
     }
 }

@@ -122,7 +122,7 @@ fn describe_step(result: &OpResult) -> String {
         OpResult::Incremented { value, version } => format!("n{value}:v{version}"),
         OpResult::NotANumber => "nan".to_owned(),
         OpResult::Overflow => "overflow".to_owned(),
-        OpResult::Put { .. } | OpResult::Deleted { .. } | OpResult::AnswerTooLarge { .. } | _ => {
+        _ => {
             format!("{result:?}")
         }
     }

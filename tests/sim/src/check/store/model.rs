@@ -134,7 +134,7 @@ impl StoreState {
                 let holds = txn.compare.iter().all(|compare| self.holds(compare));
                 self.run_all(if holds { &txn.then } else { &txn.otherwise }, holds)
             }
-            Command::CloseSession | Command::KeepAlive | _ => self.run_all(&[], true),
+            _ => self.run_all(&[], true),
         }
     }
 

@@ -105,7 +105,7 @@ impl Trial {
         Some(match change.accuracy {
             Accuracy::AtLeast => stated_us <= true_us + tolerance_us,
             Accuracy::AtMost => true_us <= stated_us + tolerance_us,
-            Accuracy::About | _ => stated_us.abs_diff(true_us) <= tolerance_us,
+            _ => stated_us.abs_diff(true_us) <= tolerance_us,
         })
     }
 
