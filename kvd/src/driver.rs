@@ -1,12 +1,12 @@
 //! The driver: one node as a pure state machine.
 //!
-//! Events go in ([`Driver::handle`]), effects come out ([`Driver::turn`]). The driver owns the
+//! Inputs go in ([`Driver::step`]), outputs come out ([`Driver::run_turn`]). The driver owns the
 //! consensus core, the replicated store and all unanswered requests. It touches no file, socket,
-//! clock or thread, so the simulator runs the same code as the daemon. Time is [`Event::Tick`].
+//! clock or thread, so the simulator runs the same code as the daemon. Time is [`Input::Tick`].
 //!
-//! The caller hands over everything that has arrived, then calls `turn` once. Writes that arrived
-//! together become one batch of entries, reads one read-index round. The effects are to be carried
-//! out in order.
+//! The caller hands over everything that has arrived, then calls `run_turn` once. Writes that
+//! arrived together become one batch of entries, reads one read-index round. The outputs are to be
+//! carried out in order.
 //!
 //! What all parts share is in `replica.rs`. Each part has its own state and methods, which take the
 //! replica: `writes`, `reads`, `watches`, `leases`, `history`, `members`, `snapshots` (with `repair`),
@@ -14,7 +14,7 @@
 //!
 //! ```text
 //!   requests --> writes --> core.propose -+                +-> Send      to a peer, now
-//!   requests --> reads  --> core.read ----+                +-> Log       to the log thread; reports come back as an event
+//!   requests --> reads  --> core.read ----+                +-> Log       to the log thread; reports come back as an input
 //!   peers    -------------> core.step ----+--> Ready ------+-> (held)    messages that wait for the log's report
 //!   log      -------------> on_persisted -+                +-> Answer    to a client, after apply
 //! ```
@@ -25,13 +25,17 @@ mod checkpoints;
 mod conflict;
 mod durations;
 mod history;
+mod input;
 mod leases;
 mod members;
+mod notes;
 mod outbox;
+mod output;
 mod paced;
 mod peers;
 mod quarantine;
 mod reads;
+mod released;
 mod repair;
 mod replica;
 mod requests;
@@ -49,18 +53,15 @@ mod voters;
 mod watches;
 mod writes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvd_api::auth::Principal;
 use kvd_api::limits::CommandLimits;
-use kvd_api::protocol::{MemberAddress, RequestFrame, ResponseFrame};
-use kvd_store::machine::Machines;
-use kvd_store::store::{ApplyRefusal, Store};
+use kvd_api::protocol::MemberAddress;
+use kvd_store::store::Store;
 use kvd_timeline::Unfitness;
-use raft_core::{Entry, EntryId, Envelope, Fetch, LogIndex, Node, NodeId, Ready, Storage as _};
+use raft_core::{Envelope, LogIndex, Node, NodeId, Ready, Storage as _};
 
-use crate::peers::lineage::Outsiders;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_cache::LogCache;
 use crate::storage::log_worker::{LogJob, LogReport};
@@ -69,7 +70,10 @@ use crate::storage::snapshots::Divergence;
 pub use self::applying::TURN_APPLY_BYTES;
 pub use self::backups::BackupOrder;
 pub(crate) use self::durations::Durations;
+pub use self::input::{Input, Note};
+pub use self::output::Output;
 pub(crate) use self::paced::answer_bytes;
+pub use self::released::{Effect, Event};
 pub(crate) use self::requests::refuse_rights;
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
@@ -116,157 +120,6 @@ pub struct DriverOptions {
     pub hash_every: u64,
 }
 
-/// What happened outside.
-#[derive(Debug)]
-pub enum Event {
-    /// [`TICK_MS`] went by.
-    Tick,
-    /// A message came from a peer whose certificate says that it is `from`.
-    Peer {
-        /// The authenticated sender.
-        from: NodeId,
-        /// What it says.
-        message: PeerMessage,
-    },
-    /// A link to a peer stands.
-    PeerUp {
-        /// The peer.
-        peer: NodeId,
-        /// How often the peer has started.
-        boot_counter: u64,
-        /// The newest protocol version that it speaks, as it said in the handshake.
-        protocol: u16,
-    },
-    /// The link to a peer is gone.
-    PeerDown {
-        /// The peer.
-        peer: NodeId,
-    },
-    /// A client asks for something.
-    Request {
-        /// Where the answer goes.
-        client: ClientId,
-        /// Who asks, by certificate.
-        principal: Principal,
-        /// What is asked.
-        frame: RequestFrame,
-    },
-    /// The client is gone; its requests need no answers.
-    ClientGone(ClientId),
-    /// Report of the log.
-    Log(LogReport),
-    /// An answer to [`Effect::Fetch`]; `None`: not in the log any more, or damaged, which
-    /// [`Event::Faulty`] has reported before.
-    Fetched {
-        /// What was asked.
-        fetch: Fetch,
-        /// What was found.
-        entries: Option<Vec<Entry>>,
-    },
-    /// Stored entries turned out to be damaged.
-    Faulty(Vec<LogIndex>),
-    /// An answer to [`Effect::WriteSnapshot`]: the newest snapshot that is durable and verified,
-    /// and the oldest one that is kept. `None`: it could not be written.
-    SnapshotWritten(Option<WrittenSnapshot>),
-    /// A snapshot from the leader is complete, verified and durable in the snapshot directory.
-    SnapshotStaged(Box<StagedSnapshot>),
-    /// An answer to [`Effect::SendSnapshot`].
-    SnapshotSent {
-        /// The receiver.
-        to: NodeId,
-        /// Whether the receiver has confirmed all of it.
-        outcome: raft_core::SnapshotOutcome,
-    },
-    /// An answer to [`Effect::Distrust`]: whether the mark is durable.
-    Distrusted(bool),
-    /// An answer to [`Effect::Trust`]: whether that is so, durably.
-    Trusted(bool),
-    /// The snapshot of this entry, which was to be sent, is damaged. Comes before the
-    /// [`Event::SnapshotSent`] that says so.
-    SnapshotRotten(EntryId),
-    /// An answer to [`Effect::Scrub`], or to a [`BackupOrder`].
-    Scrubbed(ClientId, ResponseFrame),
-    /// What the shell knows of the machine, for `status`.
-    Facts(Facts),
-    /// A peer does not let this node in, because it was removed from the cluster.
-    Removed {
-        /// The peer.
-        by: NodeId,
-    },
-    /// Hand leadership over, refuse new work and then say [`Effect::Stopped`].
-    Shutdown,
-}
-
-/// What the shell must do, in order.
-#[derive(Debug)]
-pub enum Effect {
-    /// Send to a peer; may be lost.
-    Send {
-        /// The receiver.
-        to: NodeId,
-        /// The message.
-        message: PeerMessage,
-    },
-    /// Hand to the log.
-    Log(LogJob),
-    /// Read old entries from the log.
-    Fetch(Fetch),
-    /// Answer a client.
-    Answer {
-        /// The client.
-        client: ClientId,
-        /// The answer.
-        frame: ResponseFrame,
-    },
-    /// Write a snapshot of this view, elsewhere than in the loop.
-    WriteSnapshot(Box<SnapshotOrder>),
-    /// Stream the newest snapshot to a peer; the envelope travels in front of it.
-    SendSnapshot {
-        /// The receiver.
-        to: NodeId,
-        /// The core's message, to be stepped at the receiver once the data is durable there.
-        envelope: Envelope,
-    },
-    /// Tell the sender of a staged snapshot that it arrived (and was installed, or was not needed).
-    SnapshotTaken {
-        /// The number under which the shell staged it.
-        ticket: u64,
-    },
-    /// Mark the snapshot directory as suspect: this node's state is not that of the majority.
-    Distrust(Divergence),
-    /// The state was rebuilt from the snapshot that ends with this entry, which is in the snapshot
-    /// directory: remove all older ones, and then the mark.
-    Trust(EntryId),
-    /// Read the log through at once, and report with [`Event::Scrubbed`].
-    Scrub {
-        /// For whom.
-        client: ClientId,
-        /// For which of its requests.
-        id: u64,
-    },
-    /// Something worth a line in the log or a place on a timeline.
-    Observe(raft_core::Event),
-    /// This program cannot apply a committed entry: it is newer, or the user's state machine
-    /// failed. The node must stop at once, before it applies anything else, and without a snapshot:
-    /// going on would make two histories out of one log.
-    Halt {
-        /// The entry.
-        index: LogIndex,
-        /// What this program lacks.
-        refusal: ApplyRefusal,
-    },
-    /// The members or their addresses have changed: links to new ones are to be made, and removed
-    /// ones are not let in any more.
-    Members {
-        /// All members, this node too unless it was removed.
-        members: Vec<MemberAddress>,
-        /// All that were members once.
-        removed: BTreeSet<NodeId>,
-    },
-    /// All is handed over; the shell may close the log and the endpoint.
-    Stopped,
-}
-
 /// One node: what all parts share, and the parts.
 pub struct Driver {
     replica: replica::Replica,
@@ -292,7 +145,7 @@ pub struct Driver {
     backup_failure: Option<String>,
     /// The last entry that the log on the disk has dropped.
     durable_floor: LogIndex,
-    /// [`Effect::Halt`] was returned; nothing happens any more.
+    /// [`Output::Halt`] was returned; nothing happens any more.
     halted: bool,
 }
 
@@ -338,31 +191,6 @@ impl Driver {
         driver
     }
 
-    /// A driver without state machines of users, whose state has not diverged.
-    #[deprecated = "use Driver::start, which takes everything that a driver needs"]
-    pub fn new(
-        options: DriverOptions,
-        node: Node<LogCache>,
-        store: Store,
-        log: &LogReport,
-    ) -> Driver {
-        Driver::start(options, node, store, log, None)
-    }
-
-    /// Gives the store these state machines in place of those it has. To be called before the first
-    /// event.
-    #[deprecated = "give Driver::start a store with state machines, see Store::with_machines"]
-    pub fn set_machines(&mut self, machines: Machines) {
-        // A clone shares everything, and the old store is dropped at once.
-        self.replica.store = self.replica.store.clone().with_machines(machines);
-    }
-
-    /// Continues the quarantine of an earlier start. To be called before the first event.
-    #[deprecated = "give the mark to Driver::start"]
-    pub fn start_suspect(&mut self, suspect: Divergence) {
-        self.resume_quarantine(suspect);
-    }
-
     /// Flips a bit in a value of the store: for tests of what finds it. False if there is no such
     /// value.
     #[doc(hidden)]
@@ -370,17 +198,31 @@ impl Driver {
         self.replica.store.rot(key)
     }
 
-    /// Takes one event in. Call [`Driver::turn`] after everything that waits has been taken.
-    pub fn handle(&mut self, event: Event) {
-        if self.halted {
-            return;
+    /// Takes one input. Call [`Driver::run_turn`] after everything that waits has been taken.
+    pub fn step(&mut self, input: Input) {
+        // A note may come after the turn, and must not hide its rest from `has_more`.
+        if !matches!(input, Input::Note(_)) {
+            if self.halted {
+                return;
+            }
+            self.report_applied();
         }
-        self.report_applied();
+        self.dispatch(input);
+    }
+
+    /// As [`step`](Driver::step), for an input that waited until this node had time for it.
+    pub(crate) fn step_queued(&mut self, input: Input, waited: Duration) {
+        self.replica.waited_us = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX);
+        self.step(input);
+        self.replica.waited_us = 0;
+    }
+
+    fn dispatch(&mut self, input: Input) {
         let replica = &mut self.replica;
-        match event {
-            Event::Tick => self.handle_tick(),
-            Event::Peer { from, message } => self.handle_peer(from, message),
-            Event::PeerUp {
+        match input {
+            Input::Tick => self.handle_tick(),
+            Input::Peer { from, message } => self.handle_peer(from, message),
+            Input::PeerUp {
                 peer,
                 boot_counter,
                 protocol,
@@ -388,50 +230,57 @@ impl Driver {
                 self.checkpoints.handle_peer_up(peer);
                 self.peers.handle_up(peer, boot_counter, protocol, replica);
             }
-            Event::PeerDown { peer } => self.handle_peer_down(peer),
-            Event::Request {
+            Input::PeerDown { peer } => self.handle_peer_down(peer),
+            Input::Request {
                 client,
                 principal,
                 frame,
             } => self.handle_request(client, principal, frame),
-            Event::ClientGone(client) => {
+            Input::ClientGone(client) => {
                 replica.slow_clients.remove(&client);
                 self.reads.forget_client(client);
                 self.watches.forget_client(client);
                 self.leases.forget_client(client);
             }
-            Event::Log(report) => self.handle_log_report(&report),
-            Event::Fetched {
+            Input::Log(report) => self.handle_log_report(&report),
+            Input::Fetched {
                 fetch,
                 entries: Some(entries),
             } => replica.node.on_fetched(fetch, entries),
-            Event::Fetched {
+            Input::Fetched {
                 fetch,
                 entries: None,
             } => replica.node.on_fetch_failed(fetch),
-            Event::Faulty(indexes) => self.snapshots.handle_faulty(&indexes, replica),
-            Event::Distrusted(done) => self.quarantine.handle_marked(done, replica.now),
-            Event::Trusted(done) => {
+            Input::Faulty(indexes) => self.snapshots.handle_faulty(&indexes, replica),
+            Input::Quarantined(done) => self.quarantine.handle_marked(done, replica.now),
+            Input::QuarantineEnded(done) => {
                 if self.quarantine.handle_settled(done, replica) {
                     self.snapshots.want();
                 }
             }
-            Event::Scrubbed(client, frame) => {
-                replica.effects.push(Effect::Answer { client, frame });
+            Input::Answered(client, frame) => {
+                replica.effects.push(Output::Answer { client, frame });
             }
-            Event::SnapshotRotten(id) => self.snapshots.handle_damaged(id, replica),
-            Event::SnapshotWritten(written) => self.snapshots.handle_written(written, replica),
-            Event::SnapshotStaged(staged) => self.handle_snapshot_staged(*staged),
-            Event::SnapshotSent { to, outcome } => replica.node.on_snapshot_sent(to, outcome),
-            Event::Facts(facts) => self.facts = facts,
-            Event::Removed { by } => self.handle_removed(by),
-            Event::Shutdown => replica.begin_shutdown(),
+            Input::SnapshotDamaged(id) => self.snapshots.handle_damaged(id, replica),
+            Input::SnapshotWritten(written) => self.snapshots.handle_written(written, replica),
+            Input::SnapshotStaged(staged) => self.handle_snapshot_staged(*staged),
+            Input::SnapshotSent { to, outcome } => replica.node.on_snapshot_sent(to, outcome),
+            Input::Facts(facts) => self.facts = facts,
+            Input::Removed { by } => self.handle_removed(by),
+            Input::Shutdown => replica.begin_shutdown(),
+            Input::Note(note) => self.handle_note(note),
         }
     }
 
-    /// Works on what the events of this turn brought, and returns what must be done about it, in
+    /// Works on what the inputs of this turn brought, and returns what must be done about it, in
     /// order.
-    pub fn turn(&mut self) -> Vec<Effect> {
+    pub fn run_turn(&mut self) -> Vec<Output> {
+        self.work();
+        self.add_orders();
+        std::mem::take(&mut self.replica.effects)
+    }
+
+    fn work(&mut self) {
         self.applying.begin_turn();
         if !self.halted {
             self.report_applied();
@@ -451,7 +300,29 @@ impl Driver {
             self.members.report(replica);
             self.maybe_stop();
         }
-        std::mem::take(&mut self.replica.effects)
+    }
+
+    /// Adds the outputs that come after all others of the turn.
+    fn add_orders(&mut self) {
+        if self.wants_reserve() {
+            self.replica.effects.push(Output::UseReserve);
+        }
+        let outputs = &mut self.replica.effects;
+        outputs.extend(self.reads.backups.drain(..).map(Output::Backup));
+        for (member, address) in self.members.take_suggested() {
+            outputs.push(Output::Dial { member, address });
+        }
+    }
+
+    /// Whether the log is to take the space that should stay free.
+    fn wants_reserve(&mut self) -> bool {
+        // A snapshot that is being written needs the free space, and then gives room back.
+        let is_ordered = self.replica.reserve.take_order(self.snapshots.is_writing());
+        if is_ordered {
+            // Without a purge, entries that free nothing could use up the disk.
+            self.snapshots.want_room();
+        }
+        is_ordered
     }
 
     /// Does everything that the core wants done now.
@@ -554,61 +425,9 @@ impl Driver {
         self.replica.held_indexes()
     }
 
-    /// Takes the members that do not take part, as the admission of peers sees them: for `status`,
-    /// `health` and refusals.
-    pub fn note_outsiders(&mut self, outsiders: Outsiders) {
-        self.replica.outsiders = outsiders;
-    }
-
-    /// Takes warnings about certificates that end soon, for `health`.
-    pub fn note_certificates(&mut self, warnings: Vec<String>) {
-        self.certificate_warnings = warnings;
-    }
-
-    /// Sets how many requests may wait for changes on this node, and how many leases the cluster
-    /// may have when this node takes a new one.
-    pub(crate) fn limit_coordination(&mut self, watchers: usize, leases: usize) {
-        self.replica.watchers_max = watchers;
-        self.replica.leases_max = leases;
-    }
-
-    /// Sets the longest command that this node takes. It must fit into a segment of the log.
-    pub(crate) fn limit_requests(&mut self, bytes: u64) {
-        self.replica.request_bytes_max = bytes;
-    }
-
-    /// Tells whether a client has many answers that it has not read. Its reads and watches wait
-    /// meanwhile.
-    pub(crate) fn note_slow(&mut self, client: ClientId, is_slow: bool) {
-        match is_slow {
-            true => self.replica.slow_clients.insert(client),
-            false => self.replica.slow_clients.remove(&client),
-        };
-    }
-
-    /// Changes the options that a running node can change. The limits apply only to new requests,
-    /// never to entries of the log, so the nodes of a cluster may differ in them.
-    pub(crate) fn reconfigure(&mut self, limits: CommandLimits, snapshot_every_bytes: u64) {
-        self.replica.options.limits = limits;
-        self.replica.options.snapshot_every_bytes = snapshot_every_bytes;
-    }
-
-    /// Takes the time in microseconds, by any clock that never goes back. It only serves to measure
-    /// writes.
-    pub(crate) fn note_clock(&mut self, us: u64) {
-        self.replica.clock_us = us;
-    }
-
     /// Entries that this node has proposed and not applied yet.
     pub(crate) fn proposed_count(&self) -> usize {
         self.writes.proposed_count()
-    }
-
-    /// As [`handle`](Driver::handle), for an event that waited until this node had time for it.
-    pub(crate) fn handle_queued(&mut self, event: Event, waited: Duration) {
-        self.replica.waited_us = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX);
-        self.handle(event);
-        self.replica.waited_us = 0;
     }
 
     /// Where the writes that were answered since the last call spent their time, if this node
@@ -617,51 +436,9 @@ impl Driver {
         self.writes.stopwatch.take()
     }
 
-    /// Takes the reason why the last scheduled backup of this node failed, if it did, for `status`
-    /// and `health`.
-    pub fn note_backup_failure(&mut self, failed: Option<String>) {
-        self.backup_failure = failed;
-    }
-
-    /// Discards all promises of the process that spoke as this peer: its data directory is not that
-    /// of the member.
-    pub fn void(&mut self, peer: NodeId) {
-        self.replica.node.on_peer_refused(peer);
-    }
-
-    /// Pieces of backups that clients wait for. To be taken after each [`Driver::turn`].
-    pub fn take_backup_orders(&mut self) -> Vec<BackupOrder> {
-        std::mem::take(&mut self.reads.backups)
-    }
-
-    /// Whether the log is to take the space that should stay free, see
-    /// [`LogWorker::work_in_reserve`](crate::storage::log_worker::LogWorker::work_in_reserve). To be taken
-    /// after each [`Driver::turn`].
-    pub fn take_reserve_order(&mut self) -> bool {
-        // A snapshot that is being written needs the free space, and then gives room back.
-        let is_ordered = self.replica.reserve.take_order(self.snapshots.is_writing());
-        if is_ordered {
-            // Without a purge, entries that free nothing could use up the disk.
-            self.snapshots.want_room();
-        }
-        is_ordered
-    }
-
     /// The last entry that the log on the disk has dropped.
     pub(crate) fn durable_floor(&self) -> LogIndex {
         self.durable_floor
-    }
-
-    /// Addresses that an administrator has told this node since the last call. The shell dials
-    /// them.
-    pub fn take_suggested_addresses(&mut self) -> Vec<(NodeId, String)> {
-        self.members.take_suggested()
-    }
-
-    /// A member answers at `to`, and not at `from` any more. A leader changes the table of members
-    /// if that still says `from`.
-    pub fn note_moved(&mut self, member: NodeId, from: &str, to: &str) {
-        self.members.note_moved(member, from, to, &self.replica);
     }
 
     fn handle_tick(&mut self) {
@@ -831,7 +608,7 @@ impl Driver {
             self.snapshots.restart();
             self.apply(entries);
         }
-        let taken = Effect::SnapshotTaken { ticket };
+        let taken = Output::SnapshotTaken { ticket };
         self.replica.effects.push(taken);
     }
 
@@ -848,7 +625,7 @@ impl Driver {
             replica.node.storage_mut().persist(&persist);
             replica.space.spend(&persist);
             replica.syncs.begin(persist.id, replica.now);
-            replica.effects.push(Effect::Log(LogJob::Persist(persist)));
+            replica.effects.push(Output::Log(LogJob::Persist(persist)));
             self.outbox.note_commit(replica);
         }
         self.outbox
@@ -861,7 +638,7 @@ impl Driver {
             .note_reads(&ready.read_states, &ready.read_failures);
         self.reads.confirmed(ready.read_states);
         self.reads.failed(&ready.read_failures);
-        let fetches = ready.fetches.into_iter().map(Effect::Fetch);
+        let fetches = ready.fetches.into_iter().map(Output::Fetch);
         self.replica.effects.extend(fetches);
     }
 
@@ -870,7 +647,7 @@ impl Driver {
         let replica = &mut self.replica;
         replica
             .effects
-            .extend(events.into_iter().map(Effect::Observe));
+            .extend(events.into_iter().map(Output::Observe));
         let node = &replica.node;
         let (leader, role, term) = (node.leader(), node.role(), node.term());
         if (leader, role, term) == (replica.leader, replica.role, replica.term) {

@@ -6,8 +6,8 @@
 )]
 
 mod applying;
+mod checks;
 mod disk;
-mod door;
 mod durability;
 mod ends;
 mod freeing;
@@ -17,15 +17,16 @@ mod histories;
 mod history;
 mod keyed;
 mod leases;
-mod lives;
 mod machines;
 mod make;
 mod member_refusals;
 mod members;
 mod moves;
 mod outcomes;
+mod peer_restarts;
 mod queue;
 mod reads;
+mod released;
 mod repair;
 mod requests;
 mod sessions;

@@ -7,7 +7,7 @@
 use kvd_store::store::Applied;
 use raft_core::{Entry, EntryKind, LogIndex};
 
-use super::{Driver, Effect};
+use super::{Driver, Output};
 
 /// Bytes of committed entries after which a turn applies no more. The rest follows in later turns,
 /// see [`Driver::has_more`]: a node that starts with a long tail of log, or was away, answers its
@@ -29,7 +29,7 @@ impl Applying {
 }
 
 impl Driver {
-    /// Whether there is work left over that no event will bring: call [`Driver::turn`] again soon.
+    /// Whether there is work left over that no input will bring: call [`Driver::run_turn`] soon.
     pub fn has_more(&self) -> bool {
         let has_answers =
             self.reads.has_more(&self.replica) || self.watches.has_more(&self.replica);
@@ -87,7 +87,7 @@ impl Driver {
         {
             self.halted = true;
             let refusal = refusal.clone();
-            replica.effects.push(Effect::Halt { index, refusal });
+            replica.effects.push(Output::Halt { index, refusal });
             return false;
         }
         self.members.note_applied(index, term, &applied, replica);

@@ -12,7 +12,7 @@ use super::replica::Replica;
 use crate::storage::snapshots::CLUSTER_VERSION;
 
 /// A piece of a backup that a client waits for. The shell answers with
-/// [`Event::Scrubbed`](super::Event::Scrubbed).
+/// [`Input::Answered`](super::Input::Answered).
 #[derive(Debug)]
 pub struct BackupOrder {
     /// For whom.

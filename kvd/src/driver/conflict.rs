@@ -11,7 +11,6 @@ use raft_core::{NodeId, Rejected, Storage as _};
 
 use super::Driver;
 use super::replica::Replica;
-use crate::peers::lineage::Line;
 
 impl Driver {
     /// Stops taking part if the core has rejected a message because it contradicts a committed
@@ -41,16 +40,6 @@ impl Driver {
             self.give_up(&why);
             self.replica.second_history = Some(why);
         }
-    }
-
-    /// Takes the line of this node, for clients.
-    pub(crate) fn note_line(&mut self, line: Option<Line>) {
-        self.replica.line = line;
-    }
-
-    /// Takes the alarm about a halted line beside the one of this node, for `status`.
-    pub(crate) fn note_other_line(&mut self, alarm: Option<String>) {
-        self.replica.other_line = alarm;
     }
 
     /// Whether this node leads, or has a link to its leader.

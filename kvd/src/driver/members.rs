@@ -29,7 +29,7 @@ use self::addresses::Moves;
 use self::plan::{check_quorum, founded_table, refusal_of};
 use self::reconcile::due_edits;
 use super::replica::Replica;
-use super::{ClientId, Effect};
+use super::{ClientId, Output};
 
 /// Requests for other members that may wait for the end of a turn.
 const ASKED_MAX: usize = 64;
@@ -345,7 +345,7 @@ impl Members {
         let removed: BTreeSet<NodeId> = gone.map(|(id, _)| NodeId(id)).collect();
         replica.links.retain(|peer| !removed.contains(peer));
         let members = replica.members();
-        replica.effects.push(Effect::Members { members, removed });
+        replica.effects.push(Output::Members { members, removed });
     }
 }
 

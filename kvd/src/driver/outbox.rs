@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use raft_core::{Envelope, LogIndex, PersistId};
 
-use super::Effect;
+use super::Output;
 use super::replica::Replica;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogJob;
@@ -73,7 +73,7 @@ impl Outbox {
         if commit > self.noted_commit {
             self.noted_commit = commit;
             let note = LogJob::NoteCommit(commit);
-            replica.effects.push(Effect::Log(note));
+            replica.effects.push(Output::Log(note));
         }
     }
 }
@@ -83,7 +83,7 @@ pub(super) fn send_all(messages: Vec<Envelope>, replica: &mut Replica) {
     for envelope in messages {
         let to = envelope.to;
         match envelope.message.snapshot().is_some() {
-            true => replica.effects.push(Effect::SendSnapshot { to, envelope }),
+            true => replica.effects.push(Output::SendSnapshot { to, envelope }),
             false => replica.send(to, PeerMessage::Raft(envelope)),
         }
     }
@@ -115,7 +115,7 @@ mod tests {
         outbox.hold(persist.id, vote(), &mut replica);
         assert!(replica.effects.is_empty());
         outbox.release(persist.id, &mut replica);
-        assert!(matches!(replica.effects[..], [Effect::Send { .. }]));
+        assert!(matches!(replica.effects[..], [Output::Send { .. }]));
         outbox.hold(persist.id, vote(), &mut replica);
         assert_eq!(replica.effects.len(), 2, "what is durable holds nothing up");
     }

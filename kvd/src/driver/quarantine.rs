@@ -17,7 +17,7 @@ use kvd_api::protocol::{Consistency, Refusal, Request};
 use raft_core::{Entry, EntryId, LogIndex, Message, NodeId, Term};
 
 use super::replica::Replica;
-use super::{Effect, StagedSnapshot};
+use super::{Output, StagedSnapshot};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
 
@@ -72,7 +72,7 @@ impl Quarantine {
     /// Begins the quarantine of a replica that was just found to have diverged.
     pub(super) fn begin(&mut self, suspect: Divergence, replica: &mut Replica) {
         self.enter(suspect, Stage::Marking { again: None }, replica);
-        replica.effects.push(Effect::Distrust(suspect));
+        replica.effects.push(Output::Quarantine(suspect));
     }
 
     /// Continues the quarantine of an earlier start, whose mark is on the disk.
@@ -214,7 +214,7 @@ impl Quarantine {
         };
         if let Stage::Marking { again } = stage {
             if again.take_if(|again| *again <= replica.now).is_some() {
-                replica.effects.push(Effect::Distrust(*suspect));
+                replica.effects.push(Output::Quarantine(*suspect));
             }
         } else if let Stage::Asking { asked, times, at } = stage
             && !is_writing_snapshot
@@ -249,7 +249,7 @@ impl Quarantine {
         tracing::info!(%from, %id, "state rebuilt");
         rebuild.stage = Stage::Settling { from };
         replica.replace_store(staged.store, id.term);
-        replica.effects.push(Effect::Trust(id));
+        replica.effects.push(Output::EndQuarantine(id));
         Some(std::mem::take(&mut rebuild.pending))
     }
 

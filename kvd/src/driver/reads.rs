@@ -404,13 +404,13 @@ fn past(revision: u64, query: &RangeQuery, replica: &Replica) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::driver::Effect;
+    use crate::driver::Output;
 
     /// The answers of this turn: whether each was given, or refused.
     fn answers(replica: &mut Replica) -> Vec<bool> {
         let effects = std::mem::take(&mut replica.effects);
         let given = effects.into_iter().map(|effect| {
-            let Effect::Answer { frame, .. } = effect else {
+            let Output::Answer { frame, .. } = effect else {
                 panic!("{effect:?}");
             };
             !matches!(frame.body, Response::Refused(_))

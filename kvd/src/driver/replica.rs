@@ -21,7 +21,7 @@ use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
 use super::voters::Laggards;
-use super::{ClientId, DriverOptions, Effect};
+use super::{ClientId, DriverOptions, Output};
 use crate::peers::lineage::{Line, Outsiders};
 use crate::peers::wire::peer::{PeerMessage, command_version};
 use crate::storage::log_cache::LogCache;
@@ -97,7 +97,7 @@ pub(super) struct Replica {
     pub(super) laggards: Laggards,
     pub(super) stopping: Option<Stopping>,
     /// What the shell must do after this turn, in order.
-    pub(super) effects: Vec<Effect>,
+    pub(super) effects: Vec<Output>,
 }
 
 impl Replica {
@@ -252,7 +252,7 @@ impl Replica {
 impl Replica {
     pub(super) fn answer(&mut self, client: ClientId, id: u64, body: Response) {
         let frame = ResponseFrame { id, body };
-        self.effects.push(Effect::Answer { client, frame });
+        self.effects.push(Output::Answer { client, frame });
     }
 
     pub(super) fn refuse(&mut self, client: ClientId, id: u64, refusal: Refusal) {
@@ -260,7 +260,7 @@ impl Replica {
     }
 
     pub(super) fn send(&mut self, to: NodeId, message: PeerMessage) {
-        self.effects.push(Effect::Send { to, message });
+        self.effects.push(Output::Send { to, message });
     }
 
     /// The refusal of a request that needs a leader while none is known.

@@ -12,7 +12,7 @@ use super::members::{Asked, member_table};
 use super::reads::Wanted;
 use super::replica::Replica;
 use super::writes::Origin;
-use super::{ClientId, Driver, Effect};
+use super::{ClientId, Driver, Output};
 use crate::peers::wire::peer::ForwardedWrite;
 
 impl Driver {
@@ -203,7 +203,7 @@ impl Driver {
                 self.snapshots.want_discard(replica);
                 replica.answer(client, id, Response::Done);
             }
-            Request::Scrub => replica.effects.push(Effect::Scrub { client, id }),
+            Request::Scrub => replica.effects.push(Output::Scrub { client, id }),
             Request::Control(order @ (NodeOrder::Drain | NodeOrder::Undrain)) => {
                 tracing::info!(by = principal.name, ?order, "order received");
                 replica.is_drained = order == NodeOrder::Drain;

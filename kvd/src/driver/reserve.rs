@@ -22,6 +22,8 @@ const PATIENCE_TIMEOUTS: u64 = 10;
 /// The use of the reserve of this node.
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
+    /// Whether the log has a reserve.
+    pub(super) exists: bool,
     /// An order for the log that the shell has not taken yet.
     is_ordered: bool,
     /// No further order is given before this tick.
@@ -34,6 +36,9 @@ impl Reserve {
     /// Takes the order for the log. One that `must_wait` is dropped, and given again soon; that time
     /// does not count as waiting in vain.
     pub(super) fn take_order(&mut self, must_wait: bool) -> bool {
+        if !self.exists {
+            return false;
+        }
         if must_wait {
             self.waiting = None;
         }

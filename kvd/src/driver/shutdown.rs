@@ -2,7 +2,7 @@
 //! one falls silent.
 
 use super::replica::Replica;
-use super::{Driver, Effect};
+use super::{Driver, Output};
 
 /// Election timeouts that a hand-over may take before a stopping leader goes without one.
 const HAND_OVER_TIMEOUTS: u64 = 4;
@@ -13,7 +13,7 @@ pub(super) struct Stopping {
     deadline: u64,
     /// It led when it was told to stop.
     leads: bool,
-    /// [`Effect::Stopped`] was returned.
+    /// [`Output::Stopped`] was returned.
     is_reported: bool,
 }
 
@@ -62,6 +62,6 @@ impl Driver {
         // The last that the log is given, so that a later start knows everything that was committed
         // here.
         self.outbox.note_commit(replica);
-        replica.effects.push(Effect::Stopped);
+        replica.effects.push(Output::Stopped);
     }
 }

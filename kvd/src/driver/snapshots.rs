@@ -4,7 +4,7 @@ use kvd_store::snapshot::SnapshotHeader;
 use kvd_store::store::Store;
 use raft_core::{Entry, EntryId, Envelope, LogIndex, Persist, SnapshotMeta, Storage as _};
 
-use super::Effect;
+use super::Output;
 use super::replica::Replica;
 use crate::storage::log_worker::LogJob;
 use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
@@ -13,7 +13,7 @@ use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 /// core.
 #[derive(Debug)]
 pub struct StagedSnapshot {
-    /// The shell's number for it, see [`Effect::SnapshotTaken`].
+    /// The shell's number for it, see [`Output::SnapshotTaken`].
     pub ticket: u64,
     /// The peer's message.
     pub envelope: Envelope,
@@ -212,7 +212,7 @@ impl Snapshots {
         self.bytes_since = 0;
         replica
             .effects
-            .push(Effect::WriteSnapshot(Box::new(SnapshotOrder {
+            .push(Output::WriteSnapshot(Box::new(SnapshotOrder {
                 view: replica.store.clone(),
                 meta,
                 only_one,
@@ -243,7 +243,7 @@ impl Snapshots {
     fn purge(&mut self, through: EntryId, replica: &mut Replica) {
         if through.index >= replica.node.storage().first_index() {
             replica.node.storage_mut().purge(through);
-            replica.effects.push(Effect::Log(LogJob::Purge { through }));
+            replica.effects.push(Output::Log(LogJob::Purge { through }));
         }
     }
 

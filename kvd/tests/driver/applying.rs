@@ -1,8 +1,8 @@
 //! How much of what is committed one turn applies.
 
-use kvd::driver::TURN_APPLY_BYTES;
+use kvd::driver::{Note, TURN_APPLY_BYTES};
 
-use crate::driver::world::{World, Write, put};
+use crate::driver::world::{CLIENT, World, Write, put};
 
 const VALUE_BYTES: u64 = 64 << 10;
 
@@ -34,6 +34,8 @@ fn turn_applies_its_share_and_the_rest_follows() {
             now - last
         );
         last = now;
+        // A note between two turns must not hide the rest.
+        world.handle(1, Note::ClientCaughtUp(CLIENT).into());
         if !world.node(1).driver.has_more() {
             break;
         }

@@ -202,7 +202,7 @@ fn no_message_under_a_foreign_name_is_taken() {
             }),
         })
     };
-    let event = |claimed: u64| kvd::driver::Event::Peer {
+    let event = |claimed: u64| kvd::driver::Input::Peer {
         from: raft_core::NodeId(3),
         message: message(claimed),
     };

@@ -1,6 +1,6 @@
 //! How a driver ends: in order, or at once when it must not go on.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, command_crc};
 use kvd::kv::envelope::{CommandEnvelope, SessionRef};
@@ -13,14 +13,14 @@ use crate::driver::world::{CLUSTER, ET, World, Write, put};
 #[test]
 fn leader_hands_over_and_then_says_once_that_it_stopped() {
     let mut world = World::led_by_n1(3);
-    world.handle(1, Event::Shutdown);
+    world.handle(1, Input::Shutdown);
     world.turn(1);
     assert_eq!(world.node(1).stopped, 0);
     world.settle();
     assert!(!world.is_leader(1));
     assert!(world.is_leader(2) || world.is_leader(3));
     assert_eq!(world.node(1).stopped, 1);
-    world.handle(1, Event::Shutdown);
+    world.handle(1, Input::Shutdown);
     world.run(5 * ET);
     assert_eq!(world.node(1).stopped, 1);
 }
@@ -28,7 +28,7 @@ fn leader_hands_over_and_then_says_once_that_it_stopped() {
 #[test]
 fn stopping_leader_stays_until_it_has_heard_its_successor() {
     let mut world = World::led_by_n1(3);
-    world.handle(1, Event::Shutdown);
+    world.handle(1, Input::Shutdown);
     for id in [2, 3] {
         world.lose_appends(id, 1);
     }
@@ -46,7 +46,7 @@ fn stopping_leader_stays_until_it_has_heard_its_successor() {
 fn leader_that_finds_no_successor_stops_at_the_deadline() {
     let mut world = World::led_by_n1(3);
     world.isolate(1);
-    world.handle(1, Event::Shutdown);
+    world.handle(1, Input::Shutdown);
     world.tick(1, 4 * ET - 1);
     assert_eq!(world.node(1).stopped, 0);
     world.tick(1, 1);
@@ -59,7 +59,7 @@ fn single_node_stops_as_soon_as_it_has_answered() {
     world.hold_disk(1);
     let write = world.write(1, Write::bare(put("k", "v")));
     world.turn(1);
-    world.handle(1, Event::Shutdown);
+    world.handle(1, Input::Shutdown);
     world.turn(1);
     assert_eq!(world.node(1).stopped, 0);
     world.sync(1);
@@ -73,7 +73,7 @@ fn follower_stops_when_it_has_answered_and_takes_nothing_new() {
     world.hold(1, 2);
     let write = world.write(2, Write::bare(put("k", "v")));
     world.settle();
-    world.handle(2, Event::Shutdown);
+    world.handle(2, Input::Shutdown);
     world.turn(2);
     assert_eq!(world.node(2).stopped, 0, "one write is not answered");
     let late = world.write(2, Write::bare(put("k", "late")));
@@ -91,7 +91,7 @@ fn follower_with_a_write_that_is_never_answered_stops_at_the_deadline() {
     world.silence(1, 2);
     world.write(2, Write::named(1, 1, put("k", "v")));
     world.turn(2);
-    world.handle(2, Event::Shutdown);
+    world.handle(2, Input::Shutdown);
     world.tick(2, 4 * ET - 1);
     assert_eq!(world.node(2).stopped, 0);
     world.tick(2, 1);
@@ -139,7 +139,7 @@ fn append(world: &mut World, to: u64, prev: u64, entries: Vec<Entry>) {
     };
     let message = PeerMessage::Raft(envelope);
     let from = NodeId(1);
-    world.handle(to, Event::Peer { from, message });
+    world.handle(to, Input::Peer { from, message });
 }
 
 #[test]

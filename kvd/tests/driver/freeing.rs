@@ -1,6 +1,6 @@
 //! Writes that free space on a cluster whose disks are full.
 
-use kvd::driver::Event;
+use kvd::driver::{Input, Note};
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, KeyRange, Op, Txn};
 use kvd::kv::history::HistoryChange;
@@ -34,10 +34,14 @@ fn compact(world: &mut World) {
     world.written(request);
 }
 
-/// The nodes that have ordered their log to use the reserve.
+/// Gives all logs a reserve, and returns the nodes that order its use.
 fn in_reserve(world: &mut World) -> Vec<u64> {
     let mut ids = world.ids();
-    ids.retain(|id| world.node_mut(*id).driver.take_reserve_order());
+    for id in &ids {
+        world.handle(*id, Note::HasReserve.into());
+        world.turn(*id);
+    }
+    ids.retain(|id| world.node(*id).uses_reserve);
     ids
 }
 
@@ -185,7 +189,7 @@ fn leader_purges_for_a_full_follower_that_it_learns_of_late_and_after_a_failure(
         assert_eq!(orders.len(), attempt);
         assert!(orders[attempt - 1].only_one);
         world.node_mut(1).writing = 0;
-        world.handle(1, Event::SnapshotWritten(None));
+        world.handle(1, Input::SnapshotWritten(None));
     }
 }
 
@@ -230,7 +234,7 @@ fn two_full_followers() -> (World, u64) {
         world.node_mut(id).disk.full = true;
         world.look(id);
         world.node_mut(id).writing = 0;
-        world.handle(id, Event::SnapshotWritten(None));
+        world.handle(id, Input::SnapshotWritten(None));
     }
     (world, under_way)
 }
@@ -264,6 +268,6 @@ fn reserve_is_not_asked_of_an_older_node_and_not_by_a_follower() {
     world.handle(1, peer_up(2, 1));
     world.run(5 * ET);
     let (from, message) = (NodeId(3), PeerMessage::UseReserve);
-    world.handle(2, Event::Peer { from, message });
+    world.handle(2, Input::Peer { from, message });
     assert_eq!(in_reserve(&mut world), [0; 0]);
 }

@@ -1,6 +1,6 @@
 //! Disks without space: who leads, what becomes of writes, and what is said about it.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
 use kvd::wire::status::StorageState;
 
@@ -21,7 +21,7 @@ fn begin_to_fill(world: &mut World, id: u64) {
     world.turn(id);
     assert_eq!(world.node(id).writing, 1, "a snapshot could make room");
     world.node_mut(id).writing = 0;
-    world.handle(id, Event::SnapshotWritten(None));
+    world.handle(id, Input::SnapshotWritten(None));
 }
 
 pub fn free(world: &mut World, id: u64) {

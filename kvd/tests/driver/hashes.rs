@@ -1,7 +1,7 @@
 //! Replicas compare their state: who is right, who leaves service, and from whom it gets its state
 //! back.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::command::{Command, HashAt};
 use kvd::kv::envelope::CommandEnvelope;
 use kvd::snapshots::Divergence;
@@ -109,7 +109,7 @@ fn assert_out_of_service(world: &mut World, id: u64) {
 /// Makes the mark durable, lets the others find a snapshot and takes it over at `id`. From whom it
 /// came.
 fn rebuild(world: &mut World, id: u64) -> u64 {
-    world.handle(id, Event::Distrusted(true));
+    world.handle(id, Input::Quarantined(true));
     world.turn(id);
     world.settle();
     for _ in 0..4 * ET {
@@ -129,7 +129,7 @@ fn rebuild(world: &mut World, id: u64) -> u64 {
                 world.turn(id);
                 let outcome = SnapshotOutcome::Delivered;
                 let to = NodeId(id);
-                world.handle(giver, Event::SnapshotSent { to, outcome });
+                world.handle(giver, Input::SnapshotSent { to, outcome });
                 world.settle();
                 return giver;
             }
@@ -140,9 +140,9 @@ fn rebuild(world: &mut World, id: u64) -> u64 {
 }
 
 /// The newest snapshot of a node as the answer to a question for one.
-fn staged(world: &World, from: u64, to: u64) -> Event {
+fn staged(world: &World, from: u64, to: u64) -> Input {
     let order = world.node(from).orders.last().unwrap();
-    let Event::SnapshotStaged(mut staged) =
+    let Input::SnapshotStaged(mut staged) =
         World::stage(order, 9, from, to, world.node(from).driver.node().term())
     else {
         unreachable!()
@@ -150,7 +150,7 @@ fn staged(world: &World, from: u64, to: u64) -> Event {
     staged.envelope.message = Message::RepairSnapshot(InstallSnapshot {
         meta: Box::new(order.meta.clone()),
     });
-    Event::SnapshotStaged(staged)
+    Input::SnapshotStaged(staged)
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn equal_replicas_agree_at_each_position_and_users_see_nothing_of_it() {
         assert_eq!(agreed_in_log(&world, id), [8, 16, 24]);
         assert_eq!(status(&world, id).state_hash.agreed, 24);
         assert_eq!(alarm(&world, id), None);
-        assert!(world.node(id).distrusts.is_empty());
+        assert!(world.node(id).quarantines.is_empty());
         // The first entry is the no-op of the leader, and three are what was agreed on.
         let store = world.node(id).driver.store();
         assert_eq!(store.revision(), store.applied_index() - 4);
@@ -176,8 +176,8 @@ fn follower_whose_value_rotted_leaves_service_until_it_is_rebuilt() {
     world.turn(3);
     assert_ne!(world.found(local).0, ["as it was"], "nobody knows yet");
     write_to(&mut world, 1, EVERY + 1);
-    let HashAt { index, .. } = world.node(3).distrusts[0].agreed;
-    assert_eq!((index, world.node(3).distrusts.len()), (EVERY, 1));
+    let HashAt { index, .. } = world.node(3).quarantines[0].agreed;
+    assert_eq!((index, world.node(3).quarantines.len()), (EVERY, 1));
     assert_out_of_service(&mut world, 3);
     let text = alarm(&world, 3).unwrap();
     assert!(text.contains("is being rebuilt"), "{text}");
@@ -189,10 +189,10 @@ fn follower_whose_value_rotted_leaves_service_until_it_is_rebuilt() {
 
     let giver = rebuild(&mut world, 3);
     assert_eq!(world.value(3, "cold").unwrap(), "as it was");
-    assert_eq!(world.node(3).trusts.len(), 1);
+    assert_eq!(world.node(3).ended_quarantines.len(), 1);
     assert_out_of_service(&mut world, 3);
     assert!(alarm(&world, 3).unwrap().contains(&format!("n{giver}")));
-    world.handle(3, Event::Trusted(true));
+    world.handle(3, Input::QuarantineEnded(true));
     world.turn(3);
     world.settle();
     assert_eq!(alarm(&world, 3), None);
@@ -202,7 +202,7 @@ fn follower_whose_value_rotted_leaves_service_until_it_is_rebuilt() {
     for id in [1, 2] {
         let store = world.node(id).driver.store();
         assert_eq!(store.hash(), world.node(3).driver.store().hash());
-        assert!(world.node(id).distrusts.is_empty());
+        assert!(world.node(id).quarantines.is_empty());
     }
 }
 
@@ -212,7 +212,7 @@ fn suspect_node_acknowledges_and_votes() {
     let mut world = filled(3);
     rot(&mut world, 3);
     write_to(&mut world, 1, EVERY + 1);
-    assert_eq!(world.node(3).distrusts.len(), 1);
+    assert_eq!(world.node(3).quarantines.len(), 1);
     world.isolate(2);
     let write = world.write(1, Write::bare(put("k", "by n1 and n3")));
     world.settle();
@@ -237,7 +237,7 @@ fn leader_whose_value_rotted_hands_over_before_anybody_is_told() {
     let waiting = world.read(1, "cold", Consistency::Linearizable);
     world.run(ET / 2);
     world.settle();
-    assert_eq!(world.node(1).distrusts.len(), 1);
+    assert_eq!(world.node(1).quarantines.len(), 1);
     assert_ne!(world.answer(open), None);
     assert!(!world.is_unanswered(waiting));
     world.run(3);
@@ -250,7 +250,7 @@ fn leader_whose_value_rotted_hands_over_before_anybody_is_told() {
     assert_eq!(said, [(EVERY, term)], "by the next leader only");
     assert_out_of_service(&mut world, 1);
     rebuild(&mut world, 1);
-    world.handle(1, Event::Trusted(true));
+    world.handle(1, Input::QuarantineEnded(true));
     world.turn(1);
     assert_eq!(world.value(1, "cold").unwrap(), "as it was");
     assert_eq!(alarm(&world, 1), None);
@@ -268,7 +268,7 @@ fn three_that_all_differ_raise_the_alarm_and_nobody_leaves() {
     world.run(6 * ET);
     for id in world.ids() {
         assert_eq!(agreed_in_log(&world, id), [0; 0]);
-        assert!(world.node(id).distrusts.is_empty(), "n{id}");
+        assert!(world.node(id).quarantines.is_empty(), "n{id}");
     }
     let text = alarm(&world, 1).unwrap();
     for name in ["no majority", "n1", "n2", "n3"] {
@@ -310,7 +310,7 @@ fn what_a_minority_reports_is_not_proposed() {
 #[test]
 fn nothing_is_proposed_while_a_member_may_not_know_it() {
     let mut world = filled(3);
-    let old = Event::PeerUp {
+    let old = Input::PeerUp {
         peer: NodeId(3),
         boot_counter: 1,
         protocol: 1,
@@ -329,7 +329,7 @@ fn nothing_is_proposed_while_a_member_may_not_know_it() {
 #[test]
 fn nothing_is_reported_to_a_leader_that_may_not_know_it() {
     let mut world = filled(3);
-    let old = Event::PeerUp {
+    let old = Input::PeerUp {
         peer: NodeId(1),
         boot_counter: 1,
         protocol: 1,
@@ -376,12 +376,12 @@ fn mark_comes_before_anything_is_replaced() {
     write_to(&mut world, 1, EVERY + 1);
     world.run(3 * ET);
     assert!(!world.wire.iter().any(is_ask));
-    world.handle(3, Event::Distrusted(false));
+    world.handle(3, Input::Quarantined(false));
     world.turn(3);
-    assert_eq!(world.node(3).distrusts.len(), 1);
+    assert_eq!(world.node(3).quarantines.len(), 1);
     world.run(10 * ET + 1);
-    assert_eq!(world.node(3).distrusts.len(), 2, "it tries again");
-    world.handle(3, Event::Distrusted(true));
+    assert_eq!(world.node(3).quarantines.len(), 2, "it tries again");
+    world.handle(3, Input::Quarantined(true));
     world.turn(3);
     assert!(world.wire.iter().any(is_ask));
 }
@@ -398,17 +398,23 @@ fn only_the_snapshot_that_was_asked_for_replaces_the_state() {
     let unasked = staged(&world, 2, 3);
     world.handle(3, unasked);
     world.turn(3);
-    assert!(world.node(3).trusts.is_empty(), "nobody was asked");
-    world.handle(3, Event::Distrusted(true));
+    assert!(
+        world.node(3).ended_quarantines.is_empty(),
+        "nobody was asked"
+    );
+    world.handle(3, Input::Quarantined(true));
     world.turn(3);
     let asked = world.wire.iter().find(|packet| is_ask(packet)).unwrap().to;
-    let Event::SnapshotStaged(mut early) = early else {
+    let Input::SnapshotStaged(mut early) = early else {
         unreachable!()
     };
     early.envelope.from = NodeId(asked);
-    world.handle(3, Event::SnapshotStaged(early));
+    world.handle(3, Input::SnapshotStaged(early));
     world.turn(3);
-    assert!(world.node(3).trusts.is_empty(), "it does not go far enough");
+    assert!(
+        world.node(3).ended_quarantines.is_empty(),
+        "it does not go far enough"
+    );
 }
 
 /// Who cannot say that it agreed, or is suspect itself, gives nothing.
@@ -427,7 +433,7 @@ fn only_a_node_that_agreed_gives_its_state() {
         };
         world.handle(
             2,
-            Event::Peer {
+            Input::Peer {
                 from: NodeId(3),
                 message,
             },
@@ -444,7 +450,7 @@ fn only_a_node_that_agreed_gives_its_state() {
     assert_eq!(ask(&mut world, 7), 1, "it agreed with the majority there");
     rot(&mut world, 2);
     write_to(&mut world, 1, 2 * EVERY + 1);
-    assert_eq!(world.node(2).distrusts.len(), 1);
+    assert_eq!(world.node(2).quarantines.len(), 1);
     world.node_mut(2).outgoing_snapshots.clear();
     assert_eq!(ask(&mut world, 7), 0, "it is suspect itself");
     assert!(world.node(2).outgoing_snapshots.is_empty());
@@ -470,15 +476,15 @@ fn node_that_starts_with_its_mark_is_out_of_service_and_asks_at_once() {
     };
     world.node_mut(3).driver.start_suspect(suspect);
     assert_out_of_service(&mut world, 3);
-    assert!(world.node(3).distrusts.is_empty(), "the mark is there");
+    assert!(world.node(3).quarantines.is_empty(), "the mark is there");
     assert!(world.wire.iter().any(|it| is_ask(it) && it.from == 3));
     assert_eq!(world.node(3).driver.node().storage().snapshot(), None);
     rebuild(&mut world, 3);
-    world.handle(3, Event::Trusted(false));
+    world.handle(3, Input::QuarantineEnded(false));
     world.turn(3);
     assert_out_of_service(&mut world, 3);
     rebuild(&mut world, 3);
-    world.handle(3, Event::Trusted(true));
+    world.handle(3, Input::QuarantineEnded(true));
     world.turn(3);
     assert_eq!(alarm(&world, 3), None);
 }
@@ -489,8 +495,8 @@ fn rebuilt_state_may_be_ahead_of_the_log() {
     let mut world = filled(3);
     rot(&mut world, 3);
     write_to(&mut world, 1, EVERY + 1);
-    assert_eq!(world.node(3).distrusts.len(), 1);
-    world.handle(3, Event::Distrusted(true));
+    assert_eq!(world.node(3).quarantines.len(), 1);
+    world.handle(3, Input::Quarantined(true));
     world.turn(3);
     let asked = world.wire.iter().find(|packet| is_ask(packet)).unwrap().to;
     world.lose_appends(1, 3);
@@ -502,7 +508,7 @@ fn rebuilt_state_may_be_ahead_of_the_log() {
     world.turn(3);
     let store = world.node(3).driver.store();
     assert!(LogIndex(store.applied_index()) > world.node(3).driver.node().applied_index());
-    world.handle(3, Event::Trusted(true));
+    world.handle(3, Input::QuarantineEnded(true));
     world.turn(3);
     assert_eq!(
         world.node(3).writing,

@@ -1,7 +1,7 @@
 //! A leader that contradicts what is committed: two histories have met, and none of them is
 //! overwritten.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use kvd::wire::peer::PeerMessage;
 use raft_core::{
@@ -12,7 +12,7 @@ use raft_core::{
 use crate::driver::world::{ET, World, Write, put};
 
 /// An append from n3, which leads a later term, with another entry where n2 has committed one.
-fn contradiction(world: &World) -> Event {
+fn contradiction(world: &World) -> Input {
     let core = world.node(2).driver.node();
     let index = core.commit_index();
     let before = LogIndex(index.0 - 1);
@@ -39,7 +39,7 @@ fn contradiction(world: &World) -> Event {
         term,
         message,
     };
-    Event::Peer {
+    Input::Peer {
         from: NodeId(3),
         message: PeerMessage::Raft(envelope),
     }

@@ -1,6 +1,6 @@
 //! Drivers as the tests begin with them.
 
-use kvd::driver::{Driver, DriverOptions, Event, HASH_EVERY, TURN_APPLY_BYTES};
+use kvd::driver::{Driver, DriverOptions, HASH_EVERY, Input, TURN_APPLY_BYTES};
 use kvd::kv::limits::{CommandLimits, StoreLimits};
 use kvd::kv::store::Store;
 use kvd::log_cache::LogCache;
@@ -13,8 +13,8 @@ use crate::driver::world::{CLUSTER, ET};
 
 /// A link to a peer stands that does not know past revisions. So the cluster proposes no entry to
 /// start them, and the tests can count log indexes.
-pub fn peer_up(peer: u64, boot_counter: u64) -> Event {
-    Event::PeerUp {
+pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
+    Input::PeerUp {
         peer: NodeId(peer),
         boot_counter,
         protocol: LINEAGE_PROTOCOL,
@@ -22,8 +22,8 @@ pub fn peer_up(peer: u64, boot_counter: u64) -> Event {
 }
 
 /// A link to a peer of this program stands.
-pub fn present_peer_up(peer: u64) -> Event {
-    Event::PeerUp {
+pub fn present_peer_up(peer: u64) -> Input {
+    Input::PeerUp {
         peer: NodeId(peer),
         boot_counter: 1,
         protocol: u16::from(PEER_VERSION),

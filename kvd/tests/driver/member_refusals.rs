@@ -1,6 +1,6 @@
 //! Changes of members that are refused, that are so already, or that nobody can be sure of.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::members::MemberState;
 use kvd::wire::client::{MemberAddress, MemberRequest, Refusal, Request};
@@ -202,7 +202,7 @@ fn half_a_change_is_not_called_refused() {
         assert_eq!(world.state(1, 4), None);
         // What is on the wire still arrives.
         for peer in [2, 3].map(NodeId) {
-            world.handle(1, Event::PeerDown { peer });
+            world.handle(1, Input::PeerDown { peer });
         }
         world.settle();
         if done {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::members::MemberState;
 use kvd::wire::client::{
     Consistency, MemberAddress, MemberRequest, Outcome, Quorum, Refusal, Request, Response,
@@ -193,7 +193,7 @@ fn a_removed_follower_is_forgotten_and_disturbs_nobody() {
     assert_eq!(world.node(1).driver.node().term(), term);
 
     // Told that it was removed it says so, and keeps quiet.
-    world.handle(3, Event::Removed { by: NodeId(1) });
+    world.handle(3, Input::Removed { by: NodeId(1) });
     world.settle();
     let quiet = world.node(3).driver.node().term();
     world.tick(3, 5 * ET);

@@ -1,5 +1,6 @@
 //! Members that are found elsewhere than the table of members says.
 
+use kvd::driver::{Input, Note};
 use kvd::kv::auth::{Principal, Role};
 use kvd::wire::client::{MemberPlace, MemberRequest, Request, Response};
 use raft_core::NodeId;
@@ -12,9 +13,14 @@ fn listed(world: &World, at: u64, of: u64) -> String {
     member.expect("it is a member").address
 }
 
+fn moved(of: u64, from: &str, to: &str) -> Input {
+    let (member, from, to) = (NodeId(of), from.to_owned(), to.to_owned());
+    Note::MemberMoved { member, from, to }.into()
+}
+
 fn note_moved(world: &mut World, at: u64, of: u64, from: &str, to: &str) {
     let driver = &mut world.node_mut(at).driver;
-    driver.note_moved(NodeId(of), from, to);
+    driver.step(moved(of, from, to));
     world.turn(at);
     world.settle();
 }
@@ -40,9 +46,9 @@ fn table_of_members_follows_a_member_that_has_moved() {
 fn moves_that_are_told_together_are_all_noted() {
     let mut world = World::led_by_n1(3);
     let driver = &mut world.node_mut(1).driver;
-    driver.note_moved(NodeId(1), "n1:1", "n1:2");
-    driver.note_moved(NodeId(2), "n2:1", "n2:2");
-    driver.note_moved(NodeId(3), "n3:1", "n2:1");
+    driver.step(moved(1, "n1:1", "n1:2"));
+    driver.step(moved(2, "n2:1", "n2:2"));
+    driver.step(moved(3, "n3:1", "n2:1"));
     world.turn(1);
     world.run(10);
     assert_eq!(
@@ -106,10 +112,10 @@ fn administrator_tells_one_node_where_members_are() {
         find(&mut world, 3, Role::Admin, "n2", "n2:2"),
         Response::Done
     );
-    let driver = &mut world.node_mut(3).driver;
-    let suggested = driver.take_suggested_addresses();
-    assert_eq!(suggested, [(NodeId(2), "n2:2".to_owned())]);
-    assert!(driver.take_suggested_addresses().is_empty());
+    let dialled = std::mem::take(&mut world.node_mut(3).dialled);
+    assert_eq!(dialled, [(NodeId(2), "n2:2".to_owned())]);
+    world.turn(3);
+    assert!(world.node(3).dialled.is_empty());
     assert_eq!(listed(&world, 3, 2), "n2:1");
 
     for (role, name, address, why) in [
@@ -124,6 +130,5 @@ fn administrator_tells_one_node_where_members_are() {
         };
         assert!(refusal.to_string().contains(why), "{refusal}");
     }
-    let driver = &mut world.node_mut(3).driver;
-    assert!(driver.take_suggested_addresses().is_empty());
+    assert!(world.node(3).dialled.is_empty());
 }

@@ -1,6 +1,6 @@
 //! Honest outcomes: *failed* only if the write can never take effect, *unknown* otherwise.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::OpResult;
 use kvd::wire::client::{Refusal, Request, Response};
@@ -30,7 +30,7 @@ fn reply(world: &mut World, from: u64, to: u64, request: u64, refusal: Refusal) 
     let response = Response::Refused(refusal);
     world.handle(
         to,
-        Event::Peer {
+        Input::Peer {
             from: NodeId(from),
             message: PeerMessage::ForwardReply { request, response },
         },

@@ -1,7 +1,7 @@
 //! Reads see every write acknowledged before they began, or are refused; local ones say that they
 //! are local.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::wire::client::{Consistency, Refusal};
 use raft_core::{LogIndex, Message, NodeId};
 
@@ -182,7 +182,7 @@ fn read_is_refused_at_its_deadline_and_not_before() {
 #[test]
 fn stopping_follower_refuses_reads_but_local_ones() {
     let mut world = World::led_by_n1(3);
-    world.handle(2, Event::Shutdown);
+    world.handle(2, Input::Shutdown);
     let read = world.read(2, "k", Linearizable);
     let local = world.read(2, "k", Local);
     world.turn(2);
@@ -195,15 +195,15 @@ fn reads_of_a_client_that_is_gone_are_forgotten() {
     let mut world = World::new(3);
     let waiting = world.read(2, "k", Linearizable);
     world.turn(2);
-    world.handle(2, Event::ClientGone(CLIENT));
+    world.handle(2, Input::ClientGone(CLIENT));
     world.elect(1);
     world.run(2);
     assert!(world.is_unanswered(waiting));
 
     let asked = world.read(2, "k", Linearizable);
     world.turn(2);
-    world.handle(2, Event::ClientGone(CLIENT));
-    world.handle(2, Event::Shutdown);
+    world.handle(2, Input::ClientGone(CLIENT));
+    world.handle(2, Input::Shutdown);
     world.turn(2);
     assert_eq!(world.node(2).stopped, 1, "nothing keeps it");
     world.run(2);
@@ -235,7 +235,7 @@ fn node_that_learns_of_its_removal_refuses_the_reads_that_it_forwarded() {
     world.turn(2);
     world.lose(|packet| packet.from == 2);
     assert!(world.is_unanswered(read));
-    world.handle(2, Event::Removed { by: NodeId(1) });
+    world.handle(2, Input::Removed { by: NodeId(1) });
     let elsewhere = Refusal::NotLeader { leader: None };
     assert_eq!(world.refusal_at_once(2, read), &elsewhere);
 }

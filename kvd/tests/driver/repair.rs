@@ -1,7 +1,7 @@
 //! Damage: what a node with a damaged log or snapshot does and says, and what its driver must add
 //! to what the core does.
 
-use kvd::driver::{Driver, Event};
+use kvd::driver::{Driver, Input};
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::store::Store;
@@ -55,7 +55,7 @@ fn run_and_read(world: &mut World, ticks: u64) {
             for fetch in std::mem::take(&mut world.node_mut(id).fetches) {
                 let range = world.node(id).disk.entries.range(fetch.range.clone());
                 let entries = Some(range.map(|(_, entry)| entry.clone()).collect());
-                world.handle(id, Event::Fetched { fetch, entries });
+                world.handle(id, Input::Fetched { fetch, entries });
             }
         }
     }
@@ -113,7 +113,7 @@ fn restart(world: &mut World, id: u64, faulty: &[FaultyEntry]) {
 #[test]
 fn entry_that_rots_while_a_follower_runs_comes_back_from_a_peer() {
     let mut world = cluster(3);
-    world.handle(2, Event::Faulty(vec![LogIndex(3)]));
+    world.handle(2, Input::Faulty(vec![LogIndex(3)]));
     world.turn(2);
     assert_eq!(state(&world, 2), StorageState::Repairing);
     let repair = status(&world, 2).repair.unwrap();
@@ -188,7 +188,7 @@ fn damage_below_the_newest_snapshot_ends_the_log_there() {
             write(&mut world, 1, "d");
             world.run(2);
         }
-        world.handle(2, Event::Faulty(vec![LogIndex(3)]));
+        world.handle(2, Input::Faulty(vec![LogIndex(3)]));
         world.turn(2);
         assert_eq!(state(&world, 2), StorageState::Ok, "nobody is asked");
         let order = world.node(2).orders.last().unwrap();
@@ -198,7 +198,7 @@ fn damage_below_the_newest_snapshot_ends_the_log_there() {
         world.snapshot_written(2, None);
         assert_eq!(world.node(2).disk.purged, [at(1), at(last)]);
         let orders = world.node(2).orders.len();
-        world.handle(2, Event::Faulty(vec![LogIndex(3)]));
+        world.handle(2, Input::Faulty(vec![LogIndex(3)]));
         world.run(5);
         assert_eq!(world.node(2).orders.len(), orders, "it is gone");
         assert_eq!(world.node(2).writing, 0);
@@ -215,10 +215,10 @@ fn snapshot_in_place_of_damage_is_ordered_again_if_it_could_not_be_written() {
     world.ask_as(1, Principal::new(Role::Admin, "root"), Request::DiscardLog);
     world.turn(1);
     world.snapshot_written(1, Some(at(5)));
-    world.handle(1, Event::Faulty(vec![LogIndex(6)]));
+    world.handle(1, Input::Faulty(vec![LogIndex(6)]));
     world.turn(1);
     world.node_mut(1).writing = 0;
-    world.handle(1, Event::SnapshotWritten(None));
+    world.handle(1, Input::SnapshotWritten(None));
     world.turn(1);
     let orders = world.node(1).orders.len();
     world.run(110);
@@ -232,7 +232,7 @@ fn applied_entry_that_nobody_has_any_more_is_covered_by_an_own_snapshot() {
     let mut world = cluster(3);
     discard_log(&mut world, 1);
     discard_log(&mut world, 3);
-    world.handle(2, Event::Faulty(vec![LogIndex(3)]));
+    world.handle(2, Input::Faulty(vec![LogIndex(3)]));
     world.run(5 * ET);
     assert_eq!(state(&world, 2), StorageState::Repairing);
     let order = world.node(2).orders.last().expect("the core wants one");
@@ -251,7 +251,7 @@ fn applied_entry_that_nobody_has_any_more_is_covered_by_an_own_snapshot() {
 #[test]
 fn running_node_without_peers_mends_applied_entries_by_a_snapshot() {
     let mut world = cluster(1);
-    world.handle(1, Event::Faulty(vec![LogIndex(3)]));
+    world.handle(1, Input::Faulty(vec![LogIndex(3)]));
     world.run(5 * ET);
     world.snapshot_written(1, None);
     world.run(1);
@@ -266,10 +266,10 @@ fn rotten_snapshot_is_not_offered_again_and_is_written_anew_at_the_same_entry() 
     discard_log(&mut world, 1);
     let storage = |world: &World| world.node(1).driver.node().storage().snapshot();
     assert_eq!(storage(&world).unwrap().id, at(5));
-    world.handle(1, Event::SnapshotRotten(at(3)));
+    world.handle(1, Input::SnapshotDamaged(at(3)));
     world.turn(1);
     assert_eq!(world.node(1).orders.len(), 1, "a newer one has replaced it");
-    world.handle(1, Event::SnapshotRotten(at(5)));
+    world.handle(1, Input::SnapshotDamaged(at(5)));
     world.turn(1);
     assert_eq!(storage(&world), None);
     assert_eq!(world.node(1).orders.len(), 2);
@@ -293,7 +293,7 @@ fn node_that_is_asked_for_a_snapshot_and_has_none_writes_one() {
     });
     world.handle(
         1,
-        Event::Peer {
+        Input::Peer {
             from: NodeId(3),
             message,
         },

@@ -97,7 +97,7 @@ fn write_does_not_overtake_one_that_was_sent_away() {
         let response = Response::Refused(Refusal::NotLeader { leader: None });
         let message = kvd::wire::peer::PeerMessage::ForwardReply { request, response };
         let from = raft_core::NodeId(1);
-        world.handle(2, kvd::driver::Event::Peer { from, message });
+        world.handle(2, kvd::driver::Input::Peer { from, message });
     }
     writes.extend(increments(&mut world, 2, 3..=3));
     world.run(2);

@@ -77,7 +77,7 @@ fn strict_transaction_is_refused_while_a_member_would_stop_at_it() {
     let (peer, boot_counter, protocol) = (raft_core::NodeId(3), 1, HISTORY_PROTOCOL);
     world.handle(
         1,
-        kvd::driver::Event::PeerUp {
+        kvd::driver::Input::PeerUp {
             peer,
             boot_counter,
             protocol,

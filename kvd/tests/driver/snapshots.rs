@@ -1,7 +1,7 @@
 //! Snapshots: of what is synced here, one at a time; and one from the leader takes the place of
 //! everything, or of nothing.
 
-use kvd::driver::{Event, SnapshotOrder};
+use kvd::driver::{Input, SnapshotOrder};
 use kvd::kv::auth::{Principal, Role};
 use kvd::wire::client::Request;
 use raft_core::{EntryId, FetchPurpose, LogIndex, Message, NodeId, Storage as _, Term};
@@ -82,7 +82,7 @@ fn snapshot_that_could_not_be_written_changes_nothing_and_another_may_follow() {
     let mut world = eager(1);
     write(&mut world, 1, "a");
     world.node_mut(1).writing = 0;
-    world.handle(1, Event::SnapshotWritten(None));
+    world.handle(1, Input::SnapshotWritten(None));
     world.turn(1);
     assert_eq!(world.node(1).disk.purged, []);
     assert_eq!(world.node(1).driver.node().storage().snapshot(), None);
@@ -263,14 +263,14 @@ fn writes_below_an_installed_snapshot_are_settled_by_repetition() {
 #[test]
 fn snapshot_message_without_its_data_is_dropped() {
     let mut world = leader_with_a_follower_behind(3);
-    let Event::SnapshotStaged(staged) = World::stage(&world.node(1).orders[0], 1, 1, 3, Term(1))
+    let Input::SnapshotStaged(staged) = World::stage(&world.node(1).orders[0], 1, 1, 3, Term(1))
     else {
         panic!("a staged snapshot");
     };
     let message = kvd::wire::peer::PeerMessage::Raft(staged.envelope);
     world.handle(
         3,
-        Event::Peer {
+        Input::Peer {
             from: NodeId(1),
             message,
         },
@@ -320,7 +320,7 @@ fn follower_far_behind_is_sent_what_was_read_from_the_log() {
         .pop()
         .expect("it is not in memory");
     assert_eq!(fetch.purpose, FetchPurpose::Peer(NodeId(3)));
-    let failed = Event::Fetched {
+    let failed = Input::Fetched {
         fetch: fetch.clone(),
         entries: None,
     };
@@ -329,7 +329,7 @@ fn follower_far_behind_is_sent_what_was_read_from_the_log() {
     let fetch = world.node_mut(1).fetches.pop().expect("it asks again");
     let range = world.node(1).disk.entries.range(fetch.range.clone());
     let entries = Some(range.map(|(_, entry)| entry.clone()).collect());
-    world.handle(1, Event::Fetched { fetch, entries });
+    world.handle(1, Input::Fetched { fetch, entries });
     world.run(2);
     assert_eq!(world.value(3, "k").unwrap(), large);
 }

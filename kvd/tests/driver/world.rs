@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use kvd::driver::{
-    ClientId, Driver, DriverOptions, Effect, Event, SnapshotOrder, StagedSnapshot, TICK_MS,
+    ClientId, Driver, DriverOptions, Input, Output, SnapshotOrder, StagedSnapshot, TICK_MS,
     WrittenSnapshot,
 };
 use kvd::kv::auth::{Principal, Role};
@@ -48,10 +48,14 @@ pub struct Member {
     pub halted: Vec<LogIndex>,
     pub stopped: usize,
     /// The marks that it wanted, and the snapshots that it relied on after them.
-    pub distrusts: Vec<Divergence>,
-    pub trusts: Vec<EntryId>,
+    pub quarantines: Vec<Divergence>,
+    pub ended_quarantines: Vec<EntryId>,
     /// What it was told about the members.
     pub told: Vec<(Vec<MemberAddress>, BTreeSet<NodeId>)>,
+    /// It has ordered its log to use the reserve.
+    pub uses_reserve: bool,
+    /// The addresses that it wanted to have dialled.
+    pub dialled: Vec<(NodeId, String)>,
 }
 
 /// All of it.
@@ -84,9 +88,11 @@ impl Member {
             fetches: Vec::new(),
             halted: Vec::new(),
             stopped: 0,
-            distrusts: Vec::new(),
-            trusts: Vec::new(),
+            quarantines: Vec::new(),
+            ended_quarantines: Vec::new(),
             told: Vec::new(),
+            uses_reserve: false,
+            dialled: Vec::new(),
         }
     }
 }
@@ -166,13 +172,13 @@ impl World {
     }
 
     /// Gives an event to a driver, without a turn.
-    pub fn handle(&mut self, id: u64, event: Event) {
-        self.node_mut(id).driver.handle(event);
+    pub fn handle(&mut self, id: u64, event: Input) {
+        self.node_mut(id).driver.step(event);
     }
 
     pub fn turn(&mut self, id: u64) {
         let member = self.members.get_mut(&id).unwrap();
-        let effects = member.driver.turn();
+        let effects = member.driver.run_turn();
         if self.checks_invariants && member.halted.is_empty() {
             member.driver.node().check_invariants();
         }
@@ -181,10 +187,10 @@ impl World {
         }
     }
 
-    fn take_effect(&mut self, id: u64, effect: Effect) {
+    fn take_effect(&mut self, id: u64, effect: Output) {
         let member = self.members.get_mut(&id).unwrap();
         match effect {
-            Effect::Send { to, message } => {
+            Output::Send { to, message } => {
                 if let PeerMessage::Raft(envelope) = &message {
                     member.disk.check_promise(envelope);
                 }
@@ -196,14 +202,14 @@ impl World {
                     self.wire.push_back(packet);
                 }
             }
-            Effect::Log(job) => member.disk.push(job),
-            Effect::Fetch(fetch) => member.fetches.push(fetch),
-            Effect::Answer { client, frame } => {
+            Output::Log(job) => member.disk.push(job),
+            Output::Fetch(fetch) => member.fetches.push(fetch),
+            Output::Answer { client, frame } => {
                 assert_eq!(client, CLIENT);
                 let before = self.answers.insert(frame.id, frame.body);
                 assert_eq!(before, None, "request {} is answered twice", frame.id);
             }
-            Effect::WriteSnapshot(order) => {
+            Output::WriteSnapshot(order) => {
                 assert!(
                     order.only_one || order.meta.id.index <= member.disk.synced(),
                     "a snapshot at {}, but only {} is synced",
@@ -215,22 +221,27 @@ impl World {
                 assert_eq!(member.writing, 1, "two snapshots are written at once");
                 member.orders.push(*order);
             }
-            Effect::SendSnapshot { to, envelope } => member.outgoing_snapshots.push((to, envelope)),
-            Effect::SnapshotTaken { ticket } => member.taken.push(ticket),
-            Effect::Observe(_) => {}
-            Effect::Distrust(suspect) => member.distrusts.push(suspect),
-            Effect::Trust(id) => member.trusts.push(id),
-            Effect::Scrub { .. } => panic!("no test asks for it"),
-            Effect::Halt { index, .. } => member.halted.push(index),
-            Effect::Members { members, removed } => member.told.push((members, removed)),
-            Effect::Stopped => member.stopped += 1,
+            Output::SendSnapshot { to, envelope } => member.outgoing_snapshots.push((to, envelope)),
+            Output::SnapshotTaken { ticket } => member.taken.push(ticket),
+            Output::Observe(_) => {}
+            Output::Quarantine(suspect) => member.quarantines.push(suspect),
+            Output::EndQuarantine(id) => member.ended_quarantines.push(id),
+            Output::Halt { index, .. } => member.halted.push(index),
+            Output::Members { members, removed } => member.told.push((members, removed)),
+            Output::Stopped => member.stopped += 1,
+            Output::UseReserve => member.uses_reserve = true,
+            Output::Dial {
+                member: id,
+                address,
+            } => member.dialled.push((id, address)),
+            other => panic!("no test asks for {other:?}"),
         }
     }
 
     /// `ticks` ticks of one node's clock.
     pub fn tick(&mut self, id: u64, ticks: u64) {
         for _ in 0..ticks {
-            self.handle(id, Event::Tick);
+            self.handle(id, Input::Tick);
             self.turn(id);
         }
     }
@@ -254,14 +265,14 @@ impl World {
     /// Lets the disk of a node sync its next `count` parts, and report once.
     pub fn sync_some(&mut self, id: u64, count: usize) {
         let report = self.node_mut(id).disk.sync(count);
-        self.handle(id, Event::Log(report));
+        self.handle(id, Input::Log(report));
         self.turn(id);
     }
 
     /// A report of the log that completes nothing, with the space as it is now.
     pub fn look(&mut self, id: u64) {
         let report = self.node(id).disk.report();
-        self.handle(id, Event::Log(report));
+        self.handle(id, Input::Log(report));
         self.turn(id);
     }
 
@@ -277,7 +288,7 @@ impl World {
                 self.wire.push_back(packet);
                 continue;
             }
-            let event = Event::Peer {
+            let event = Input::Peer {
                 from: NodeId(packet.from),
                 message: packet.message,
             };
@@ -345,7 +356,7 @@ impl World {
         for (from, to) in [(a, b), (b, a)] {
             self.cut.insert((from, to));
             self.lose(|p| p.from == from && p.to == to);
-            self.handle(from, Event::PeerDown { peer: NodeId(to) });
+            self.handle(from, Input::PeerDown { peer: NodeId(to) });
         }
         self.turn(a);
         self.turn(b);
@@ -414,7 +425,7 @@ impl World {
         };
         self.handle(
             id,
-            Event::Request {
+            Input::Request {
                 client: CLIENT,
                 principal,
                 frame,
@@ -539,13 +550,13 @@ impl World {
             oldest_kept: oldest_kept.unwrap_or(meta.id),
             meta: meta.clone(),
         };
-        self.handle(id, Event::SnapshotWritten(Some(written)));
+        self.handle(id, Input::SnapshotWritten(Some(written)));
         self.turn(id);
         meta
     }
 
     /// A snapshot of what `of` holds, as it would be staged at `to` out of the message `envelope`.
-    pub fn stage(of: &SnapshotOrder, ticket: u64, from: u64, to: u64, term: Term) -> Event {
+    pub fn stage(of: &SnapshotOrder, ticket: u64, from: u64, to: u64, term: Term) -> Input {
         let context = SnapshotContext {
             term: of.meta.id.term.0,
             configuration: of.meta.configuration.encode().into(),
@@ -563,7 +574,7 @@ impl World {
                 meta: Box::new(of.meta.clone()),
             }),
         };
-        Event::SnapshotStaged(Box::new(StagedSnapshot {
+        Input::SnapshotStaged(Box::new(StagedSnapshot {
             ticket,
             envelope,
             header,

@@ -14,7 +14,7 @@ use super::Known;
 
 /// The identity of a line.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Line(BTreeSet<u64>);
+pub struct Line(BTreeSet<u64>);
 
 impl Line {
     /// The line of a node that knows this.

@@ -25,7 +25,7 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use kvd::driver::{ClientId, Event};
+use kvd::driver::{ClientId, Input};
 use kvd::kv::auth::{Principal, Role as PrincipalRole};
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::store::Store;
@@ -376,11 +376,11 @@ impl World {
         if self.is_twin(place) {
             return Ok(());
         }
-        self.handle(place, Event::Tick)
+        self.handle(place, Input::Tick)
     }
 
     /// Hands an event to a running node and executes its effects; a paused node gets it later.
-    fn handle(&mut self, place: Place, event: Event) -> Result<(), Violation> {
+    fn handle(&mut self, place: Place, event: Input) -> Result<(), Violation> {
         let until = self.nodes[place].paused_until;
         if self.now < until {
             self.tell_at(until, place, event);
@@ -388,14 +388,14 @@ impl World {
         }
         self.record_input(place, &event);
         if let Some(process) = &mut self.nodes[place].process {
-            process.driver.handle(event);
+            process.driver.step(event);
             self.turn(place)?;
         }
         Ok(())
     }
 
     /// Schedules an event for the current process of a node.
-    fn tell_at(&mut self, at: Us, place: Place, event: Event) {
+    fn tell_at(&mut self, at: Us, place: Place, event: Input) {
         let process = self.nodes[place].process_number;
         let event = Box::new(event);
         self.plan(
@@ -432,7 +432,7 @@ impl World {
             self.note_vote(from, envelope);
         }
         let from = node::id(from);
-        self.handle(to, Event::Peer { from, message })
+        self.handle(to, Input::Peer { from, message })
     }
 
     fn start(&mut self, place: Place) -> Result<(), Violation> {
@@ -593,7 +593,7 @@ impl World {
         id: u64,
         request: Request,
     ) -> Result<(), Violation> {
-        let event = Event::Request {
+        let event = Input::Request {
             client,
             principal: Principal::new(PrincipalRole::Admin, "sim"),
             frame: RequestFrame { id, body: request },

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use kvd::driver::{Event, SnapshotOrder};
+use kvd::driver::{Input, SnapshotOrder};
 use kvd::lineage::Incarnation;
 use kvd::wire::client::Response;
 
@@ -59,7 +59,7 @@ pub(super) enum Due {
     Event {
         place: Place,
         process: u64,
-        event: Box<Event>,
+        event: Box<Input>,
     },
     /// A twin is switched off.
     TwinOff { place: Place, process: u64 },

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use kvd::driver::{Effect, Event, SnapshotOrder};
+use kvd::driver::{Input, Output, SnapshotOrder};
 use kvd::log_worker::LogJob;
 use kvd::wire::client::ResponseFrame;
 use kvd::wire::peer::{self, PeerMessage};
@@ -22,7 +22,7 @@ impl World {
         let Some(process) = &mut self.nodes[place].process else {
             return Ok(());
         };
-        let effects = process.driver.turn();
+        let effects = process.driver.run_turn();
         let process_number = self.nodes[place].process_number;
         for effect in effects {
             if !self.nodes[place].is_live() || self.nodes[place].process_number != process_number {
@@ -36,32 +36,32 @@ impl World {
         self.report_turn(place)
     }
 
-    fn carry_out(&mut self, place: Place, effect: Effect) -> Result<(), Violation> {
+    fn carry_out(&mut self, place: Place, effect: Output) -> Result<(), Violation> {
         match effect {
-            Effect::Send { to, message } => self.send(place, to, &message),
-            Effect::Log(job) => self.give_to_log(place, job),
-            Effect::Fetch(fetch) => {
+            Output::Send { to, message } => self.send(place, to, &message),
+            Output::Log(job) => self.give_to_log(place, job),
+            Output::Fetch(fetch) => {
                 let Some(process) = &mut self.nodes[place].process else {
                     return Ok(());
                 };
                 let range = fetch.range.start.0..fetch.range.end.0;
                 let read = process.reader.entries(range, fetch.max_bytes);
                 if let Err(raft_log::ReadError::Corrupt(_)) = &read {
-                    let faulty = Event::Faulty(vec![fetch.range.start]);
+                    let faulty = Input::Faulty(vec![fetch.range.start]);
                     self.tell_at(self.now, place, faulty);
                 }
                 let entries = read
                     .ok()
                     .and_then(|stored| kvd::recover::core_entries(stored).ok());
                 let at = self.now + FETCH_US;
-                self.tell_at(at, place, Event::Fetched { fetch, entries });
+                self.tell_at(at, place, Input::Fetched { fetch, entries });
                 Ok(())
             }
-            Effect::Answer { client, frame } => {
+            Output::Answer { client, frame } => {
                 self.answer(client.0 as usize, frame);
                 Ok(())
             }
-            Effect::WriteSnapshot(order) => {
+            Output::WriteSnapshot(order) => {
                 let process = self.nodes[place].process_number;
                 let us = self.rng.random_range(1_000..50_000);
                 self.plan_in(
@@ -74,25 +74,25 @@ impl World {
                 );
                 Ok(())
             }
-            Effect::SendSnapshot { to, envelope } => {
+            Output::SendSnapshot { to, envelope } => {
                 self.watchers
                     .observe(node::id(place), &NodeEvent::Sends(&envelope))?;
                 self.begin_transfer(place, node::place(to), envelope)
             }
-            Effect::SnapshotTaken { ticket } => {
+            Output::SnapshotTaken { ticket } => {
                 self.transfer_taken(place, ticket);
                 Ok(())
             }
-            Effect::Distrust(suspect) => self.report_divergence(place, &suspect),
-            Effect::Trust(id) => self.report_rebuilt(place, id),
+            Output::Quarantine(suspect) => self.report_divergence(place, &suspect),
+            Output::EndQuarantine(id) => self.report_rebuilt(place, id),
             // The simulator requests no scrub: damage is found when entries are read, and at the
             // next start.
-            Effect::Scrub { .. } => Ok(()),
-            Effect::Members { removed, .. } => {
+            Output::Scrub { .. } => Ok(()),
+            Output::Members { removed, .. } => {
                 self.forget(place, &removed);
                 Ok(())
             }
-            Effect::Observe(event) => {
+            Output::Observe(event) => {
                 self.count(&event);
                 self.record_core(place, &event);
                 let process = self.nodes[place].process.as_ref();
@@ -101,11 +101,13 @@ impl World {
                 self.watchers
                     .observe(node::id(place), &NodeEvent::CoreEvent(&event))
             }
-            Effect::Halt { index, refusal } => Err(Violation {
+            Output::Halt { index, refusal } => Err(Violation {
                 rule: "understands its log",
                 text: format!("{} halts at {index}: {refusal}", node::id(place)),
             }),
-            Effect::Stopped => self.stopped(place),
+            Output::Stopped => self.stopped(place),
+            // The simulated log has no reserve, and no client asks for backups or gives addresses.
+            other => unreachable!("the simulator gives no cause for {other:?}"),
         }
     }
 
@@ -252,7 +254,7 @@ impl World {
                 if report.full || report.prepared_bytes < LOG.segment_bytes {
                     self.plan_preparing(place);
                 }
-                self.handle(place, Event::Log(report))
+                self.handle(place, Input::Log(report))
             }
         }
     }
@@ -333,9 +335,9 @@ impl World {
             return self.power_went(place);
         }
         match written {
-            Ok(written) => self.handle(place, Event::SnapshotWritten(Some(written))),
+            Ok(written) => self.handle(place, Input::SnapshotWritten(Some(written))),
             Err(error) if error.is_fatal() => self.storage_failed(place, &error.to_string()),
-            Err(_) => self.handle(place, Event::SnapshotWritten(None)),
+            Err(_) => self.handle(place, Input::SnapshotWritten(None)),
         }
     }
 

@@ -134,7 +134,7 @@ impl World {
         }
         self.timeline.note(self.now, place, "told to stop");
         self.nodes[place].stopping = Some(down_us);
-        self.handle(place, kvd::driver::Event::Shutdown)
+        self.handle(place, kvd::driver::Input::Shutdown)
     }
 
     /// Ends a process whose driver has stopped: as in the daemon, the log finishes its work and is
@@ -195,7 +195,7 @@ impl World {
 
     fn jump(&mut self, place: Place, ms: u64) -> Result<(), Violation> {
         for _ in 0..ms / kvd::driver::TICK_MS {
-            self.handle(place, kvd::driver::Event::Tick)?;
+            self.handle(place, kvd::driver::Input::Tick)?;
         }
         Ok(())
     }

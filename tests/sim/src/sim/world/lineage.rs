@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvd::admission::Action;
-use kvd::driver::{Event, TICK_MS};
+use kvd::driver::{Input, Note, TICK_MS};
 use kvd::lineage::{Incarnation, Lacks, Refused};
 use kvd::wire::lineage::{LineageBody, LineageMessage, Statement};
 use kvd::wire::peer::{self, LINEAGE_PROTOCOL, PEER_VERSION, PeerMessage};
@@ -77,7 +77,7 @@ impl World {
             }
             // A new process also gets the end of a connection of the process before it.
             let peer = node::id(gone);
-            self.handle(to, Event::PeerDown { peer })?;
+            self.handle(to, Input::PeerDown { peer })?;
         }
         Ok(())
     }
@@ -192,9 +192,8 @@ impl World {
             }
         }
         if let Some(process) = &mut self.machine_mut(place).process {
-            process
-                .driver
-                .note_outsiders(process.peers.admission.outsiders());
+            let outsiders = process.peers.admission.outsiders();
+            process.driver.step(Note::Outsiders(outsiders).into());
         }
         if has_news && !self.is_twin(place) {
             self.turn(place)?;
@@ -228,10 +227,10 @@ impl World {
             return;
         };
         if let Action::Void { peer } = action {
-            process.driver.void(NodeId(*peer));
+            process.driver.step(Note::PeerRefused(NodeId(*peer)).into());
         }
         if let Some(event) = event_of(action) {
-            process.driver.handle(event);
+            process.driver.step(event);
         }
     }
 
@@ -476,18 +475,18 @@ fn statement_in(message: &LineageMessage) -> Option<&Statement> {
     None
 }
 
-fn event_of(action: &Action) -> Option<Event> {
+fn event_of(action: &Action) -> Option<Input> {
     match *action {
         Action::Up {
             peer,
             boot_counter,
             protocol,
-        } => Some(Event::PeerUp {
+        } => Some(Input::PeerUp {
             peer: NodeId(peer),
             boot_counter,
             protocol,
         }),
-        Action::Down { peer } => Some(Event::PeerDown { peer: NodeId(peer) }),
+        Action::Down { peer } => Some(Input::PeerDown { peer: NodeId(peer) }),
         Action::Send { .. } | Action::Void { .. } | Action::Refuse { .. } | Action::End(_) => None,
     }
 }

@@ -1,7 +1,7 @@
 //! The event files of the machines. They hold what the daemon records, and nothing that only the
 //! simulator knows.
 
-use kvd::driver::{Driver, Event as Input};
+use kvd::driver::{Driver, Input};
 use kvd::events::{Witness, is_synced};
 use kvd_timeline::{Event, Record};
 use raft_core::Role;

@@ -1,7 +1,7 @@
 //! Corrupts the state of a replica in memory, and checks how its node reports and repairs the
 //! divergence.
 
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::command::{Command, HashAt};
 use kvd::kv::envelope::CommandEnvelope;
 use kvd::snapshots::{Divergence, SnapshotDirError};
@@ -63,7 +63,7 @@ impl World {
             return Ok(());
         };
         let marked = process.snapshots.quarantine(suspect);
-        self.report_files(place, marked, Event::Distrusted)
+        self.report_files(place, marked, Input::Quarantined)
     }
 
     /// Handles the report of a node that it has rebuilt its state from this snapshot.
@@ -74,14 +74,14 @@ impl World {
             return Ok(());
         };
         let trusted = process.snapshots.end_quarantine(id);
-        self.report_files(place, trusted, Event::Trusted)
+        self.report_files(place, trusted, Input::QuarantineEnded)
     }
 
     fn report_files(
         &mut self,
         place: Place,
         changed: Result<(), SnapshotDirError>,
-        report: fn(bool) -> Event,
+        report: fn(bool) -> Input,
     ) -> Result<(), Violation> {
         if self.nodes[place].disk.is_stopped() {
             return self.power_went(place);

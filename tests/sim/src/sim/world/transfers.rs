@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvd::driver::{Event, StagedSnapshot};
+use kvd::driver::{Input, StagedSnapshot};
 use kvd::snapshots::{Incoming, SnapshotDirError};
 use raft_core::{Envelope, SnapshotOutcome};
 use raft_log::fs::SimFs;
@@ -171,7 +171,7 @@ impl World {
                     header,
                     store,
                 };
-                self.handle(to, Event::SnapshotStaged(Box::new(staged)))
+                self.handle(to, Input::SnapshotStaged(Box::new(staged)))
             }
             Err(error) if error.is_fatal() => {
                 self.storage_failed(to, &error.to_string())?;
@@ -227,7 +227,7 @@ impl World {
     ) -> Result<(), Violation> {
         let to = node::id(to);
         if let Some(process) = &mut self.nodes[from].process {
-            process.driver.handle(Event::SnapshotSent { to, outcome });
+            process.driver.step(Input::SnapshotSent { to, outcome });
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
-//! What is refused at the door: before anything is proposed, and at the leader as well as at the
-//! node that was asked.
+//! Requests that are refused before anything is proposed, both at the leader and at the node that
+//! was asked.
 
 use bytes::Bytes;
-use kvd::driver::Event;
+use kvd::driver::Input;
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, Op, Txn};
 use kvd::kv::envelope::SessionRef;
@@ -175,7 +175,7 @@ fn forward(world: &mut World, from: u64, to: u64, write: ForwardedWrite) {
         write,
     };
     let from = NodeId(from);
-    world.handle(to, Event::Peer { from, message });
+    world.handle(to, Input::Peer { from, message });
     world.turn(to);
 }
 
@@ -303,7 +303,7 @@ fn writes_during_a_hand_over_are_not_lost() {
 }
 
 #[test]
-fn delete_of_everything_and_other_harmless_shapes_pass_the_door() {
+fn delete_of_everything_and_other_harmless_shapes_pass_the_checks() {
     let mut world = small();
     let all = Op::Delete {
         range: kvd::kv::command::KeyRange::All,

@@ -1,4 +1,4 @@
-//! What the driver makes of the lives of its peers.
+//! Restarts of peers.
 
 use raft_core::{LogIndex, NodeId};
 
@@ -16,16 +16,16 @@ fn link_to_n2(world: &mut World, boot_counter: u64) {
     world.handle(1, peer_up(2, boot_counter));
 }
 
-/// What a peer acknowledged in its last life is not counted until it says so again; a link that
+/// What a peer acknowledged before its restart is not counted until it says so again; a link that
 /// only broke changes nothing.
 #[test]
-fn acknowledgements_belong_to_one_life_of_the_peer() {
+fn acknowledgements_belong_to_one_start_of_the_peer() {
     let mut world = World::led_by_n1(3);
     assert_eq!(matched_of_n2(&world), LogIndex(1));
     link_to_n2(&mut world, 1);
-    assert_eq!(matched_of_n2(&world), LogIndex(1), "the same life");
+    assert_eq!(matched_of_n2(&world), LogIndex(1), "the same start");
     link_to_n2(&mut world, 2);
-    assert_eq!(matched_of_n2(&world), LogIndex(0), "the next life");
+    assert_eq!(matched_of_n2(&world), LogIndex(0), "the next start");
     world.turn(1);
     world.settle();
     assert_eq!(matched_of_n2(&world), LogIndex(1), "it said so again");

@@ -1,0 +1,164 @@
+//! Everything that the driver is told.
+
+use kvd_api::auth::Principal;
+use kvd_api::limits::CommandLimits;
+use kvd_api::protocol::{RequestFrame, ResponseFrame};
+use raft_core::{Entry, EntryId, Fetch, LogIndex, NodeId};
+
+#[cfg(doc)]
+use super::{BackupOrder, Output, TICK_MS};
+use super::{ClientId, Facts, StagedSnapshot, WrittenSnapshot};
+use crate::peers::lineage::{Line, Outsiders};
+use crate::peers::wire::peer::PeerMessage;
+use crate::storage::log_worker::LogReport;
+
+/// What happened outside.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Input {
+    /// [`TICK_MS`] went by.
+    Tick,
+    /// A message came from a peer whose certificate says that it is `from`.
+    Peer {
+        /// The authenticated sender.
+        from: NodeId,
+        /// What it says.
+        message: PeerMessage,
+    },
+    /// A link to a peer stands.
+    PeerUp {
+        /// The peer.
+        peer: NodeId,
+        /// How often the peer has started.
+        boot_counter: u64,
+        /// The newest protocol version that it speaks, as it said in the handshake.
+        protocol: u16,
+    },
+    /// The link to a peer is gone.
+    PeerDown {
+        /// The peer.
+        peer: NodeId,
+    },
+    /// A client asks for something.
+    Request {
+        /// Where the answer goes.
+        client: ClientId,
+        /// Who asks, by certificate.
+        principal: Principal,
+        /// What is asked.
+        frame: RequestFrame,
+    },
+    /// The client is gone; its requests need no answers.
+    ClientGone(ClientId),
+    /// Report of the log.
+    Log(LogReport),
+    /// An answer to [`Output::Fetch`]; `None`: not in the log any more, or damaged, which
+    /// [`Input::Faulty`] has reported before.
+    Fetched {
+        /// What was asked.
+        fetch: Fetch,
+        /// What was found.
+        entries: Option<Vec<Entry>>,
+    },
+    /// Stored entries turned out to be damaged.
+    Faulty(Vec<LogIndex>),
+    /// An answer to [`Output::WriteSnapshot`]: the newest snapshot that is durable and verified,
+    /// and the oldest one that is kept. `None`: it could not be written.
+    SnapshotWritten(Option<WrittenSnapshot>),
+    /// A snapshot from the leader is complete, verified and durable in the snapshot directory.
+    SnapshotStaged(Box<StagedSnapshot>),
+    /// An answer to [`Output::SendSnapshot`].
+    SnapshotSent {
+        /// The receiver.
+        to: NodeId,
+        /// Whether the receiver has confirmed all of it.
+        outcome: raft_core::SnapshotOutcome,
+    },
+    /// An answer to [`Output::Quarantine`]: whether the mark is durable.
+    Quarantined(bool),
+    /// An answer to [`Output::EndQuarantine`]: whether the mark was durably removed.
+    QuarantineEnded(bool),
+    /// The snapshot of this entry, which was to be sent, is damaged. Comes before the
+    /// [`Input::SnapshotSent`] that says so.
+    SnapshotDamaged(EntryId),
+    /// An answer to [`Output::Scrub`], or to a [`BackupOrder`].
+    Answered(ClientId, ResponseFrame),
+    /// What the shell knows of the machine, for `status`.
+    Facts(Facts),
+    /// A peer does not let this node in, because it was removed from the cluster.
+    Removed {
+        /// The peer.
+        by: NodeId,
+    },
+    /// Hand leadership over, refuse new work and then say [`Output::Stopped`].
+    Shutdown,
+    /// A setting, or a fact about the surroundings.
+    Note(Note),
+}
+
+/// A setting, or a fact about the surroundings. Unlike other inputs, a note may also be given while
+/// the outputs of a turn are carried out.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Note {
+    /// The time in microseconds, by any clock that never goes back. It only serves to measure
+    /// writes.
+    Clock(u64),
+    /// The client has many answers that it has not read. Its reads and watches wait meanwhile.
+    ClientSlow(ClientId),
+    /// A slow client has read its answers.
+    ClientCaughtUp(ClientId),
+    /// The members that do not take part, as the admission of peers sees them: for `status`,
+    /// `health` and refusals.
+    Outsiders(Outsiders),
+    /// The data directory of this peer is not that of the member. All promises of its process are
+    /// discarded.
+    PeerRefused(NodeId),
+    /// A member answers at another address. A leader changes the table of members if that still has
+    /// the old one.
+    MemberMoved {
+        /// The member.
+        member: NodeId,
+        /// The old address.
+        from: String,
+        /// The new address.
+        to: String,
+    },
+    /// The line of this node, for clients.
+    Line(Option<Line>),
+    /// The alarm about a halted line beside the one of this node, for `status`.
+    OtherLine(Option<String>),
+    /// The cluster has a second history. This node takes no part until its next start, for this
+    /// reason.
+    SecondHistory(String),
+    /// Warnings about certificates that end soon, for `health`.
+    CertificateWarnings(Vec<String>),
+    /// Why the last scheduled backup of this node failed, if it did, for `status` and `health`.
+    BackupFailure(Option<String>),
+    /// The log can take space from a reserve. Without this note the driver returns no
+    /// [`Output::UseReserve`].
+    HasReserve,
+    /// The bounds that are fixed at the start of a node.
+    Capacity {
+        /// Requests that may wait for changes on this node.
+        watchers: usize,
+        /// Leases that the cluster may have when this node takes a new one.
+        leases: usize,
+        /// The longest command that this node takes. It must fit into a segment of the log.
+        request_bytes: u64,
+    },
+    /// The options that a running node can change.
+    Options {
+        /// They apply only to new requests, never to entries of the log, so the nodes of a cluster
+        /// may differ in them.
+        limits: CommandLimits,
+        /// Bytes applied since the last snapshot after which the next one is written.
+        snapshot_every_bytes: u64,
+    },
+}
+
+impl From<Note> for Input {
+    fn from(note: Note) -> Input {
+        Input::Note(note)
+    }
+}

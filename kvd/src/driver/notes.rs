@@ -1,0 +1,41 @@
+//! Stores settings and facts about the surroundings.
+
+use super::{Driver, Note};
+
+impl Driver {
+    pub(super) fn handle_note(&mut self, note: Note) {
+        let replica = &mut self.replica;
+        match note {
+            Note::Clock(us) => replica.clock_us = us,
+            Note::ClientSlow(client) => _ = replica.slow_clients.insert(client),
+            Note::ClientCaughtUp(client) => _ = replica.slow_clients.remove(&client),
+            Note::Outsiders(outsiders) => replica.outsiders = outsiders,
+            Note::PeerRefused(peer) => replica.node.on_peer_refused(peer),
+            Note::MemberMoved { member, from, to } => {
+                self.members.note_moved(member, &from, &to, replica)
+            }
+            Note::Line(line) => replica.line = line,
+            Note::OtherLine(alarm) => replica.other_line = alarm,
+            Note::SecondHistory(why) => self.halt(why),
+            Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
+            Note::BackupFailure(why) => self.backup_failure = why,
+            Note::HasReserve => replica.reserve.exists = true,
+            Note::Capacity {
+                watchers,
+                leases,
+                request_bytes,
+            } => {
+                replica.watchers_max = watchers;
+                replica.leases_max = leases;
+                replica.request_bytes_max = request_bytes;
+            }
+            Note::Options {
+                limits,
+                snapshot_every_bytes,
+            } => {
+                replica.options.limits = limits;
+                replica.options.snapshot_every_bytes = snapshot_every_bytes;
+            }
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The released methods give beside the effects what `run_turn` gives after its other outputs.
+
+use kvd::driver::{Effect, Output};
+use kvd::kv::auth::{Principal, Role};
+use kvd::wire::client::{Consistency, MemberPlace, Request};
+use raft_core::NodeId;
+
+use crate::driver::world::World;
+
+/// n1 has been asked for a backup and told an address, and has not had its turn.
+fn asked() -> World {
+    let mut world = World::led_by_n1(3);
+    let backup = Request::Backup {
+        consistency: Consistency::Local,
+        timeout_ms: 1_000,
+    };
+    let members = vec![MemberPlace {
+        name: "n2".to_owned(),
+        address: "n2:2".to_owned(),
+    }];
+    for request in [backup, Request::FindMembers { members }] {
+        world.ask_as(1, Principal::new(Role::Admin, "root"), request);
+    }
+    world
+}
+
+#[test]
+fn orders_follow_the_other_outputs() {
+    let outputs = asked().node_mut(1).driver.run_turn();
+    let is_in_order = matches!(
+        outputs[..],
+        [
+            Output::Answer { .. },
+            Output::Backup(_),
+            Output::Dial { .. }
+        ]
+    );
+    assert!(is_in_order, "{outputs:?}");
+}
+
+#[test]
+fn released_turn_leaves_the_orders_to_be_taken() {
+    let mut world = asked();
+    let driver = &mut world.node_mut(1).driver;
+    let effects = driver.turn();
+    assert!(
+        matches!(effects[..], [Effect::Answer { .. }]),
+        "{effects:?}"
+    );
+    assert_eq!(driver.take_backup_orders().len(), 1);
+    let suggested = driver.take_suggested_addresses();
+    assert_eq!(suggested, [(NodeId(2), "n2:2".to_owned())]);
+}
