@@ -2,12 +2,14 @@
 //! [`View`]; only `export` and other bulk commands print while they run.
 
 mod admin;
+mod confirm;
 mod keys;
 mod locks;
 mod manual;
 mod nodes;
 mod shell;
 mod state;
+mod table;
 mod version;
 
 use std::ffi::OsString;
@@ -120,14 +122,6 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Schema => manual::schema(),
         Verb::Version => Ok(Answer::done(version::version())),
     }
-}
-
-/// Prints which cluster a command is about to delete something from: the default context may not be
-/// the one that the user has in mind.
-async fn name_cluster(client: &Client, printer: &Printer, what: &str) -> Result<String, Fault> {
-    let cluster = client.connect().await?.cluster_name;
-    printer.note(format_args!("cluster {cluster}: {what}"));
-    Ok(cluster)
 }
 
 /// A key or value argument as bytes; it need not be UTF-8.

@@ -11,12 +11,17 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use serde::Serialize;
 
 use self::links::MissingLinks;
 pub use self::survey::{Contact, Packets, Survey, Vitals, grouped};
 use crate::wording::{agreeing, counted};
+
+/// A sync of the log is slow if it takes this long: it comes near the default election timeout.
+/// The alert `KvdSlowDisk` has the same limit.
+pub const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// The state of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -142,7 +147,7 @@ impl Voters {
 
     /// The number of voters that must agree.
     pub fn quorum(&self) -> usize {
-        self.count / 2 + 1
+        quorum_size(self.count)
     }
 
     /// Whether a voter that is well has links to enough others to be elected.
@@ -292,4 +297,12 @@ fn line((name, why): (&String, &String)) -> String {
 /// The form of "to be" for a subject of this number.
 fn is(count: usize) -> &'static str {
     agreeing(count, "is", "are")
+}
+
+/// The number of voters in the smallest majority.
+///
+/// It equals `raft_core::quorum_size`, for clients, which do not depend on the Raft core.
+#[must_use]
+pub const fn quorum_size(voters: usize) -> usize {
+    voters / 2 + 1
 }

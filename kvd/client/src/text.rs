@@ -5,5 +5,6 @@ pub mod duration;
 pub mod escape;
 pub mod json;
 pub mod size;
+mod splitter;
 pub mod transaction;
 pub mod words;

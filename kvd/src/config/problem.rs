@@ -181,26 +181,10 @@ pub(crate) fn nearest<'a>(
 ) -> Option<&'a str> {
     candidates
         .into_iter()
-        .map(|candidate| (edit_distance(name, candidate), candidate))
+        .map(|candidate| (strsim::levenshtein(name, candidate), candidate))
         .filter(|(distance, candidate)| *distance <= candidate.len().max(name.len()) / 3)
         .min()
         .map(|(_, candidate)| candidate)
-}
-
-/// Number of insertions, deletions and replacements between two words.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
@@ -208,16 +192,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn edit_distance_counts_single_changes() {
-        assert_eq!(edit_distance("", "abc"), 3);
-        assert_eq!(edit_distance("election_timout", "election_timeout"), 1);
-        assert_eq!(edit_distance("kitten", "sitting"), 3);
-    }
-
-    #[test]
     fn only_a_near_name_is_suggested() {
         let names = ["heartbeat", "election_timeout"];
         assert_eq!(nearest("heart_beat", names), Some("heartbeat"));
+        assert_eq!(nearest("election_timout", names), Some("election_timeout"));
+        assert_eq!(nearest("kitten", ["sitting"]), None);
+        assert_eq!(nearest("", ["abc"]), None);
         assert_eq!(nearest("colour", names), None);
     }
 }

@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 
+use kvd_api::health::SLOW_SYNC;
+
 use crate::tick::TICK_MS;
 
-/// A sync is slow from here on. `kvctl check disk` and the alert `KvdSlowDisk` have the same limit.
-const SLOW_MS: u64 = 100;
+const SLOW_MS: u64 = SLOW_SYNC.as_millis() as u64;
 /// A single sync of this length is enough, also while it is under way.
 const VERY_SLOW_MS: u64 = 1_000;
 /// The newest syncs that are judged. The disk is slow if most of them are.

@@ -3,13 +3,13 @@
 mod share;
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal as _;
 
 use kvd_client::contexts::{self, KnownContext, KnownContexts};
 use serde_json::Value;
 
 use crate::cli::{ContextVerb, Global};
 use crate::command::Answer;
+use crate::command::confirm::confirm;
 use crate::connect::contexts_file;
 use crate::document::Document as _;
 use crate::document::access::{
@@ -17,7 +17,7 @@ use crate::document::access::{
 };
 use crate::document::failure::ErrorKind;
 use crate::fault::Fault;
-use crate::output::{Printer, Sentence, View, record, write_stderr};
+use crate::output::{Printer, Sentence, View, record};
 
 pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
     let file = contexts_file()?;
@@ -89,29 +89,6 @@ fn show(contexts: &KnownContexts, name: Option<String>) -> Result<Answer, Fault>
     })?;
     let known = find(&contexts.contexts, &name)?.clone();
     Ok(Answer::done(Show { name, known }))
-}
-
-/// Asks for confirmation if standard input is a terminal. Without a terminal, or with `--yes`, the
-/// answer is yes.
-pub(crate) fn confirm(question: &str, global: &Global) -> Result<(), Fault> {
-    if global.yes || !std::io::stdin().is_terminal() {
-        return Ok(());
-    }
-    if global.no_input {
-        return Err(
-            Fault::usage("this needs a confirmation, and --no-input forbids prompts")
-                .with_help("--yes"),
-        );
-    }
-    write_stderr(&format!("{question} [y/N] "));
-    let mut answer = String::new();
-    std::io::stdin()
-        .read_line(&mut answer)
-        .map_err(|error| Fault::usage(format!("standard input: {error}")))?;
-    if answer.trim().eq_ignore_ascii_case("y") {
-        return Ok(());
-    }
-    Err(Fault::no("nothing was changed").with_kind(ErrorKind::Declined))
 }
 
 struct List(KnownContexts);

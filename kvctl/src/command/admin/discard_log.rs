@@ -8,9 +8,10 @@ use kvd_client::client::{ClientOptions, ClusterStatus, NodeReport};
 use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::command::Answer;
+use crate::command::confirm::name_cluster;
 use crate::command::nodes;
 use crate::command::nodes::check_answered;
-use crate::command::{Answer, name_cluster};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::members::{BeforeAndAfter, LogDiscarded, LogsDiscarded};

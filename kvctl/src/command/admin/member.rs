@@ -15,10 +15,11 @@ use raft_net::ClusterId;
 use serde_json::Value;
 
 use self::remaining::check_remaining;
-use super::context;
 use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
 use crate::command::Answer;
+use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::name_unknown;
+use crate::command::table::table;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::members::{AddressesTold, Member, Members, MembersChanged};
@@ -131,7 +132,7 @@ async fn remove(
             before,
             after,
         );
-        context::confirm(&question, global)?;
+        confirm(&question, global)?;
     } else if confirmed.iter().collect::<BTreeSet<_>>() != names {
         return Err(
             Fault::usage(format!("--confirm does not name {}", nodes.join(", ")))
@@ -140,7 +141,7 @@ async fn remove(
     }
     check_remaining(nodes, session).await?;
     let removing = format!("removing {}", nodes.join(", "));
-    crate::command::name_cluster(client, &session.printer, &removing).await?;
+    name_cluster(client, &session.printer, &removing).await?;
     change(client, changes(), false, done).await
 }
 
@@ -339,21 +340,10 @@ impl List {
 
 impl View for List {
     fn human(&self) -> Vec<u8> {
-        let header = ["NAME", "ID", "ADDRESS", "STATE", "REPLACES", "LINK", ""].map(str::to_owned);
-        let rows: Vec<[String; 7]> = std::iter::once(header)
-            .chain(self.0.members.iter().map(|member| self.fields(member)))
-            .collect();
-        let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-        let widths: Vec<usize> = (0..7).map(width).collect();
-        let mut text = String::new();
-        for row in &rows {
-            let cells = row.iter().zip(&widths);
-            let line: Vec<String> = cells
-                .map(|(cell, width)| format!("{cell:width$}"))
-                .collect();
-            text.push_str(line.join("  ").trim_end());
-            text.push('\n');
-        }
+        let head = ["NAME", "ID", "ADDRESS", "STATE", "REPLACES", "LINK", ""];
+        let cells = |member| self.fields(member).to_vec();
+        let rows: Vec<_> = self.0.members.iter().map(cells).collect();
+        let mut text = table(&head, &rows);
         text.push_str(&self.0.quorum.to_string());
         text.push('\n');
         text.into_bytes()

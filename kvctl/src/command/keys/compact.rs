@@ -9,8 +9,8 @@ use kvd_client::client::{Client, ClientError};
 use kvd_client::text::size::format_bytes;
 
 use crate::cli::{CompactArgs, Global};
-use crate::command::admin::context;
-use crate::command::{Answer, name_cluster};
+use crate::command::Answer;
+use crate::command::confirm::{confirm, name_cluster};
 use crate::connect::Session;
 use crate::document::keys::Compaction;
 use crate::duration::format_duration;
@@ -44,7 +44,7 @@ async fn compact(
     }
     let cluster = name_cluster(client, &session.printer, "compacting").await?;
     if let Some(change) = change {
-        context::confirm(&format!("Drop {} in cluster {cluster}?", said.text), global)?;
+        confirm(&format!("Drop {} in cluster {cluster}?", said.text), global)?;
         client.change_history(change).await?;
     }
     said.text.push_str(

@@ -8,8 +8,8 @@ use kvd_api::wording::counted;
 use kvd_client::client::Client;
 
 use crate::cli::{DelArgs, Global};
-use crate::command::admin::context::confirm;
-use crate::command::{Answer, argument, name_cluster};
+use crate::command::confirm::{confirm, name_cluster};
+use crate::command::{Answer, argument};
 use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::document::keys::{Deleted, WouldDelete};

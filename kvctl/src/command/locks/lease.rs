@@ -10,8 +10,9 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cli::LeaseVerb;
-use crate::command::state::status::table;
-use crate::command::{Answer, name_cluster};
+use crate::command::Answer;
+use crate::command::confirm::name_cluster;
+use crate::command::table::table;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::failure::ErrorKind;

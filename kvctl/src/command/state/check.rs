@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use indicatif::BinaryBytes;
 use kvd_api::command::{Command, KeyRange, Op};
+use kvd_api::health::SLOW_SYNC;
 use kvd_api::status::{NodeStatus, StorageState};
 use kvd_client::client::{Client, ClusterStatus};
 use serde_json::Value;
@@ -18,6 +19,7 @@ use super::{latency, ping, scrub};
 use crate::cli::CheckVerb;
 use crate::command::Answer;
 use crate::command::nodes::check_answered;
+use crate::command::table::columns;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::checks::{CheckResult, CheckResults};
@@ -28,8 +30,6 @@ use crate::signals::Signals;
 /// All keys that a check writes begin with this. They are removed at the end.
 const PREFIX: &str = "kvctl-check/";
 
-/// Slower writes to a log come near the default election timeout.
-const SYNC_MAX: Duration = Duration::from_millis(100);
 /// A log may grow to one GiB by default, and a snapshot is written beside it.
 const DISK_FREE_MIN: u64 = 2 << 30;
 /// Writes before the disks are judged, so that there are recent times.
@@ -162,13 +162,13 @@ async fn disk(client: &Client, session: &Session) -> Result<Vec<Checking>, Fault
     check_answered(&status, session.options.timeout)?;
     Ok(judge_members(&status, |status| {
         let storage = &status.storage;
-        let is_fast = Duration::from_micros(storage.sync_p99_us) <= SYNC_MAX;
+        let is_fast = Duration::from_micros(storage.sync_p99_us) <= SLOW_SYNC;
         let has_room = storage.disk_free_bytes >= DISK_FREE_MIN;
         let text = format!(
             "storage is {}; 99 of 100 syncs within {:.1} ms, the limit is {} ms; {} free, the limit is {}",
             storage.state.as_str(),
             storage.sync_p99_us as f64 / 1e3,
-            SYNC_MAX.as_millis(),
+            SLOW_SYNC.as_millis(),
             BinaryBytes(storage.disk_free_bytes),
             BinaryBytes(DISK_FREE_MIN),
         );
@@ -238,10 +238,14 @@ struct Checked(Vec<Checking>);
 
 impl View for Checked {
     fn human(&self) -> Vec<u8> {
-        let width = self.0.iter().map(|it| it.subject.len()).max().unwrap_or(0);
-        let line =
-            |it: &Checking| format!("{}  {:width$}  {}\n", it.verdict(), it.subject, it.text);
-        self.0.iter().map(line).collect::<String>().into_bytes()
+        let cells = |it: &Checking| {
+            vec![
+                it.verdict().to_owned(),
+                it.subject.to_string(),
+                it.text.clone(),
+            ]
+        };
+        columns(&self.0.iter().map(cells).collect::<Vec<_>>()).into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {

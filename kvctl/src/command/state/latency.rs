@@ -6,10 +6,10 @@ use kvd_client::client::{Client, ClientError};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::status::table;
 use super::times::{COLUMNS, Times};
 use crate::cli::LatencyArgs;
 use crate::command::Answer;
+use crate::command::table::table;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::checks::{Latencies, RequestLatency};

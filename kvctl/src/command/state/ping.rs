@@ -8,11 +8,11 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::status::table;
 use super::times::{COLUMNS, Times};
 use crate::cli::PingArgs;
 use crate::command::Answer;
 use crate::command::nodes::{check_answered, chosen};
+use crate::command::table::table;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::checks::{RoundTrip, RoundTrips};

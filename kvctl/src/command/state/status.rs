@@ -13,6 +13,7 @@ use super::live;
 use crate::cli::{StatusArgs, TopArgs};
 use crate::command::Answer;
 use crate::command::nodes::chosen;
+use crate::command::table::{columns, table};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::cluster::{
@@ -257,11 +258,8 @@ impl View for OneNode {
         let rows: Vec<_> = node.map_or_else(Vec::new, |node| {
             json::fields(&self.status.node_state(node).to_json())
         });
-        let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-        for (name, value) in rows {
-            text.push_str(format!("{name:width$}  {}", escape(&value)).trim_end());
-            text.push('\n');
-        }
+        let cells = |(name, value): (String, Vec<u8>)| vec![name, escape(&value)];
+        text.push_str(&columns(&rows.into_iter().map(cells).collect::<Vec<_>>()));
         for warning in self.status.warnings() {
             text.push_str(&format!("warning: {warning}\n"));
         }
@@ -279,27 +277,6 @@ impl View for OneNode {
     fn list(&self) -> Option<&'static str> {
         Some("nodes")
     }
-}
-
-/// Formats a table whose columns are as wide as their widest entry.
-pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
-    let width = |at: usize| {
-        let entries = rows.iter().map(|row| row[at].chars().count());
-        entries.chain([head[at].len()]).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..head.len()).map(width).collect();
-    let line = |row: Vec<&str>| {
-        let padded = row
-            .iter()
-            .zip(&widths)
-            .map(|(entry, width)| format!("{entry:width$}"));
-        format!("{}\n", padded.collect::<Vec<_>>().join("  ").trim_end())
-    };
-    let mut text = line(head.to_vec());
-    for row in rows {
-        text.push_str(&line(row.iter().map(String::as_str).collect()));
-    }
-    text
 }
 
 impl View for Status {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use kvd_api::health::quorum_size;
 use kvd_api::protocol::Refusal;
 use kvd_api::status::NodeRole;
 
@@ -81,7 +82,7 @@ impl Evidence {
     /// Number of voters that must agree, if it is known.
     #[must_use]
     pub fn quorum(&self) -> Option<usize> {
-        self.voters.map(|voters| voters / 2 + 1)
+        self.voters.map(quorum_size)
     }
 
     /// Number of endpoints that answered.

@@ -1,56 +1,54 @@
-//! Splits a line of an interactive shell into words. Pure.
+//! The words in a line of an interactive shell.
 //!
 //! A word that begins with a quote ends with the next one of the same kind, and may hold spaces.
 //! Between double quotes, `\"`, `\\`, `\n`, `\r` and `\t` are escapes. Everywhere else, quotes and
 //! backslashes are ordinary characters, so `it's` and `C:\temp` need no quotes.
+
+use super::splitter::{RawWord, Splitter};
 
 /// The words of a line.
 ///
 /// # Errors
 /// A sentence for the user about a wrong quote or escape.
 pub fn split(line: &str) -> Result<Vec<String>, String> {
-    let mut words = Vec::new();
-    let mut rest = line.trim_start();
-    while let Some(first) = rest.chars().next() {
-        let (word, behind) = match first {
-            '"' | '\'' => quoted(first, &rest[1..])?,
-            _ => {
-                let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-                (rest[..end].to_owned(), &rest[end..])
-            }
-        };
-        words.push(word);
-        rest = behind.trim_start();
-    }
-    Ok(words)
+    let words = Splitter::new(line.as_bytes(), char::is_whitespace);
+    words.map(|raw| decode(&raw)).collect()
 }
 
-/// A quoted word, and what follows it. `text` begins after the opening quote.
-fn quoted(quote: char, text: &str) -> Result<(String, &str), String> {
+fn decode(raw: &RawWord<'_>) -> Result<String, String> {
+    // Nothing is lost: the splitter cuts between characters.
+    let text = String::from_utf8_lossy(raw.text);
+    let Some(quote) = raw.quote else {
+        return Ok(text.into_owned());
+    };
+    let word = match quote {
+        '"' => unescape(&text)?,
+        _ => text.to_string(),
+    };
+    if raw.is_unclosed {
+        return Err(format!("the quote {quote}{text} is not closed"));
+    }
+    match String::from_utf8_lossy(raw.suffix).chars().next() {
+        Some(glued) => Err(format!(
+            "a space is missing between the closing {quote} and {glued}"
+        )),
+        None => Ok(word),
+    }
+}
+
+fn unescape(text: &str) -> Result<String, String> {
     let mut word = String::new();
-    let mut chars = text.char_indices();
-    while let Some((at, next)) = chars.next() {
+    let mut chars = text.chars();
+    while let Some(next) = chars.next() {
         match next {
-            _ if next == quote => {
-                let behind = &text[at + 1..];
-                return match behind.chars().next() {
-                    Some(glued) if !glued.is_whitespace() => Err(format!(
-                        "a space is missing between the closing {quote} and {glued}"
-                    )),
-                    _ => Ok((word, behind)),
-                };
-            }
-            '\\' if quote == '"' => match chars.next() {
-                Some((_, escaped)) => word.push(unescape(escaped)?),
-                None => break,
-            },
+            '\\' => word.extend(chars.next().map(unescape_char).transpose()?),
             _ => word.push(next),
         }
     }
-    Err(format!("the quote {quote}{text} is not closed"))
+    Ok(word)
 }
 
-fn unescape(escaped: char) -> Result<char, String> {
+fn unescape_char(escaped: char) -> Result<char, String> {
     match escaped {
         '"' | '\\' => Ok(escaped),
         'n' => Ok('\n'),
@@ -78,6 +76,7 @@ mod tests {
             (r#"set k """#, &["set", "k", ""]),
             (r"set it's C:\temp", &["set", "it's", r"C:\temp"]),
             ("  set\tk  v ", &["set", "k", "v"]),
+            ("\u{e4}\u{a0}'\u{e0}'\u{2003}b", &["\u{e4}", "\u{e0}", "b"]),
             ("", &[]),
         ] {
             assert_eq!(

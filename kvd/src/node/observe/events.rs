@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use kvd_api::auth::Principal;
+use kvd_api::health::SLOW_SYNC;
 use kvd_api::protocol::{Request, RequestFrame, Response};
 use kvd_client::events::{DIR, read};
 use kvd_timeline::Event;
@@ -17,7 +18,7 @@ use crate::node::event_loop::Shell;
 const PAGE_BYTES: usize = 512 << 10;
 
 /// A write to the log that takes longer is worth a record.
-const SLOW_SYNC_US: u32 = 100_000;
+const SLOW_SYNC_US: u32 = SLOW_SYNC.as_micros() as u32;
 
 /// The reason with which a node closes its links when it stops in good order.
 pub(crate) const STOPPING: &str = "stopping";

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kvd_api::bounded::vec_at_most;
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
 use kvd_api::{DecodeError, codec};
+use raft_core::quorum_size;
 use serde::{Deserialize, Serialize};
 
 use crate::peers::lineage::{Incarnation, Line};
@@ -41,7 +42,7 @@ impl Standing {
     /// Whether these nodes are a majority of its voters.
     pub(crate) fn is_quorum(&self, is_present: impl Fn(u64) -> bool) -> bool {
         let is_majority = |voters: &Vec<u64>| {
-            2 * voters.iter().filter(|id| is_present(**id)).count() > voters.len()
+            voters.iter().filter(|id| is_present(**id)).count() >= quorum_size(voters.len())
         };
         !self.voters.is_empty() && self.voters.iter().all(is_majority)
     }

@@ -1,5 +1,6 @@
 //! What kept the other nodes from electing a leader.
 
+use kvd_api::health::quorum_size;
 use kvd_api::wording::agreeing;
 
 use super::cause::{Cause, Finding};
@@ -34,7 +35,7 @@ impl Facts<'_> {
         let running: Vec<usize> = voters.iter().copied().filter(is_running).collect();
         let reaches_majority = |lane: &usize| {
             let is_reached = |peer: &&usize| !self.is_link_lost(*lane, **peer, at_us);
-            2 * running.iter().filter(is_reached).count() > count
+            running.iter().filter(is_reached).count() >= quorum_size(count)
         };
         if running.iter().any(reaches_majority) {
             return Vec::new();

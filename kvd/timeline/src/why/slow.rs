@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kvd_api::health::SLOW_SYNC;
 use kvd_api::wording::counted;
 
 use super::blame::Signs;
@@ -14,7 +15,7 @@ use crate::record::{Event, Stages};
 use crate::words::{length, moment};
 
 /// A write that takes longer is called slow, in microseconds.
-const SLOW_US: i64 = 100_000;
+const SLOW_US: i64 = SLOW_SYNC.as_micros() as i64;
 
 /// Slow writes to logs that are shown as evidence.
 const EVIDENCE_MAX: usize = 5;

@@ -13,6 +13,7 @@ use super::shown;
 use crate::cli::Global;
 use crate::command::Answer;
 use crate::command::nodes::check_answered;
+use crate::command::table::table;
 use crate::connect::{Session, certificate_files};
 use crate::document::Document as _;
 use crate::document::access::{Certificate, Certificates};
@@ -138,22 +139,12 @@ struct List(Vec<Found>);
 
 impl View for List {
     fn human(&self) -> Vec<u8> {
-        let header = ["NAME", "ROLE", "VALID UNTIL", "SERIAL", "WHERE"].map(str::to_owned);
-        let rows = self.0.iter().map(|found| (found.fields(), found.mark()));
-        let rows: Vec<_> = std::iter::once((header, "")).chain(rows).collect();
-        let width = |column: usize| {
-            let cells = rows.iter().map(|(row, _)| row[column].chars().count());
-            cells.max().unwrap_or(0)
+        let cells = |found: &Found| {
+            let [name, role, until, serial, place] = found.fields();
+            vec![name, role, until, serial, place + found.mark()]
         };
-        let widths: Vec<usize> = (0..4).map(width).collect();
-        let mut text = String::new();
-        for (row, mark) in &rows {
-            for (cell, width) in row.iter().zip(&widths) {
-                text.push_str(&format!("{cell:width$}  "));
-            }
-            text.push_str(&format!("{}{mark}\n", row[4]));
-        }
-        text.into_bytes()
+        let rows: Vec<_> = self.0.iter().map(cells).collect();
+        table(&["NAME", "ROLE", "VALID UNTIL", "SERIAL", "WHERE"], &rows).into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {

@@ -12,10 +12,10 @@ use raft_net::pki::{Authority, CertificateFacts, read_certificate};
 use super::load_authorities;
 use super::renew::Signer;
 use crate::cli::{Global, RetireArgs};
+use crate::command::Answer;
 use crate::command::admin::authorities::Authorities;
-use crate::command::admin::context;
+use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::{check_answered, chosen, fault_of};
-use crate::command::{Answer, name_cluster};
 use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::access::AuthoritiesRetired;
 use crate::fault::Fault;
@@ -72,7 +72,7 @@ pub(super) async fn retire(
     let members = all_members(&status)?;
     if !args.dry_run {
         name_cluster(&client, &session.printer, "retiring the old authority").await?;
-        context::confirm(
+        confirm(
             "Clients with the old ca.pem or an old certificate will be shut out. Retire?",
             global,
         )?;

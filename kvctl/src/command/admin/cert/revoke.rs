@@ -7,9 +7,9 @@ use kvd_client::client::{Client, NodeReport};
 use serde_json::Value;
 
 use crate::cli::{Global, RevokeArgs};
-use crate::command::admin::context;
+use crate::command::Answer;
+use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::check_answered;
-use crate::command::{Answer, name_cluster};
 use crate::connect::{Session, certificate_files};
 use crate::document::Document as _;
 use crate::document::access::{NodeRevocation, Revocation};
@@ -48,7 +48,7 @@ pub(super) async fn run(
     if !args.dry_run {
         name_cluster(&client, &session.printer, &format!("revoking {}", args.who)).await?;
         let question = format!("{} will be refused by every node. Revoke?", args.who);
-        context::confirm(&question, global)?;
+        confirm(&question, global)?;
     }
     for node in &status.nodes {
         let name = node.name.as_ref().unwrap_or(&node.address).clone();

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use kvd_api::health::assess;
+use kvd_api::health::{assess, quorum_size};
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{ClientError, ClientOptions, NodeReport, Reachability};
 
@@ -40,7 +40,8 @@ pub(super) async fn check_remaining(removed: &[String], session: &Session) -> Re
     let hindered: Vec<String> = hindered
         .map(|(name, why)| format!("{name}: {why}"))
         .collect();
-    let (available, quorum) = (remaining.len() - hindered.len(), remaining.len() / 2 + 1);
+    let available = remaining.len() - hindered.len();
+    let quorum = quorum_size(remaining.len());
     if remaining.len() == voters || hindered.is_empty() || available >= quorum {
         return Ok(());
     }

@@ -15,8 +15,9 @@ use serde_json::Value;
 
 use super::{change, new_node};
 use crate::cli::{Global, NewNodeArgs, TokenVerb};
-use crate::command::state::status::table;
-use crate::command::{Answer, name_cluster};
+use crate::command::Answer;
+use crate::command::confirm::name_cluster;
+use crate::command::table::table;
 use crate::connect::{Session, contexts_file};
 use crate::document::Document as _;
 use crate::document::members::{OpenToken, TokenCreated, Tokens};

@@ -11,12 +11,12 @@ use tokio::time::{Instant, sleep};
 
 use super::targets;
 use crate::cli::{Global, OutageArgs};
+use crate::command::confirm::{confirm, name_cluster};
 use crate::document::failure::ErrorKind;
 use crate::document::members::NodeAway;
 
-use crate::command::admin::context;
+use crate::command::Answer;
 use crate::command::nodes::fault_of;
-use crate::command::{Answer, name_cluster};
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -64,7 +64,7 @@ pub(super) async fn stop(
             &format!("stopping {name}"),
         )
         .await?;
-        context::confirm(
+        confirm(
             &format!("{name} can be started again only on its machine. Stop?"),
             global,
         )?;

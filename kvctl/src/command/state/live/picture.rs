@@ -7,9 +7,9 @@ use kvd_api::health::State;
 use kvd_client::client::NodeReport;
 
 use super::super::records::entry_fields;
-use super::super::status::table;
 use super::look::Look;
 use super::rate::milliseconds;
+use crate::command::table::table;
 use crate::escape::escape;
 
 /// Events that are kept for high terminals.

@@ -1,4 +1,6 @@
-//! Splits a line into words. A quoted word keeps its spaces.
+//! The words in a line of a transaction: any bytes, prefixes with `*`, and comments with `#`.
+
+use crate::text::splitter::{RawWord, Splitter};
 
 /// A word, and whether it was quoted: `"KEY*"` is a key, `KEY*` a prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,59 +30,38 @@ impl Word {
 /// # Errors
 /// Says what is wrong with a word.
 pub(super) fn split(line: &[u8]) -> Result<Vec<Word>, String> {
-    let mut words = Vec::new();
-    let mut rest = line;
-    loop {
-        let start = rest.iter().position(|byte| !byte.is_ascii_whitespace());
-        let Some(start) = start else { return Ok(words) };
-        rest = &rest[start..];
-        let (word, used) = match rest[0] {
-            b'#' => return Ok(words),
-            quote @ (b'"' | b'\'') => quoted(&rest[1..], quote)?,
-            _ => {
-                let end = rest.iter().position(u8::is_ascii_whitespace);
-                let word = &rest[..end.unwrap_or(rest.len())];
-                (word.to_vec(), word.len())
-            }
-        };
-        let is_quoted = matches!(rest[0], b'"' | b'\'');
-        // Nobody can tell whether `put a 1;` is meant to store the semicolon.
-        if !is_quoted && word.len() > 1 && word.ends_with(b";") {
-            let word = join(&word);
-            return Err(format!(
-                "write a space before a ; that ends a step, or quotes around {word}"
-            ));
-        }
-        let is_quoted_prefix = is_quoted && rest.get(used) == Some(&b'*');
-        words.push(Word {
-            bytes: word,
-            is_quoted,
-            is_quoted_prefix,
-        });
-        rest = &rest[used + usize::from(is_quoted_prefix)..];
-        if rest.first().is_some_and(|byte| !byte.is_ascii_whitespace()) {
-            return Err("a space is missing after a quoted word".to_owned());
-        }
-    }
+    let is_comment = |raw: &RawWord<'_>| raw.quote.is_none() && raw.text.starts_with(b"#");
+    Splitter::new(line, |c| c.is_ascii_whitespace())
+        .take_while(|raw| !is_comment(raw))
+        .map(|raw| decode(&raw))
+        .collect()
 }
 
-/// The text up to the closing quote, and the length of the word with both quotes.
-fn quoted(rest: &[u8], quote: u8) -> Result<(Vec<u8>, usize), String> {
-    let mut at = 0;
-    loop {
-        match rest.get(at) {
-            None => return Err("a quoted word has no end".to_owned()),
-            Some(byte) if *byte == quote => break,
-            Some(b'\\') if quote == b'"' => at += 2,
-            Some(_) => at += 1,
-        }
+fn decode(raw: &RawWord<'_>) -> Result<Word, String> {
+    if raw.is_unclosed {
+        return Err("a quoted word has no end".to_owned());
     }
-    let text = &rest[..at];
-    let word = match quote {
-        b'"' => unescape(text)?,
-        _ => text.to_vec(),
+    let bytes = match raw.quote {
+        Some('"') => unescape(raw.text)?,
+        Some(_) | None => raw.text.to_vec(),
     };
-    Ok((word, at + 2))
+    let is_quoted = raw.quote.is_some();
+    // `put a 1;` is ambiguous: the semicolon may belong to the value.
+    if !is_quoted && bytes.len() > 1 && bytes.ends_with(b";") {
+        let word = join(&bytes);
+        return Err(format!(
+            "write a space before a ; that ends a step, or quotes around {word}"
+        ));
+    }
+    let is_quoted_prefix = raw.suffix == b"*";
+    if !is_quoted_prefix && !raw.suffix.is_empty() {
+        return Err("a space is missing after a quoted word".to_owned());
+    }
+    Ok(Word {
+        bytes,
+        is_quoted,
+        is_quoted_prefix,
+    })
 }
 
 /// As in the output of kvctl, and `\"` for a quote.
@@ -147,6 +128,7 @@ mod tests {
             ["put", "a \"b", "c d\n\"\\"]
         );
         assert_eq!(texts("''"), [""]);
+        assert_eq!(texts("a\u{a0}b # it's \"open"), ["a\u{a0}b"]);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use kvd_api::health::quorum_size;
 use kvd_api::wording::counted;
 
 use super::Shell;
@@ -169,7 +170,7 @@ impl Shell {
             None if count == 1 => "no node leads: the only node does not answer".to_owned(),
             None => format!(
                 "no node leads: that takes {} of {} that reach each other",
-                count / 2 + 1,
+                quorum_size(count),
                 counted(count, "node")
             ),
         }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kvd_api::command::RangeQuery;
+use kvd_api::health::quorum_size;
 use kvd_api::protocol::Consistency;
 use kvd_api::status::NodeStatus;
 use kvd_api::wording::counted;
@@ -16,7 +17,7 @@ impl Shell {
     pub(super) fn minority(&mut self, leader: &NodeStatus) -> Result<(), String> {
         let name = &leader.name[..];
         let count = self.cluster.len();
-        let quorum = count / 2 + 1;
+        let quorum = quorum_size(count);
         self.explain(&format!(
             "{name} leads term {}. A write needs {quorum} of {}.",
             leader.term,
