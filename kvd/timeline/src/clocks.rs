@@ -1,15 +1,14 @@
-//! Finds out by how much the clocks of nodes differ, from what two nodes record at the same moment.
+//! Estimates the clock offsets of nodes from events that two nodes record at the same moment.
 
 use std::collections::HashMap;
 
 use crate::parse::NodeRecords;
 use crate::record::{Event, Record};
 
-/// Clocks that differ less are left as they are: records of entries come up to a tenth of a second
-/// late.
+/// Smaller offsets are not corrected, because records of entries are up to 100 ms late.
 pub(crate) const CLOCK_TOLERANCE_US: i64 = 1_000_000;
 
-/// For this long after its return a node learns of commits that others have known for long.
+/// For this long after its return, a node may record commits that the others recorded long before.
 const CATCH_UP_US: i64 = 2_000_000;
 
 /// The end of the year 9999. Later times cannot be printed.
@@ -21,7 +20,7 @@ enum Moment<'a> {
     Commit(u64),
     /// The term and the candidate.
     Vote(u64, &'a str),
-    /// The start of the link that two nodes have at the end, by their names in order.
+    /// The start of the last link between two nodes. The names are sorted.
     Link(&'a str, &'a str),
 }
 
@@ -30,7 +29,8 @@ pub(crate) fn time(record: &Record) -> i64 {
     i64::try_from(record.t).map_or(TIME_MAX_US, |us| us.min(TIME_MAX_US))
 }
 
-/// What must be added to the clock of each node. The node with the most records is right.
+/// The offset to add to the clock of each node. The node with the most records has the reference
+/// clock.
 pub(crate) fn clock_offsets(nodes: &[NodeRecords]) -> Vec<i64> {
     let reference = nodes.iter().max_by_key(|node| node.records.len());
     let right = reference.map(moments).unwrap_or_default();

@@ -17,8 +17,8 @@ use self::tenure::{End, Tenure};
 use crate::order::Story;
 use crate::window::Presence;
 
-/// What a picture of a story shows. Times are those of [`Entry::at_us`](crate::Entry::at_us), and
-/// everything is cut to the window. Lengths in words are not.
+/// The contents of the picture of a story. Times are on the scale of
+/// [`Entry::at_us`](crate::Entry::at_us) and are cut to the window. Lengths in words are not cut.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Course {
@@ -34,11 +34,11 @@ pub struct Course {
     pub marks: Vec<Mark>,
 }
 
-/// The time in which a node took itself for the leader. Reigns overlap in a split brain.
+/// The time in which a node considered itself the leader. Reigns overlap in a split brain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reign {
-    /// Place of the node in [`Story::lanes`].
+    /// Index of the node in [`Story::lanes`].
     pub lane: usize,
     /// The term.
     pub term: u64,
@@ -61,7 +61,7 @@ pub struct Outage {
     pub is_over: bool,
     /// How well `from_us` is known.
     pub accuracy: Accuracy,
-    /// The whole outage, once it is cut to the window.
+    /// The whole outage, before it was cut to the window. Set when it is cut.
     pub(crate) uncut: Option<Extent>,
 }
 
@@ -69,7 +69,7 @@ pub struct Outage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mark {
-    /// Place of the node in [`Story::lanes`].
+    /// Index of the node in [`Story::lanes`].
     pub lane: usize,
     /// What was wrong.
     pub trouble: Trouble,
@@ -84,9 +84,9 @@ pub struct Mark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Trouble {
-    /// Its process ended without a stop.
+    /// Its process ended without a clean stop.
     Crash,
-    /// It stopped in good order.
+    /// It stopped cleanly.
     Stop,
     /// Its process did not run for a while.
     Pause,
@@ -100,7 +100,7 @@ pub enum Trouble {
     Removed,
 }
 
-/// What the records say, before it is put into marks and sentences.
+/// The facts in the records, from which marks and sentences are made.
 pub(crate) struct Facts<'a> {
     pub(crate) index: Index<'a>,
     pub(crate) absences: Absences,
@@ -159,7 +159,7 @@ impl<'a> Facts<'a> {
 
     pub(crate) fn course(&self) -> Course {
         let (from_us, to_us) = (self.index.from_us, self.index.to_us);
-        // Cuts a span to the window, and says whether something is left.
+        // Cuts a span to the window, and returns whether a part of it remains.
         let cut = |from: &mut i64, to: &mut i64| {
             (*from, *to) = (from_us.max(*from), to_us.min(*to));
             from <= to
@@ -204,8 +204,8 @@ impl<'a> Facts<'a> {
         self.tenures.iter().enumerate().filter_map(reign).collect()
     }
 
-    /// The time after which a leader is not known to have run: the end of its process, or the end
-    /// of all records if it was not asked.
+    /// The time until which a leader is known to have run: the end of its process, or the end of
+    /// all records if it was not asked.
     fn known_until(&self, tenure: &Tenure<'_>) -> Option<i64> {
         let index = &self.index;
         if let Some(death) = self.death(tenure) {
@@ -218,7 +218,7 @@ impl<'a> Facts<'a> {
         last_us.filter(|_| tenure.end == End::Open && index.lanes().all(is_unasked))
     }
 
-    /// A time that is over unless it lasts to the end of the story.
+    /// The extent of a time span. It counts as over unless it lasts to the end of the story.
     fn extent(&self, from_us: i64, to_us: i64, accuracy: Option<Accuracy>) -> Extent {
         Extent {
             from_us,

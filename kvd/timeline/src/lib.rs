@@ -1,4 +1,4 @@
-//! What the nodes of a cluster did, for people who want to know why.
+//! Timelines of a cluster, and explanations of what its nodes did.
 //!
 //! Each node records its protocol events as JSON lines, see [`Record`]. [`Story::merge`] puts the
 //! records of several nodes into one order, by cause first and by clock second, also when the

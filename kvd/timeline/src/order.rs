@@ -1,7 +1,7 @@
 //! Puts the records of several nodes into one order.
 //!
-//! Clocks of machines differ, by milliseconds or by minutes. So what must have come first does come
-//! first: n2 vote for n1 after n1 has asked, and n1 leads after a vote. Only records that do not
+//! The clocks of machines differ, by milliseconds or by minutes. So causes are ordered before their
+//! effects: n2 votes for n1 after n1 has asked, and n1 leads after a vote. Only records that do not
 //! depend on each other are ordered by their clocks. A clock that is more than a second off is
 //! corrected as a whole, see [`clock_offsets`].
 
@@ -20,7 +20,7 @@ pub struct Story {
     pub lanes: Vec<Lane>,
     /// What happened; causes come before their effects.
     pub entries: Vec<Entry>,
-    /// What is missing or was corrected, for people.
+    /// Notes for the reader about missing or corrected data.
     pub notes: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ pub struct Lane {
 /// One record in its place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Place of the node in [`Story::lanes`].
+    /// Index of the node in [`Story::lanes`].
     pub lane: usize,
     /// Microseconds since 1970, with the clock of the node corrected if it is far off. Never before
     /// the causes of the entry.
@@ -97,7 +97,7 @@ impl Story {
         }
     }
 
-    /// The same with only those entries for which `keep` holds.
+    /// The story with only the entries for which `keep` returns true.
     #[must_use]
     pub fn filtered(mut self, mut keep: impl FnMut(&Entry) -> bool) -> Story {
         // How many entries are left before each place.
@@ -118,9 +118,9 @@ impl Story {
         self
     }
 
-    /// The same without the entries and commits of a steady cluster: only the first of each kind on
-    /// each node after something else has happened is left. What the course and the explanations
-    /// need stays too: the last sign of life of each process, and the records of slow writes.
+    /// The story without the appends and commits of a steady cluster. After any other event, each
+    /// node keeps only the first of each kind. The records that the course and the explanations
+    /// need also stay: the last sign of life of each process, and the records of slow writes.
     #[must_use]
     pub fn condensed(self) -> Story {
         let mut needed = self.last_signs_of_life();
@@ -174,8 +174,8 @@ fn sort(nodes: &[NodeRecords], offsets: &[i64]) -> Vec<Entry> {
     for (lane, node) in nodes.iter().enumerate() {
         for (at, record) in node.records.iter().enumerate() {
             let own = at.checked_sub(1).map(|before| (lane, before));
-            // Pre-votes are asked for again and again in one term, and the request that this
-            // answer belongs to may be missing. A much later one is not its cause.
+            // A node asks for pre-votes repeatedly in one term, and the request for this answer may
+            // be missing. A much later request is not its cause.
             let is_repeated = matches!(
                 record.event,
                 Event::PreVoteGranted { .. } | Event::VoteRefused { .. }
@@ -201,8 +201,8 @@ fn sort(nodes: &[NodeRecords], offsets: &[i64]) -> Vec<Entry> {
     let mut taken = vec![0; nodes.len()];
     loop {
         let Some(Reverse((at_us, lane, at))) = ready.pop().or_else(|| {
-            // Records that contradict each other, such as those of a restored disk, wait for each
-            // other: then the clock decides.
+            // Contradictory records, such as from a restored disk, wait for each other. Then the
+            // clock decides.
             let left = (0..nodes.len()).filter(|lane| taken[*lane] < nodes[*lane].records.len());
             let next = left.map(|lane| (clock((lane, taken[lane])), lane, taken[lane]));
             next.min().map(Reverse)
@@ -232,7 +232,7 @@ fn sort(nodes: &[NodeRecords], offsets: &[i64]) -> Vec<Entry> {
     }
 }
 
-/// Where the records are that others depend on, by node and term.
+/// The places of the records that other records depend on, by node and term.
 #[derive(Default)]
 struct Causes<'a> {
     pre_votes_asked: HashMap<(&'a str, u64), Place>,
@@ -399,7 +399,7 @@ mod tests {
         );
     }
 
-    /// After an older disk was restored a term may have two leaders in the records.
+    /// After the restore of an older disk, the records may show two leaders of one term.
     #[test]
     fn records_that_contradict_each_other_are_all_shown() {
         let crossed = |own: &str, other: &str| {

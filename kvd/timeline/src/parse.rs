@@ -1,4 +1,4 @@
-//! Reading the event file of a node.
+//! Reads the event file of a node.
 
 use kvd_api::wording::counted;
 
@@ -11,7 +11,7 @@ pub struct NodeRecords {
     pub node: String,
     /// Its records, in their order.
     pub records: Vec<Record>,
-    /// What is missing or could not be read, for people.
+    /// Notes for the reader about missing or unreadable records.
     pub gaps: Vec<String>,
 }
 
@@ -26,8 +26,8 @@ impl NodeRecords {
         }
     }
 
-    /// Reads lines. Damaged ones are left out and counted; a line without an end at the end of the
-    /// file was being written when the node died.
+    /// Parses lines. Damaged lines are skipped and counted. An unfinished last line was being
+    /// written when the node died.
     #[must_use]
     pub fn parse(node: &str, lines: &[u8]) -> NodeRecords {
         let mut records: Vec<Record> = Vec::new();

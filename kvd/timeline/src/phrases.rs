@@ -9,8 +9,8 @@ use crate::words::clock;
 
 const DAY_US: i64 = 86_400_000_000;
 
-/// Names are chosen by people, so control characters never reach a terminal. The two
-/// noncharacters would make an SVG file invalid.
+/// Escapes control characters, because names come from users and must not control a terminal. The
+/// two noncharacters would make an SVG file invalid.
 pub(crate) fn printable(text: &str) -> String {
     let is_unfit = |letter: char| letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}');
     let escaped = text.chars().map(|letter| match is_unfit(letter) {
@@ -75,7 +75,7 @@ pub(crate) fn outage_words(outage: &Outage) -> String {
     }
 }
 
-/// What a node with this trouble is.
+/// The words that describe a node with this trouble.
 pub(crate) fn trouble_words(trouble: Trouble) -> &'static str {
     match trouble {
         Trouble::Crash => "crashed",
@@ -94,7 +94,7 @@ pub(crate) fn mark_length(mark: &Mark) -> Option<String> {
     length.map(|length| format!("for {length}"))
 }
 
-/// What the row of a trouble says of its time. It names the start unless the row is there.
+/// The time in the row of a trouble. It includes the start unless the row stands at that time.
 pub(crate) fn mark_time(mark: &Mark, course: &Course) -> String {
     match mark.is_dated() {
         true => mark_length(mark).unwrap_or_default(),
@@ -110,8 +110,8 @@ impl Story {
         (other != entry.lane).then_some(other)
     }
 
-    /// Whether the records of a node could not be read. A node that had nothing to record is
-    /// another matter.
+    /// Whether the records of a node could not be read. False for a node that had nothing to
+    /// record.
     pub(crate) fn lacks_records(&self, lane: usize) -> bool {
         let gap = format!("no records of {}:", self.lanes[lane].node);
         self.notes.iter().any(|note| note.starts_with(&gap))

@@ -391,7 +391,7 @@ impl fmt::Display for Unfitness {
 }
 
 impl Event {
-    /// The other member that it is about, if a line to that member helps to understand it.
+    /// The other member in this event, if an arrow to that member helps the reader.
     #[must_use]
     pub fn toward(&self) -> Option<&str> {
         match self {
@@ -433,7 +433,7 @@ impl Event {
         }
     }
 
-    /// Whether it happens all the time in a cluster that is well.
+    /// Whether this event is routine in a healthy cluster.
     #[must_use]
     pub fn is_routine(&self) -> bool {
         let is_of_writes = matches!(
@@ -443,7 +443,7 @@ impl Event {
         is_of_writes || self.is_state()
     }
 
-    /// Whether it tells how a node is, and not that something happened.
+    /// Whether this event reports the state of a node instead of a change.
     pub(crate) fn is_state(&self) -> bool {
         matches!(self, Event::Alive { .. } | Event::Asked { .. })
     }

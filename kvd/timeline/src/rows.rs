@@ -17,7 +17,7 @@ pub(crate) enum Row<'a> {
 }
 
 impl Row<'_> {
-    /// Whether its time is that of something that happened, and not a bound or the window's edge.
+    /// Whether the row's time is the time of an event, and not a bound or the edge of the window.
     pub(crate) fn is_dated(&self) -> bool {
         match self {
             Row::Event(_) => true,

@@ -200,7 +200,7 @@ impl Diagram<'_> {
         }
     }
 
-    /// What lasts to the end of the story includes its last instant.
+    /// A span that lasts to the end of the story includes its last instant.
     fn covers(&self, from_us: i64, to_us: i64, at_us: i64) -> bool {
         from_us <= at_us && (at_us < to_us || to_us == self.course.to_us)
     }

@@ -37,8 +37,8 @@ pub struct Change {
     pub old: Option<(String, u64)>,
     /// The new leader and its term; `None` while there is none.
     pub new: Option<(String, u64)>,
-    /// The cause. Several are alternatives that the records do not tell apart. With none, the
-    /// cause is not known.
+    /// The cause. Several causes are alternatives that the records cannot tell apart. Empty if the
+    /// cause is unknown.
     pub causes: Vec<Cause>,
     /// The time without a leader; `None` if the records do not tell it.
     pub outage: Option<Outage>,
@@ -108,7 +108,8 @@ impl Facts<'_> {
         }
     }
 
-    /// The cause with what prolonged the outage, and with what the records may hide.
+    /// The cause in words, with the reasons that prolonged the outage and the possible gaps in the
+    /// records.
     fn cause_in_words(&self, gap: &Gap<'_>, finding: &Finding) -> String {
         let mut parts = vec![finding.text.clone()];
         parts.extend(self.obstacles(gap, finding));

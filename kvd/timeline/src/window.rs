@@ -62,8 +62,8 @@ impl Window {
         }
     }
 
-    /// Says how a node was found. Without this, a node counts as silent if it has no records, or if
-    /// others lost the link to it after its last one.
+    /// Sets the state in which the reader found a node. By default a node counts as silent if it
+    /// has no records, or if others lost the link to it after its last record.
     #[must_use]
     pub fn with(mut self, node: &str, presence: Presence) -> Window {
         self.nodes.push((node.to_owned(), presence));
@@ -77,7 +77,7 @@ impl Window {
 }
 
 impl Story {
-    /// Tells the story its window, and how the nodes were found.
+    /// Sets the window of the story, and the states in which the reader found the nodes.
     ///
     /// Give it records from before the window too, at least a minute of them. They stay in
     /// [`Story::entries`], because they tell who led when the window began. Lists and drawings use
@@ -163,7 +163,8 @@ impl Story {
     }
 }
 
-/// A time as windows and stories give it: microseconds since 1970, or 0 for an earlier one.
+/// Converts a time to the unit of windows and stories: microseconds since 1970, or 0 if it is
+/// earlier.
 #[must_use]
 pub fn micros(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -6,7 +6,7 @@ use super::outage::{Accuracy, MOMENT_US};
 use crate::record::Event;
 use crate::window::Presence;
 
-/// A link is given up this long after its last packet.
+/// A link times out this long after its last packet.
 pub(crate) const LINK_TIMEOUT_US: i64 = 1_000_000;
 
 /// A time in which a node was crashed, stopped, paused or silent.
@@ -33,7 +33,7 @@ impl Absences {
         &self.0[lane]
     }
 
-    /// The absence of a node that covers most of a time.
+    /// The absence of a node that covers most of the given time span.
     pub(crate) fn during(&self, lane: usize, from_us: i64, to_us: i64) -> Option<&Absence> {
         let all = self.of_lane(lane);
         let later = &all[all.partition_point(|it| it.to_us < from_us)..];
@@ -98,7 +98,7 @@ struct Ending {
     lane: usize,
     /// Its last record.
     last: Option<usize>,
-    /// Where it was told to stop.
+    /// The record of its stop request.
     stop: Option<usize>,
 }
 
@@ -106,7 +106,8 @@ impl Ending {
     fn until_start(&self, index: &Index<'_>, start: usize) -> Option<Absence> {
         let to_us = index.at(start);
         let reports = self.reports(index, to_us + LINK_TIMEOUT_US);
-        // If its own records begin here, the others may tell of earlier absences too.
+        // If the node's own records begin here, the records of others may also cover earlier
+        // absences.
         let is_earlier_link = |it: &usize| {
             self.last.is_none() && is_link_up(index, *it) && index.at(*it) + MOMENT_US < to_us
         };
@@ -150,7 +151,7 @@ impl Ending {
             }
         };
         let start = match (reports, linked_us) {
-            // The others have not missed it yet.
+            // The other nodes have not noticed its absence yet.
             ([], Some(_)) => Some((index.end_us, None)),
             _ => self.last_sign(index, reports, index.end_us),
         };
@@ -191,7 +192,7 @@ impl Ending {
             let is_silence = matches!(index.event(place), Event::MajorityUnheard { .. });
             is_silence.then(|| index.began(place))
         });
-        // A leader misses its majority when the last node of it has gone, and not the first.
+        // A leader loses its majority when the last node of that majority goes, not the first.
         let unheard = unheard.map(|at_us| (at_us, Some(Accuracy::AtLeast)));
         let missed = match (lost, unheard) {
             (Some((lost_us, Some(Accuracy::About))), Some((unheard_us, _))) => {
@@ -203,8 +204,8 @@ impl Ending {
         self.not_before_last_record(index, measured.or(missed))
     }
 
-    /// The process ran at its last record. If the others lost it earlier, or not at all, nobody saw
-    /// for how long it ran on.
+    /// The process ran at its last record. If the others lost it earlier, or never, it is unknown
+    /// how much longer it ran.
     fn not_before_last_record(&self, index: &Index<'_>, reported: Option<Start>) -> Option<Start> {
         let Some(own_us) = self.last.map(|place| index.at(place)) else {
             return reported;
@@ -220,7 +221,7 @@ impl Ending {
     }
 }
 
-/// Leaves out what others recorded of their links to the process that started at this time.
+/// Drops the reports about links to the next process, which started at this time.
 fn without_next_process(index: &Index<'_>, reports: &[usize], start_us: i64) -> Vec<usize> {
     let is_new = |it: &usize| is_link_up(index, *it) && index.at(*it) + MOMENT_US >= start_us;
     let (old, new) = reports.split_at(reports.iter().position(is_new).unwrap_or(reports.len()));
@@ -243,7 +244,7 @@ fn link_failure(index: &Index<'_>, lost: usize, back_us: i64) -> Start {
         matches!(index.event(*place), Event::Paused { .. }) && index.began(*place) < from_us
     };
     let accuracy = if recent.any(is_long_pause) {
-        // A node that wakes up drops its links, whatever became of its peers.
+        // A node that resumes after a pause drops its links, whether its peers run or not.
         None
     } else if index.at(lost) + MOMENT_US >= back_us && back_us < index.end_us {
         // The next process replaced the link before it timed out.
@@ -258,7 +259,7 @@ fn is_link_up(index: &Index<'_>, place: usize) -> bool {
     matches!(index.event(place), Event::LinkUp { .. })
 }
 
-/// Where another node recorded that this one stopped.
+/// The record in which another node noted that this one stopped.
 fn farewell(index: &Index<'_>, reports: &[usize]) -> Option<usize> {
     let mut places = reports.iter().copied();
     places.find(|place| matches!(index.event(*place), Event::PeerStopped { .. }))

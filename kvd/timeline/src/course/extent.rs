@@ -3,13 +3,13 @@
 use super::outage::Accuracy;
 use crate::words::{length, moment};
 
-/// A stretch of time that is not cut to the window. Words are made from it, so that they never
-/// state the edge of the window or a guess as a fact.
+/// A time span that is not cut to the window. Sentences use it, so that they never state the edge
+/// of the window or a guess as a fact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Extent {
     pub(crate) from_us: i64,
     pub(crate) to_us: i64,
-    /// Whether it ended at `to_us`. Otherwise the story did.
+    /// Whether it ended at `to_us`. Otherwise `to_us` is the end of the story.
     pub(crate) is_over: bool,
     /// How well `from_us` is known; `None` if it is not even a bound.
     pub(crate) accuracy: Option<Accuracy>,

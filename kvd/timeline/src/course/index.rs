@@ -17,9 +17,10 @@ pub(crate) struct Index<'a> {
     /// The records of each lane.
     own: Vec<Vec<usize>>,
     terms: HashMap<u64, Vec<usize>>,
-    /// The records of each lane that name a term, with it. The terms of a node only grow.
+    /// The records of each lane that name a term, each with that term. A node's term never
+    /// decreases.
     own_terms: Vec<Vec<(u64, usize)>>,
-    /// What others recorded of their contact with a node.
+    /// The records of other nodes about their contact with a node.
     about: HashMap<&'a str, Vec<usize>>,
 }
 
@@ -78,12 +79,12 @@ impl<'a> Index<'a> {
         self.lanes().find(|lane| self.name(*lane) == name)
     }
 
-    /// When the time began that a record measures, such as a pause or a silence.
+    /// The start of the period that a record measures, such as a pause or a silence.
     pub(crate) fn began(&self, place: usize) -> i64 {
         self.at(place) - self.lasted(place)
     }
 
-    /// The time that a record measures, in microseconds.
+    /// The length of the period that a record measures, in microseconds.
     pub(crate) fn lasted(&self, place: usize) -> i64 {
         /// Thirty years. Sums of times must not overflow, whatever a record says.
         const MS_MAX: u64 = 1 << 40;
@@ -122,12 +123,12 @@ impl<'a> Index<'a> {
         earlier.last().map(|(_, place)| *place)
     }
 
-    /// What others recorded of their contact with a node.
+    /// The records of other nodes about their contact with a node.
     pub(crate) fn about(&self, name: &str) -> &[usize] {
         self.about.get(name).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether the reader asked the node in vain, or knows that it does not run.
+    /// Whether the node did not answer the reader, or is known not to run.
     pub(crate) fn is_away(&self, lane: usize) -> bool {
         let presence = self.story.presence(lane);
         matches!(

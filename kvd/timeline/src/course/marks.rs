@@ -84,8 +84,8 @@ impl Facts<'_> {
         removed.map(move |it| span(lane, Trouble::Removed, it.from_us, it.to_us.min(end_us)))
     }
 
-    /// When a follower last heard its leader, if that was at the start of a cut. This is measured,
-    /// and lost links date the cut only to about their timeout.
+    /// When a follower last heard its leader, if that was at the start of a cut. This time is
+    /// measured, while lost links date a cut only to within the link timeout.
     fn leader_lost_us(&self, cut: &Span) -> Option<i64> {
         let index = &self.index;
         let own = index.own(cut.lane);
@@ -109,7 +109,7 @@ impl Facts<'_> {
         slow.collect()
     }
 
-    /// From the moment at which a leader was cut off until it has a leader again.
+    /// The span from the moment a leader was cut off until it knows a leader again.
     fn cut_leader(&self, gap: &Gap<'_>) -> Option<Span> {
         let index = &self.index;
         let (old, outage) = (gap.old?, gap.outage?);
@@ -137,7 +137,8 @@ impl Facts<'_> {
         Some(span(lane, Trouble::Cut, outage.from_us, to_us))
     }
 
-    /// The times in which a node lacked links to more than half of the others, which ran.
+    /// The times in which a node lacked links to more than half of the other nodes, although these
+    /// ran.
     fn cuts(&self, lane: usize) -> Vec<Span> {
         let mut steps: Vec<(i64, bool)> = Vec::new();
         for (from_us, to_us) in self.broken_links(lane) {
@@ -158,7 +159,7 @@ impl Facts<'_> {
         cuts
     }
 
-    /// From when to when each link of a node was down while both of its ends ran and were members.
+    /// The times in which each link of a node was down while both ends ran and were members.
     fn broken_links(&self, lane: usize) -> Vec<(i64, i64)> {
         let index = &self.index;
         let mut down: BTreeMap<&str, i64> = BTreeMap::new();
@@ -194,7 +195,7 @@ impl Facts<'_> {
                         .membership
                         .is_member(lane, lost_us + CLOCK_TOLERANCE_US)
             };
-            // A link that a newer one replaces is down for no time.
+            // A link that a newer one replaces at once does not count as broken.
             let is_broken = to_us - lost_us > MOMENT_US;
             (is_broken && ran(lane) && ran(index.lane_of(peer)?)).then_some((from_us, to_us))
         });
@@ -219,8 +220,8 @@ fn span(lane: usize, trouble: Trouble, from_us: i64, to_us: i64) -> Span {
     }
 }
 
-/// Lost links date a cut only to about their timeout. If a leader was cut off within that time, it
-/// was the same cut, and the leader has measured it.
+/// Lost links date a cut only to within the link timeout. If a leader was cut off within that time,
+/// it is the same cut, and the leader has measured its start.
 fn common_start(cut: &Span, cut_leaders: &[Span]) -> i64 {
     let is_same = |leader: &&Span| {
         (leader.from_us - cut.from_us).abs() <= LINK_TIMEOUT_US

@@ -3,8 +3,8 @@
 use super::index::Index;
 use crate::record::Event;
 
-/// A time in which a node was not a member. `i64::MIN` and `i64::MAX` stand for no start and no
-/// end, so only a time that a removal began has a start.
+/// A time in which a node was not a member. `i64::MIN` means no start and `i64::MAX` no end. Only a
+/// time that began with a removal has a start.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outside {
     pub(crate) from_us: i64,

@@ -20,9 +20,9 @@ pub(crate) const MOMENT_US: i64 = 100_000;
 pub(crate) struct Gap<'a> {
     pub(crate) old: Option<&'a Tenure<'a>>,
     pub(crate) new: Option<&'a Tenure<'a>>,
-    /// Where followers gave up the old leader for its silence, one place for each.
+    /// For each follower that timed out on the old leader, the place of that record.
     pub(crate) losses: Vec<usize>,
-    /// `None` if the records do not tell.
+    /// `None` if the records do not show it.
     pub(crate) outage: Option<Outage>,
     pub(crate) accuracy: Accuracy,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Gap<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Accuracy {
-    /// The nodes measured it, to a heartbeat and the difference of their clocks.
+    /// The nodes measured it. The error is up to one heartbeat plus their clock offset.
     About,
     /// It is counted from the moment at which a node noticed it.
     AtLeast,
@@ -91,8 +91,8 @@ impl Facts<'_> {
         }
     }
 
-    /// Whether half of the other nodes have given up a leader or cannot be asked, and one did give
-    /// up.
+    /// Whether half of the other nodes have timed out on a leader or cannot be asked, and at least
+    /// one has timed out.
     fn is_abandoned(&self, tenure: &Tenure<'_>) -> bool {
         let index = &self.index;
         let lost: Vec<usize> = self
@@ -117,7 +117,8 @@ impl Facts<'_> {
         self.has_stopped(tenure) || !lost.is_empty() && loyal.count() <= lost.len()
     }
 
-    /// Where each follower gave up this leader for its silence, unless it followed it again.
+    /// The record in which each follower timed out on this leader, unless it later followed it
+    /// again.
     fn losses(&self, tenure: &Tenure<'_>) -> Vec<usize> {
         let mut lost = BTreeMap::new();
         for place in self.index.of_term(tenure.term) {
@@ -141,7 +142,7 @@ impl Facts<'_> {
         lost.into_values().collect()
     }
 
-    /// The first request for votes after a tenure. The old leader cannot go on after it.
+    /// The first request for votes after a tenure. The old leader cannot continue after it.
     pub(crate) fn next_candidacy(&self, old: &Tenure<'_>) -> Option<usize> {
         let mut next = self.index.of_term(old.term.saturating_add(1));
         next.find(|it| {
@@ -155,7 +156,7 @@ impl Facts<'_> {
         })
     }
 
-    /// The pause of a leader from which it woke to find itself replaced.
+    /// The pause during which a leader was replaced.
     pub(crate) fn last_pause(&self, old: &Tenure<'_>, losses: &[usize]) -> Option<usize> {
         let index = &self.index;
         let pause = old.last_deed(index, |event| matches!(event, Event::Paused { .. }))?;
@@ -174,8 +175,8 @@ impl Facts<'_> {
         leads.then_some(pause)
     }
 
-    /// Whether a pause alone was long enough for a follower to give up. Lengths are compared, which
-    /// does not depend on clocks.
+    /// Whether a pause alone was long enough for a follower to time out. It compares lengths, so
+    /// clock offsets do not matter.
     pub(crate) fn outlasts_patience(&self, pause: usize, losses: &[usize]) -> bool {
         let paused_us = self.index.lasted(pause);
         let silences = losses.iter().map(|place| self.index.lasted(*place));
@@ -271,7 +272,7 @@ impl Facts<'_> {
         stop.is_some()
     }
 
-    /// Where a node stood for election because the old leader asked it to.
+    /// The record in which a node stood for election at the request of the old leader.
     pub(crate) fn takeover(&self, old: &Tenure<'_>) -> Option<usize> {
         let mut next = self.index.of_term(old.term.saturating_add(1));
         next.find(|it| {
@@ -309,7 +310,7 @@ impl Facts<'_> {
         Some(heard_us.max(lived_us.unwrap_or(heard_us)))
     }
 
-    /// Since when there was no leader, if the records show none before.
+    /// The start of the outage, if the records show no earlier leader.
     fn start_without_leader(&self, to_us: i64, is_over: bool) -> Option<(i64, Accuracy)> {
         let index = &self.index;
         if is_over && self.is_new_cluster() {
@@ -332,7 +333,7 @@ impl Facts<'_> {
         first_term.any(|it| matches!(it, Event::VotesAsked { .. } | Event::VoteGranted { .. }))
     }
 
-    /// Until when a node took itself for the leader.
+    /// Until when a node considered itself the leader.
     pub(super) fn end_of_reign(&self, tenure: &Tenure<'_>, next: Option<&Tenure<'_>>) -> i64 {
         let index = &self.index;
         if let End::Fall(place, _) = tenure.end {

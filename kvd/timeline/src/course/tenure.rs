@@ -20,9 +20,9 @@ pub(crate) struct Tenure<'a> {
     pub(crate) from_us: i64,
     /// Whether it began at `from_us`. Otherwise it may have begun earlier.
     pub(crate) is_dated: bool,
-    /// What the leader recorded in it, without routine.
+    /// The leader's records in this tenure, without routine events.
     pub(crate) deeds: Vec<usize>,
-    /// Its last record in it.
+    /// The leader's last record in this tenure.
     pub(crate) last: Option<usize>,
     pub(crate) end: End,
 }
@@ -30,13 +30,13 @@ pub(crate) struct Tenure<'a> {
 /// How a tenure ends in the records of its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// It stepped down here.
+    /// The leader stepped down at this record.
     Fall(usize, Reason),
-    /// Its next process started here.
+    /// The leader's next process started at this record.
     Restart(usize),
     /// Its records end, or it has none.
     Open,
-    /// Its records go on, but those of the end are missing.
+    /// The leader's records continue, but the end of the tenure is missing from them.
     Lost,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Tenure<'a> {
         deeds.rfind(|place| is(index.event(*place)))
     }
 
-    /// Where the leader missed its majority, unless it heard one again.
+    /// The record in which the leader lost contact with its majority, unless it regained it.
     pub(crate) fn isolation(&self, index: &Index<'_>) -> Option<usize> {
         let last = self.last_deed(index, |event| {
             matches!(event, Event::MajorityUnheard { .. } | Event::MajorityHeard)
@@ -70,7 +70,7 @@ impl<'a> Tenure<'a> {
         last.filter(|place| *index.event(*place) != Event::MajorityHeard)
     }
 
-    /// Finds out when it began.
+    /// Determines when the tenure began.
     fn date(&mut self, index: &Index<'_>, is_first: bool) {
         let Some(first) = self.shown_by else {
             return;
@@ -113,8 +113,8 @@ impl<'a> Tenure<'a> {
         }
     }
 
-    /// Where the tenure begins in the records of its leader. Its election may be missing there, so
-    /// terms decide, which unlike clocks are the same on all nodes.
+    /// The place where the tenure begins in the records of its leader. The election may be missing
+    /// there, so the search uses terms: unlike clocks, they are the same on all nodes.
     fn first_place(&self, index: &Index<'_>, lane: usize) -> usize {
         let own = index
             .of_term(self.term)
@@ -147,7 +147,7 @@ impl<'a> Tenure<'a> {
             }
             Some(candidacy) => candidacy + 1,
             None if !self.is_elected => earlier().unwrap_or(0),
-            // A power cut took its candidacy, and so everything up to its next start.
+            // A power cut erased the record of its candidacy, and all records up to its next start.
             None => {
                 let mut later = index.own_from(lane, earlier().unwrap_or(0)).iter().copied();
                 let next = later.find(|it| {
@@ -194,7 +194,8 @@ pub(crate) fn tenures<'a>(index: &Index<'a>) -> Vec<Tenure<'a>> {
         if let Some((term, place)) = first_fall(index, lane)
             && !first.range(..=(term, name)).any(|(led, _)| led.1 == name)
         {
-            // It was elected before all records, so before any other leader that they name.
+            // It was elected before the first record, and so before every other leader in the
+            // records.
             let lowest = first.keys().next().map(|(it, _)| it.saturating_sub(1));
             first.insert((lowest.map_or(term, |it| it.min(term)), name), Some(place));
         }
@@ -243,8 +244,8 @@ fn leader_in<'a>(index: &Index<'a>, place: usize) -> Option<(u64, &'a str)> {
     }
 }
 
-/// The term that a node led and the place of its fall, if its first change of role is one. Nodes
-/// of older releases record nothing else of a reign that began before their records.
+/// The term that a node led and the record of its step-down, if that is its first change of role.
+/// Older releases record nothing else about a reign that began before their records.
 fn first_fall(index: &Index<'_>, lane: usize) -> Option<(u64, usize)> {
     let mut own = index.own(lane).iter().copied();
     let place = own.find(|place| matches!(index.event(*place), Event::Role { .. }))?;

@@ -1,4 +1,4 @@
-//! Pictures and titles state only what the records tell.
+//! Pictures and titles state only facts from the records.
 
 use crate::sample::{node, role};
 use crate::{NodeRecords, Presence, Story, Trouble, Window, draw_html, draw_svg, draw_text};

@@ -7,7 +7,7 @@ use super::svg::Picture;
 use crate::order::{Entry, Story};
 use crate::phrases::precise_clock;
 
-/// Style and behaviour of the page; both without anything from elsewhere.
+/// Style and script of the page. Neither loads anything.
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
@@ -48,7 +48,7 @@ pub fn draw_html(story: &Story) -> String {
     page
 }
 
-/// A row of the list. It knows the place of its event in the picture.
+/// A row of the list, with the position of its event in the picture.
 fn row(story: &Story, entry: &Entry, picture: &Picture<'_>) -> String {
     let (x, y) = picture.place_of(entry);
     let record = serde_json::to_string(&entry.record).expect("all keys of a record are text");

@@ -10,7 +10,7 @@ use crate::phrases::{mark_time, outage_words, precise_clock, printable, trouble_
 use crate::rows::{Row, rows};
 use crate::words::length;
 
-/// Mermaid refuses more than 50,000 characters. The rest is room for the note on what is left out.
+/// Mermaid refuses more than 50,000 characters. The remainder is for the note about omitted rows.
 const BYTES_MAX: usize = 49_800;
 /// Characters of one name or text, so that none of them fills the diagram.
 const TEXT_CHARS_MAX: usize = 300;

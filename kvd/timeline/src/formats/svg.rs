@@ -1,8 +1,8 @@
 //! The picture: a lane for each node, and time downwards and to scale.
 //!
-//! It is narrow, so that it can be read on a phone and as an image in a README. Whatever has a
-//! place in time is either a `rect.span` with `y` and `height`, or a `g.at` that is moved to its
-//! `y`. The page zooms by changing only these, so text keeps its size.
+//! It is narrow, so that it can be read on a phone and as an image in a README. Every element with
+//! a time is either a `rect.span` with `y` and `height`, or a `g.at` that is moved to its `y`. The
+//! page zooms by changing only these, so text keeps its size.
 
 mod axis;
 mod events;
@@ -70,7 +70,7 @@ impl<'a> Picture<'a> {
     }
 
     pub(super) fn draw(&self) -> String {
-        // Labels take their room in this order, so the most important ones come first.
+        // Labels are placed in this order, so the most important ones come first.
         let mut labels = Labels::new(self.width);
         let folds = self.folds(&mut labels);
         let marks = self.marks(&mut labels);
@@ -126,7 +126,7 @@ fn round(length: f64) -> f64 {
     (length * 1_000.0).round() / 1_000.0
 }
 
-/// Puts shapes at a place in time; they count their `y` from there.
+/// Positions shapes on the time axis. Their `y` is relative to that position.
 fn at(y: f64, shapes: &str) -> String {
     let y = round(y);
     format!("<g class=\"at\" transform=\"translate(0 {y})\">{shapes}</g>\n")

@@ -1,10 +1,11 @@
-//! What all diagrams must do. `tests/tests/system/timeline.rs` measures the picture in a browser.
+//! Requirements for all diagrams. `tests/tests/system/timeline.rs` measures the picture in a
+//! browser.
 
 use super::*;
 use crate::sample::{node, role};
 use crate::{Event, NodeRecords, Presence, Record, Story, Window, draw_text};
 
-/// A name that tries to leave its place in every format.
+/// A name that would inject markup into every format if it were not escaped.
 const HOSTILE: &str = "</text><script>alert(1)</script>; end #quot;&%%{\u{1b}[2J\n\"'\u{ffff}";
 
 const SECOND: u64 = 1_000_000;
@@ -52,7 +53,7 @@ fn crash(names: &[&str]) -> Story {
     Story::merge(nodes).within(&window)
 }
 
-/// As of the simulator: messages, and a note in the lane `cluster` after each thousand.
+/// A story like the simulator's: messages, and a note in the lane `cluster` after every thousand.
 fn simulated(count: u64) -> Story {
     let record = |n: u64| {
         let (node, event) = match n % 1_000 {

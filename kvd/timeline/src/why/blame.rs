@@ -3,14 +3,14 @@
 use crate::record::Stages;
 use crate::words::{clause, list};
 
-/// Fewer writes in a second are not blamed as load.
+/// Load is not named as the cause below this number of writes per second.
 const LOAD_WRITES: u64 = 100;
 
 /// What the records show about the seconds with slow writes.
 pub(super) struct Signs<'a> {
     /// The stages of the average write.
     pub(super) stages: Stages,
-    /// The writes of the busiest of these seconds.
+    /// The number of writes in the busiest of these seconds.
     pub(super) writes_per_second: u64,
     pub(super) leader: &'a str,
     /// The nodes with slow syncs, which may include the leader.

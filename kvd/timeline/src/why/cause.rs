@@ -89,7 +89,7 @@ impl Facts<'_> {
         finding.shown_by(end.evidence).shown_by([recovery])
     }
 
-    /// The recovery after which the new leader was the first.
+    /// The recovery that directly preceded the new leader.
     fn recovery(&self, gap: &Gap<'_>) -> Option<usize> {
         let (index, new) = (&self.index, gap.new?);
         let (own, election) = (index.own(new.lane?), new.shown_by?);
@@ -111,8 +111,8 @@ impl Facts<'_> {
         last.filter(|place| *index.event(*place) == Event::Recovered)
     }
 
-    /// Why the old leader of a gap lost its office. Each rule starts from the end of the reign and
-    /// goes back only along records that lead to it.
+    /// Why the reign before a gap ended. Each rule starts at the end of the reign, and follows only
+    /// records that led to that end.
     fn end_of_office(&self, gap: &Gap<'_>) -> Finding {
         let Some(old) = gap.old else {
             return match self.is_new_cluster() {

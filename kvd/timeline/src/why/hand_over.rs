@@ -1,4 +1,4 @@
-//! Reigns that their leader ended itself: by a hand-over, or by stepping down.
+//! Explains reigns that the leader ended itself, by a hand-over or by stepping down.
 
 use super::cause::{Cause, Finding};
 use crate::course::outage::MOMENT_US;
@@ -10,7 +10,7 @@ use crate::words::length;
 /// A leader that was told to stop closes its links within this time after its hand-over.
 const FAREWELL_US: i64 = 1_000_000;
 
-/// How older releases begin their record of a leader that is not fit.
+/// The start of the note in which older releases record an unfit leader.
 const UNFIT_NOTE: &str = "is not fit to lead";
 
 /// Why a leader may be unfit.
@@ -37,7 +37,7 @@ impl Facts<'_> {
         let index = &self.index;
         let target = match (takeover, old.end) {
             (Some(takeover), _) => index.name(index.lane(takeover)),
-            // The records of the target may be missing. Then its request for votes tells.
+            // The records of the target may be missing. Then its request for votes is the evidence.
             (None, End::Fall(fall, Reason::HigherTerm)) => {
                 let Event::Role { by: Some(by), .. } = index.event(fall) else {
                     return None;
@@ -57,7 +57,7 @@ impl Facts<'_> {
         deeds.rfind(|it| matches!(index.event(*it), Event::TransferStarted { to } if to == target))
     }
 
-    /// The motive of a transfer. Its order can reach the target after the leader has given up.
+    /// The reason for a transfer. The target may receive the order after the leader has aborted it.
     fn completed_transfer(&self, old: &Tenure<'_>, transfer: usize, takeover: usize) -> Finding {
         let (index, lane) = (&self.index, self.index.lane(takeover));
         let mut finding = self.motive(old, transfer).shown_by([transfer]);
@@ -78,8 +78,8 @@ impl Facts<'_> {
             .shown_by(pause.and_then(|it| it.shown_by))
     }
 
-    /// Why a transfer began. A leader records its own reason in the same turn; a transfer without
-    /// one was asked for.
+    /// Why a transfer began. A leader records its own reason in the same turn, so a transfer
+    /// without such a record was requested.
     fn motive(&self, old: &Tenure<'_>, transfer: usize) -> Finding {
         let index = &self.index;
         let before = &old.deeds[..old.deeds.partition_point(|place| *place < transfer)];
@@ -117,7 +117,8 @@ impl Facts<'_> {
         Some(finding.shown_by([place]))
     }
 
-    /// What others know of a hand-over whose leader's records are missing.
+    /// The reason for a hand-over according to the other nodes, if the leader's records are
+    /// missing.
     fn motive_by_others(&self, old: &Tenure<'_>, takeover: usize) -> Finding {
         let (index, name) = (&self.index, old.name);
         if let Some(removal) = self.removal(old, takeover) {
@@ -139,7 +140,8 @@ impl Facts<'_> {
         Finding::new(&[], text).shown_by(farewell)
     }
 
-    /// Where a node learned of members without the old leader, before this record of its own.
+    /// The record in which a node learned of a configuration without the old leader, before the
+    /// given record of that node.
     pub(super) fn removal(&self, old: &Tenure<'_>, record: usize) -> Option<usize> {
         let index = &self.index;
         let own = index.own(index.lane(record));

@@ -1,4 +1,4 @@
-//! Reigns whose leader left no record of their end, so that only the other nodes can tell.
+//! Explains reigns whose leader did not record their end, from the records of the other nodes.
 
 use super::cause::{Cause, Finding};
 use super::silence::{Doing, lost_majority};
@@ -12,7 +12,8 @@ const SILENCE: [Cause; 3] = [Cause::Crash, Cause::Pause, Cause::Cut];
 const SILENCE_IN_WORDS: &str = "it crashed, hangs or is cut off";
 
 impl Facts<'_> {
-    /// A leader that does not answer. If its followers were away, it may have outlived its reign.
+    /// Explains a leader that does not answer. If its followers were away, it may have run on after
+    /// its reign.
     pub(super) fn fell_silent(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
         let name = old.name;
         let Some(lost) = self.absent_followers(old, gap) else {
@@ -48,8 +49,8 @@ impl Facts<'_> {
         matches!(telling.next(), Some(Event::Started { .. }))
     }
 
-    /// The followers that were away before one gave up the leader, if it had no majority without
-    /// them.
+    /// The followers that were away before a follower timed out on the leader, if the leader had no
+    /// majority without them.
     fn absent_followers(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Option<Finding> {
         let index = &self.index;
         let from_us = gap.outage?.from_us;
@@ -96,7 +97,7 @@ impl Facts<'_> {
         between.find(|term| !index.of_term(*term).any(is_candidacy))
     }
 
-    /// The number of nodes, with a leader that has no lane.
+    /// The number of nodes, including a leader that has no lane.
     pub(super) fn nodes_with(&self, leader: &Tenure<'_>) -> usize {
         self.index.lanes().len() + usize::from(leader.lane.is_none())
     }

@@ -1,4 +1,4 @@
-//! Explanations of changes in which several nodes had a part, or of which records are missing.
+//! Explanations of changes that involve several nodes, or whose records are incomplete.
 
 use super::Cause::{self, Command, Crash, Cut, MajorityDown, Pause, Stop};
 use crate::sample::{node, role};
@@ -8,7 +8,7 @@ const STARTED: &str = r#""started","version":"0.1.0","last":9"#;
 const STOPPING: &str = r#""stopping""#;
 const TRANSFER: &str = r#""transfer_started","to":"n2""#;
 
-/// A node that has the part of `first` in term 1, and records these events. Times are milliseconds.
+/// A node that has the role `first` in term 1, and records these events. Times are milliseconds.
 fn records(name: &str, first: &str, later: &[(u64, &str)]) -> NodeRecords {
     let all = [&[(1_000, first)], later].concat();
     let all: Vec<(u64, &str)> = all.iter().map(|(ms, it)| (ms * 1_000, *it)).collect();
@@ -229,7 +229,7 @@ fn pause_after_the_election_is_not_its_cause() {
     assert!(change.causes.contains(&Cut), "{change:?}");
 }
 
-/// Only the followers can tell that n4 does not vote.
+/// Only the records of the followers show that n4 is not a voter.
 #[test]
 fn learner_has_no_part_in_an_outage() {
     let members = r#""members","index":5,"voters":["n1","n2","n3"],"learners":["n4"]"#;

@@ -1,4 +1,4 @@
-//! What kept the other nodes from electing a leader.
+//! Explains why the other nodes could not elect a leader.
 
 use kvd_api::health::quorum_size;
 use kvd_api::wording::agreeing;
@@ -20,7 +20,7 @@ impl Facts<'_> {
         let (Some(old), Some(outage)) = (gap.old, gap.outage) else {
             return Vec::new();
         };
-        // Such a short outage waited for nobody.
+        // Nothing can have prolonged such a short outage.
         if finding.is_complete || outage.to_us - outage.from_us <= MOMENT_US {
             return Vec::new();
         }
@@ -40,7 +40,7 @@ impl Facts<'_> {
         if running.iter().any(reaches_majority) {
             return Vec::new();
         }
-        // The sentence for an outage that goes on begins with the nodes that are away.
+        // The sentence for an ongoing outage already begins with the absent nodes.
         let absent = outage
             .is_over
             .then(|| self.absent(&voters, old.lane, at_us));
@@ -106,7 +106,7 @@ impl Facts<'_> {
         })
     }
 
-    /// When a node recorded the loss of a link that it did not have again at this time.
+    /// When a node recorded the loss of a link that was still down at this time.
     fn link_lost_us(&self, lane: usize, peer: usize, at_us: i64) -> Option<i64> {
         let index = &self.index;
         let about = index.about(index.name(peer));

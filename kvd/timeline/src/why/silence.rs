@@ -9,7 +9,7 @@ use crate::course::{Facts, Trouble};
 use crate::record::{Event, Reason};
 use crate::words::{clause, length, list};
 
-/// Why a leader that lives on may not hear its majority.
+/// Why a running leader may not hear its majority.
 const LOST_CONTACT: [Cause; 3] = [Cause::Pause, Cause::Cut, Cause::MajorityDown];
 
 /// What a follower did while its leader did not hear it.
@@ -21,7 +21,7 @@ pub(super) enum Doing {
 }
 
 impl Facts<'_> {
-    /// Why a leader that did not give up by itself was replaced.
+    /// Why a leader that did not step down by itself was replaced.
     pub(super) fn silence(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
         let index = &self.index;
         let isolation = old.isolation(index);
@@ -58,8 +58,8 @@ impl Facts<'_> {
         finding.shown_by(stop).shown_by(first_loss).shown_by(fall)
     }
 
-    /// The new leader, if only its voters recorded the election and none missed the old leader.
-    /// That one may have handed over, and died later.
+    /// The new leader, if only its voters recorded the election and none timed out on the old
+    /// leader. The old leader may have handed over, and died later.
     fn unexplained_candidate<'a>(&self, old: &Tenure<'_>, gap: &Gap<'a>) -> Option<&'a str> {
         let (index, new) = (&self.index, gap.new?);
         let is_own_role = |place: usize| {
@@ -91,7 +91,7 @@ impl Facts<'_> {
         })
     }
 
-    /// A pause is the certain cause if the followers gave up during it, and went on without the
+    /// A pause is the certain cause if the followers timed out during it and continued without the
     /// leader.
     fn pause(&self, old: &Tenure<'_>, gap: &Gap<'_>, pause: usize) -> Finding {
         let (index, name) = (&self.index, old.name);
@@ -150,7 +150,8 @@ impl Facts<'_> {
         Finding::new(causes, text).shown_by(death.shown_by)
     }
 
-    /// Why a leader that ran did not hear a majority: the followers were away, or they ran too.
+    /// Why a running leader did not hear a majority: the followers were absent, or they ran and
+    /// were cut off.
     fn isolation(&self, old: &Tenure<'_>, gap: &Gap<'_>, isolation: usize) -> Finding {
         let index = &self.index;
         let Event::MajorityUnheard { peers, .. } = index.event(isolation) else {
@@ -170,7 +171,7 @@ impl Facts<'_> {
             .shown_by([isolation])
     }
 
-    /// What a follower did in the time in which its leader missed it.
+    /// What a follower did while its leader did not hear it.
     fn doing(&self, peer: &str, gap: &Gap<'_>, from_us: i64, to_us: i64) -> Doing {
         let index = &self.index;
         let Some(lane) = index.lane_of(peer) else {
@@ -182,7 +183,8 @@ impl Facts<'_> {
             .copied()
             .find(|it| index.lane(*it) == lane);
         if let Some(absence) = self.absences.during(lane, from_us, to_us) {
-            // By its own clock: what began after it gave up the leader did not lead to that.
+            // By the follower's own clock: an absence that began after its timeout did not cause
+            // the timeout.
             return match loss.is_some_and(|place| index.at(place) < absence.from_us) {
                 true => Doing::Unknown,
                 false => self.away_as(absence, gap.old),
@@ -194,12 +196,13 @@ impl Facts<'_> {
             from_us - CLOCK_TOLERANCE_US,
             to_us + CLOCK_TOLERANCE_US,
         );
-        // By its own clock: a node that has just woken hears old messages, and then misses the leader.
+        // By the follower's own clock: after a pause it receives old messages, and then times out
+        // on the leader.
         let before_loss = loss.and_then(|place| {
             let from_us = index.began(place) - MOMENT_US;
             self.absences.during(lane, from_us, index.at(place))
         });
-        // It measured the silence, so it is of a release that would have recorded a pause.
+        // The follower measured the silence, so its release would also have recorded a pause.
         let has_measured = loss.is_some_and(|place| index.lasted(place) > 0);
         let has_won = gap
             .new
@@ -222,7 +225,7 @@ impl Facts<'_> {
         }
     }
 
-    /// What can be said if the leader recorded no reason, as older releases do not.
+    /// The finding if the leader recorded no reason. Older releases record none.
     fn unexplained(&self, old: &Tenure<'_>, gap: &Gap<'_>) -> Finding {
         let name = old.name;
         match old.end {
@@ -242,7 +245,7 @@ impl Facts<'_> {
         }
     }
 
-    /// A leader stepped down without a record of whom it missed.
+    /// A leader stepped down without recording which followers were silent.
     fn quorum_lost(&self, old: &Tenure<'_>, fall: usize) -> Finding {
         let (index, at_us) = (&self.index, self.index.at(fall));
         let others = index.lanes().filter(|lane| Some(*lane) != old.lane);
@@ -264,7 +267,7 @@ fn unheard(name: &str) -> Finding {
     Finding::new(&LOST_CONTACT, text)
 }
 
-/// Puts into words what the followers did that a leader did not hear.
+/// Describes what the followers did while their leader did not hear them.
 pub(super) fn lost_majority(name: &str, doings: &[(&str, Doing)]) -> Finding {
     let those = |wanted: &[Doing]| -> Vec<&str> {
         let found = doings.iter().filter(|(_, doing)| wanted.contains(doing));

@@ -35,7 +35,7 @@ struct Second {
     sum: Stages,
 }
 
-/// Something that made writes wait.
+/// A cause that made writes wait.
 struct Delay {
     /// The longest wait.
     us: i64,
@@ -92,8 +92,8 @@ impl Second {
 }
 
 impl Story {
-    /// Why writes in the window were slow, the longest delay first; `None` if the cluster had a
-    /// leader all the time, and that recorded no writes.
+    /// Why writes in the window were slow, the longest delay first. `None` if the cluster always
+    /// had a leader and no writes were recorded.
     #[must_use]
     pub fn why_slow(&self) -> Option<Explanation> {
         Facts::of(self).why_slow()
@@ -170,7 +170,7 @@ impl Facts<'_> {
         let (cause, lasted) = (finding.text, outage_in_words(gap)?);
         let mut us = outage.to_us - outage.from_us;
         if gap.accuracy == Accuracy::AtLeast {
-            // An election timeout passed before anybody noticed.
+            // An election timeout passed before any node noticed the outage.
             us = us.max(SLOW_US);
         }
         let text = if finding.causes == [Cause::SlowDisk] {

@@ -1,4 +1,4 @@
-//! Times in which a leader took no writes, and then led on.
+//! Times in which a leader took no writes, but stayed the leader.
 
 use crate::course::Facts;
 use crate::course::outage::Gap;

@@ -1,4 +1,4 @@
-//! Explanations of records that are written by hand. The simulator judges those of running nodes.
+//! Explanations of hand-written records. The simulator checks the explanations for running nodes.
 
 use super::Cause::{self, Command, Crash, Cut, Diverged, Drain, FullDisk, Pause, SlowDisk, Stop};
 use crate::sample::{node, role};

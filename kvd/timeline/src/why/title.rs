@@ -54,7 +54,8 @@ impl Facts<'_> {
         index.from_us == index.to_us && has_records && index.story.shown().next().is_none()
     }
 
-    /// The present says nothing about a window that does not reach it.
+    /// The title for a window without a leader. It ignores the present state unless the window
+    /// reaches the present.
     fn without_reign(&self) -> String {
         let index = &self.index;
         let is_empty = self.is_window_empty();

@@ -45,7 +45,7 @@ impl Picture<'_> {
 
     fn clock_times(&self, labels: &mut Labels) {
         let course = self.course;
-        // A start that is only a bound gets no time.
+        // A start that is only a bound gets no time label.
         let ends = |is_dated: bool, from_us, to_us| [is_dated.then_some(from_us), Some(to_us)];
         let outages = course.outages.iter();
         let outages = outages.flat_map(|it| ends(it.is_dated(), it.from_us, it.to_us));
@@ -74,7 +74,7 @@ impl Picture<'_> {
         }
     }
 
-    /// The folds. Labels stay clear of them, and of what is above and below the lanes.
+    /// The folds. Labels stay clear of them, and of the areas above and below the lanes.
     pub(super) fn folds(&self, labels: &mut Labels) -> String {
         let mut reserve = |top: f64, height: f64| {
             labels.reserve(Area {

@@ -1,4 +1,4 @@
-//! Draws single events: an arrow for each message, a dot for each event, and words for some.
+//! Draws single events: an arrow for each message, a dot for each event, and some captions.
 
 use std::collections::HashSet;
 use std::mem::discriminant;
@@ -14,7 +14,7 @@ use crate::record::{Event, Role};
 /// The classes of an arrow that appears only with the zoom.
 const DETAIL: &str = "message detail";
 
-/// Where the words of an event may begin, seen from its dot: below, above, and a line further.
+/// Possible vertical offsets of a caption from its dot: below, above, and a line further.
 const CAPTION_DOWNS: [f64; 4] = [3.0, -LINE - 3.0, LINE + 4.0, -2.0 * LINE - 4.0];
 
 impl Picture<'_> {
@@ -24,8 +24,7 @@ impl Picture<'_> {
         entries.filter(|entry| !self.scale.is_folded(entry.at_us))
     }
 
-    /// Arrows are arcs, so that those of one instant do not cover each other: the farther, the
-    /// higher.
+    /// Arrows are arcs, so that simultaneous ones do not cover each other. A longer arc is higher.
     pub(super) fn arrows(&self, labels: &mut Labels) -> String {
         let mut svg = String::new();
         for entry in self.unfolded() {
@@ -36,7 +35,7 @@ impl Picture<'_> {
             let to = self.x(receiver);
             let rise = arc_rise(from, to);
             let class = self.arrow_class(entry);
-            // Messages of the simulator are too many to keep labels away from them.
+            // The simulator has too many messages to keep labels clear of them.
             if class != DETAIL && !matches!(entry.record.event, Event::Sent { .. }) {
                 labels.reserve(Area {
                     left: from.min(to),
@@ -94,8 +93,7 @@ impl Picture<'_> {
         svg
     }
 
-    /// Words for events, where there is room. An event that repeats has them once between two
-    /// folds.
+    /// Places captions where there is room. A repeated event gets one caption between two folds.
     fn captions(&self, labels: &mut Labels) {
         let mut told = HashSet::new();
         let mut messages_last: Vec<&Entry> = self.unfolded().collect();
@@ -140,7 +138,7 @@ fn arc_rise(from: f64, to: f64) -> f64 {
     (4.0 + (to - from).abs() * 0.06).min(22.0)
 }
 
-/// The words for an event that tells more than the bands and marks do.
+/// The caption of an event that adds something to the bands and marks.
 fn caption(event: &Event) -> Option<String> {
     let is_told_in_full = matches!(
         event,

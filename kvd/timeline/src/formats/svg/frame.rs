@@ -1,4 +1,4 @@
-//! Draws what is above and below the lanes: title and names, legend and notes.
+//! Draws the title and names above the lanes, and the legend and notes below them.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
@@ -80,7 +80,7 @@ impl Picture<'_> {
         (svg, y + MARGIN + 2.0)
     }
 
-    /// A sample and its meaning, for everything that the picture has.
+    /// A sample and its meaning for each kind of element in the picture.
     fn legend(&self) -> Vec<(String, String)> {
         let course = self.course;
         let is_stale = course.reigns.iter().any(|it| self.stale_from(it).is_some());

@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 use super::round;
 use crate::phrases::printable;
 
-/// Taken room is looked up in strips of this height, so that a search does not depend on the length
-/// of the story.
+/// Occupied areas are indexed by strips of this height, so that the cost of a search does not
+/// depend on the length of the story.
 const STRIP_HEIGHT: f64 = 32.0;
 /// The least distance of a label from the edge of the picture.
 const EDGE: f64 = 2.0;
@@ -136,8 +136,8 @@ impl Font {
         (text.chars().map(letter).sum::<f64>() * self.size * self.stretch).ceil()
     }
 
-    /// A text without as much of its middle as is needed to fit into `room`. Names of machines tend
-    /// to differ at their ends.
+    /// Removes the middle of a text until it fits into `room`. Host names tend to differ at their
+    /// ends.
     pub(super) fn shorten(self, text: &str, room: f64) -> String {
         let text = printable(text);
         if self.width(&text) <= room {

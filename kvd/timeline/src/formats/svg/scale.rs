@@ -6,9 +6,9 @@ use crate::record::{Event, Role};
 
 /// The height of a typical outage of the story.
 const OUTAGE_HEIGHT: f64 = 110.0;
-/// The shortest and the longest time that gets this height.
+/// The bounds for the length of a typical outage.
 const TYPICAL_US: (i64, i64) = (250_000, 2_000_000);
-/// The time that gets it in a story without an outage.
+/// The length that counts as typical in a story without an outage.
 const DEFAULT_US: i64 = 800_000;
 /// Shorter outages are hand-overs, and say nothing about a good scale.
 const HAND_OVER_US_MAX: i64 = 100_000;
@@ -16,9 +16,9 @@ const HAND_OVER_US_MAX: i64 = 100_000;
 const MESSAGE_HEIGHT: f64 = 28.0;
 /// A taller stretch without a change is folded.
 const QUIET_HEIGHT_MAX: f64 = 130.0;
-/// The same within an outage, whose length should be seen.
+/// The same limit within an outage, whose length should stay visible.
 const QUIET_OUTAGE_HEIGHT_MAX: f64 = 330.0;
-/// What stays of a folded stretch, above and below the fold: room for labels.
+/// The heights that a folded stretch keeps above and below the fold, as room for labels.
 const KEPT: (f64, f64) = (38.0, 20.0);
 pub(super) const FOLD_HEIGHT: f64 = 20.0;
 
@@ -103,7 +103,7 @@ impl Scale {
         it.top + (it.bottom - it.top) * share.clamp(0.0, 1.0)
     }
 
-    /// Top and bottom of a time.
+    /// The top and bottom of a time span.
     pub(super) fn range(&self, from_us: i64, to_us: i64) -> (f64, f64) {
         (self.y(from_us), self.y(to_us))
     }

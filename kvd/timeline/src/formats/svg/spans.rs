@@ -1,4 +1,4 @@
-//! Draws what lasts: lanes, reigns, outages and troubles.
+//! Draws everything that has a duration: lanes, reigns, outages and troubles.
 
 use super::labels::{Font, Label, Labels};
 use super::{LEFT, MARGIN, Picture, at, icon, span, text};
@@ -63,8 +63,8 @@ impl Picture<'_> {
         svg
     }
 
-    /// From when a leader went on without a majority, if that is long enough to be seen: from the
-    /// outage that ended its reign, or from the election of a successor.
+    /// The time from which a leader continued without a majority: the start of the outage that
+    /// ended its reign, or the election of a successor. `None` if that is too short to be visible.
     pub(super) fn stale_from(&self, reign: &Reign) -> Option<i64> {
         let successors = self.course.reigns.iter().filter(|it| it.term > reign.term);
         let end_us = successors.map(|it| it.from_us).fold(reign.to_us, i64::min);
@@ -92,7 +92,8 @@ impl Picture<'_> {
         }
     }
 
-    /// Writes two lines, each with its class, as high as there is room. Says whether there was any.
+    /// Writes two lines, each with its class, at the highest free position. Returns whether they
+    /// fit.
     fn write_into_band(
         &self,
         lane: usize,
@@ -182,7 +183,7 @@ impl Picture<'_> {
         (format!("{class}{unsure}"), format!("{what} {when}"))
     }
 
-    /// Names the trouble at its beginning. In a crowd only its icon is left.
+    /// Labels the trouble at its start. If there is no room for words, only the icon is drawn.
     fn label_mark(&self, mark: &Mark, labels: &mut Labels) {
         let (x, y) = (self.x(mark.lane), self.scale.y(mark.from_us));
         let (style, words) = (style_of(mark.trouble), trouble_words(mark.trouble));
