@@ -1,4 +1,4 @@
-//! What a user sees when the configuration is wrong, and which layer wins when it is right.
+//! The messages for an invalid configuration, and the precedence of layers in a valid one.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -181,7 +181,7 @@ error: election_timeout is too short
     );
 }
 
-/// Both would be one tick of the clock, and a leader would be given up before its second heartbeat.
+/// Both would round to one tick, and followers would time out before the second heartbeat.
 #[test]
 fn an_election_timeout_below_two_ticks_is_refused() {
     let text = format!("{MINIMAL}[raft]\nheartbeat = \"1ms\"\nelection_timeout = \"5ms\"\n");

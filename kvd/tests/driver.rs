@@ -1,5 +1,5 @@
-//! The driver as a pure state machine: one to three of them, with the network, the disks and the
-//! clock in the test's hand.
+//! Tests of the driver as a pure state machine. Each test runs a few drivers, and controls the
+//! network, the disks and the clock.
 #![allow(
     unreachable_pub,
     reason = "the modules of one test share their helpers"

@@ -1,4 +1,4 @@
-//! `kvd join`: what it makes, that it can be interrupted, and that it makes a node only once.
+//! `kvd join`: the files that it creates, interruptions, and that it creates a node only once.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -97,7 +97,7 @@ fn no_boot_pair_is_ever_used_twice_whatever_call_loses_power() {
     }
 }
 
-/// What is known of starts, and that this directory was refused, is whole after any power cut.
+/// The known starts, and the mark that this directory was refused, survive any power cut intact.
 #[test]
 fn lineage_is_the_one_before_or_the_new_one_whatever_call_loses_power() {
     for call in 0..64 {
@@ -144,7 +144,8 @@ fn a_peer_that_was_admitted_is_remembered_after_a_power_cut() {
             };
             assert_eq!(after.record_seen(PEER, 1, 100).unwrap(), stale);
         }
-        // Whether or not the second was recorded, it is not older than anything that was.
+        // The second start is not older than any recorded one, whether it was recorded itself or
+        // not.
         assert_eq!(after.record_seen(PEER, 2, 200).unwrap(), Seen::Admitted);
     }
 }
@@ -162,8 +163,8 @@ fn a_directory_in_use_is_not_opened_a_second_time_and_nothing_in_it_changes() {
     open(&fs);
 }
 
-/// A peer of an older release tells only its present start. What peers of this release must prove:
-/// `kvd::admission`.
+/// A peer of an older release reports only its current start. Peers of this release must prove
+/// more, see `kvd::admission`.
 #[test]
 fn peer_of_an_older_release_with_a_lower_count_or_another_id_is_stale() {
     let fs = joined(1);
@@ -228,8 +229,8 @@ fn after_a_failed_sync_no_peer_is_admitted_any_more() {
     assert!(identity.begin_incarnation(&fs).is_err());
 }
 
-/// A node that has started again applies its log anew: on the way it tells of a table in which the
-/// peer was still a member.
+/// A restarted node applies its log again, and meanwhile reports a table in which the peer was
+/// still a member.
 #[test]
 fn member_that_was_removed_stays_so_whatever_older_table_is_told() {
     let fs = joined(1);
@@ -243,8 +244,8 @@ fn member_that_was_removed_stays_so_whatever_older_table_is_told() {
     assert_eq!(identity.record_seen(PEER, 1, 1).unwrap(), Seen::Removed);
 }
 
-/// The next life must know whom to dial and whom to let in before it has applied the entries that
-/// say so.
+/// After a restart, the node must know which peers to dial and admit before it has applied the
+/// entries that name them.
 #[test]
 fn members_that_came_and_went_are_remembered_whatever_call_loses_power() {
     for call in 0..64 {

@@ -1,5 +1,5 @@
-//! State machines of users on real nodes in this process: over the network, real files, and nodes
-//! that die.
+//! User-defined state machines on real nodes in this process, with a real network, real files and
+//! crashes.
 #![allow(
     clippy::duplicate_mod,
     reason = "each example brings the bank along, as it does when it is built alone"

@@ -1,4 +1,4 @@
-//! How much of what is committed one turn applies.
+//! How many committed entries one turn applies.
 
 use kvd::driver::{Note, TURN_APPLY_BYTES};
 
@@ -6,8 +6,8 @@ use crate::driver::world::{CLIENT, World, Write, put};
 
 const VALUE_BYTES: u64 = 64 << 10;
 
-/// Much is committed at once: a turn applies its share and comes back to the loop, and the rest
-/// follows without any event.
+/// Many entries are committed at once. A turn applies its share and returns to the loop, and later
+/// turns apply the rest without any event.
 #[test]
 fn turn_applies_its_share_and_the_rest_follows() {
     let mut world = World::led(World::with(1, |options| {
@@ -23,7 +23,7 @@ fn turn_applies_its_share_and_the_rest_follows() {
     let applied = |world: &World| world.node(1).driver.store().applied_index();
     let before = applied(&world);
     let mut last = before;
-    // The one event: it commits everything.
+    // This single event commits everything.
     world.sync(1);
     let mut turns = 1;
     loop {

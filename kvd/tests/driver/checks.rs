@@ -1,5 +1,5 @@
-//! Requests that are refused before anything is proposed, both at the leader and at the node that
-//! was asked.
+//! Requests that are refused before anything is proposed, both by the node that was asked and by
+//! the leader.
 
 use bytes::Bytes;
 use kvd::driver::Input;
@@ -107,8 +107,8 @@ fn bytes_that_are_no_command_of_this_version_are_refused() {
     }
 }
 
-/// What another node forwards is checked as if it came from a client: that node may run another
-/// configuration.
+/// The leader checks a forwarded write like a client's, because the other node may have different
+/// settings.
 #[test]
 fn leader_checks_what_is_forwarded() {
     let good = || ForwardedWrite {
@@ -179,9 +179,9 @@ fn forward(world: &mut World, from: u64, to: u64, write: ForwardedWrite) {
     world.turn(to);
 }
 
-/// Not even an administrator writes an update of the table into the log: it must fit the
-/// configuration. And while members are upgraded one after the other, anybody could stop the older
-/// ones with it.
+/// Not even an administrator may write an update of the member table into the log, because the
+/// table must match the configuration. During a rolling upgrade, such an entry would also let any
+/// client stop the older members.
 #[test]
 fn nobody_writes_the_table_of_members_from_outside() {
     for role in [Role::Client, Role::Http, Role::Admin] {
@@ -259,8 +259,8 @@ fn leadership_goes_to_the_named_member_and_only_the_leader_hands_it_over() {
     assert!(world.is_leader(3));
 }
 
-/// A member without a link is refused before anything is held up; one that only lacks entries is
-/// not.
+/// A transfer to a member without a link is refused before it delays any write. A transfer to a
+/// member that only lacks entries is accepted.
 #[test]
 fn leadership_is_not_offered_to_a_member_that_does_not_answer() {
     let mut world = World::led_by_n1(3);
@@ -284,7 +284,7 @@ fn leadership_is_not_offered_to_a_member_that_does_not_answer() {
     assert!(world.is_leader(2));
 }
 
-/// Writes that come in while leadership moves wait, and go to the next leader.
+/// Writes that arrive during a transfer wait, and go to the next leader.
 #[test]
 fn writes_during_a_hand_over_are_not_lost() {
     let mut world = World::led_by_n1(3);

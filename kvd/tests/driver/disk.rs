@@ -1,4 +1,4 @@
-//! A disk that does nothing by itself, and knows what it has been told to keep.
+//! A simulated disk that syncs only on request, and remembers what it was asked to store.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,18 +8,18 @@ use raft_core::{
     VoteResponse,
 };
 
-/// What one driver has given to its log, and how much of that has been reported as synced.
+/// The parts that one driver has given to its log, and how many of them were reported as synced.
 #[derive(Debug)]
 pub struct Disk {
     pub queue: VecDeque<Persist>,
-    /// Space that reports name.
+    /// The prepared space that the disk reports.
     pub prepared_bytes: u64,
     pub full: bool,
     pub purged: Vec<EntryId>,
     pub noted: Vec<LogIndex>,
-    /// Damaged entries that were put back.
+    /// Damaged entries that were repaired.
     pub repaired: Vec<LogIndex>,
-    /// What is on it.
+    /// The entries on the disk.
     pub entries: BTreeMap<LogIndex, Entry>,
     submitted: PersistId,
     hard_state: HardState,
@@ -63,7 +63,7 @@ impl Disk {
         }
     }
 
-    /// A new life of the node begins; gives its term and vote. What was not synced is lost.
+    /// Restarts the node, and returns its term and vote. Unsynced parts are lost.
     pub fn restart(&mut self) -> HardState {
         self.queue.clear();
         self.submitted = PersistId(0);
@@ -125,7 +125,7 @@ impl Disk {
         }
     }
 
-    /// Whatever leaves a node must be true of its disk at that moment.
+    /// Asserts that the disk already holds everything that an outgoing message promises.
     pub fn check_promise(&self, envelope: &Envelope) {
         if matches!(
             envelope.message,

@@ -1,4 +1,4 @@
-//! Nothing is said before it is true of a disk.
+//! A node promises nothing before it is on its disk.
 
 use raft_core::{LogIndex, Message, Role};
 
@@ -25,8 +25,8 @@ fn write_is_answered_only_after_the_logs_of_a_quorum_reported_it() {
     world.written(write);
 }
 
-/// Case 10: a quorum without the leader's own disk is a quorum, the leader's memory counts for
-/// nothing.
+/// Case 10: a quorum need not include the leader's disk, and entries in the leader's memory do not
+/// count.
 #[test]
 fn leader_counts_itself_only_once_its_own_log_reported() {
     let mut world = World::led_by_n1(3);
@@ -167,7 +167,7 @@ fn vote_leaves_only_after_it_is_synced() {
 
 #[test]
 fn commit_hint_never_goes_beyond_the_own_disk() {
-    // The disk of the harness asserts it for every hint.
+    // The simulated disk asserts this for every hint.
     let mut world = World::led_by_n1(3);
     world.run(1);
     world.hold_disk(1);

@@ -1,4 +1,4 @@
-//! How a driver ends: in order, or at once when it must not go on.
+//! How a driver ends: with a clean stop, or at once when it must not continue.
 
 use kvd::driver::Input;
 use kvd::kv::auth::{Principal, Role};

@@ -173,7 +173,7 @@ fn room_is_given_back_although_a_little_has_returned_before() {
     }
 }
 
-/// Otherwise n3 would wait for ever for room for entries whose keys are long deleted.
+/// Otherwise n3 would wait for ever for room to store entries whose keys were deleted long ago.
 #[test]
 fn leader_purges_for_a_full_follower_that_it_learns_of_late_and_after_a_failure() {
     let mut world = cluster();
@@ -193,7 +193,8 @@ fn leader_purges_for_a_full_follower_that_it_learns_of_late_and_after_a_failure(
     }
 }
 
-/// Without that rest, the next leader could not store its first entry, and would answer no reads.
+/// The next leader needs the rest of the log: without room for its first entry it would answer no
+/// reads.
 #[test]
 fn deletion_leaves_the_rest_of_the_log_and_waits_for_the_reserve() {
     let mut world = cluster();
@@ -222,7 +223,7 @@ fn deletion_is_refused_when_the_reserve_does_not_help() {
     assert_eq!(world.refusal(patient), &Refusal::NoSpace);
 }
 
-/// n3 was full first and is behind. Then n2 finds no room for a write that is under way.
+/// n3 became full first and is behind. Then n2 has no room for a write in flight.
 fn two_full_followers() -> (World, u64) {
     let mut world = cluster();
     world.hold_disk(3);

@@ -1,4 +1,4 @@
-//! Disks without space: who leads, what becomes of writes, and what is said about it.
+//! Full disks: which node leads, what happens to writes, and what the nodes report.
 
 use kvd::driver::Input;
 use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
@@ -6,10 +6,10 @@ use kvd::wire::status::StorageState;
 
 use crate::driver::world::{ET, World, Write, is_append, put};
 
-/// Ticks within which a full node is known to its leader.
+/// Ticks within which the leader learns that a node is full.
 const KNOWN: u64 = 50;
 
-/// The disks of these nodes fill up, snapshots do not fit on them, and this becomes known.
+/// Fills the disks of these nodes so that no snapshot fits, and runs until this is known.
 pub fn fill(world: &mut World, ids: &[u64]) {
     ids.iter().for_each(|id| begin_to_fill(world, *id));
     world.run(KNOWN);
@@ -85,7 +85,7 @@ fn leader_does_not_hand_over_to_a_member_that_is_full_too() {
         let mut world = World::led_by_n1(3);
         world.run(2);
         fill(&mut world, &[full]);
-        // Only one has room: its first entry as leader would never be committed.
+        // Only one node has room, so its first entry as leader would never be committed.
         fill(&mut world, &[1]);
         assert!(world.is_leader(1));
         free(&mut world, full);
@@ -94,7 +94,7 @@ fn leader_does_not_hand_over_to_a_member_that_is_full_too() {
     }
 }
 
-/// Otherwise each would end as unknown after its timeout.
+/// Otherwise each write would time out with an unknown outcome.
 #[test]
 fn writes_are_refused_before_they_are_proposed_while_no_majority_has_room() {
     for full in [&[1, 2][..], &[2, 3], &[1, 2, 3]] {
@@ -125,8 +125,7 @@ fn writes_are_refused_before_they_are_proposed_while_no_majority_has_room() {
     }
 }
 
-/// All but one are full, and the leader is not among them: it does not look like a member that
-/// nobody hears.
+/// A new leader assumes that a member has room until that member reports otherwise.
 #[test]
 fn new_leader_takes_members_that_it_has_not_heard_for_members_with_room() {
     let mut world = World::led_by_n1(3);
@@ -134,15 +133,15 @@ fn new_leader_takes_members_that_it_has_not_heard_for_members_with_room() {
     fill(&mut world, &[1]);
     let new = leader(&world);
     let other = 5 - new;
-    // The old leader says first that it is full; the other one has said nothing yet.
+    // The old leader reports first that it is full; the third node has not reported yet.
     world.elect(other);
     let write = world.write(other, Write::bare(put("k", "v")));
     world.settle();
     world.written(write);
 }
 
-/// A leader sends only so much to a follower that acknowledges nothing. Without the rest this one
-/// cannot answer.
+/// A leader sends a limited number of entries to a follower that acknowledges none. Without the
+/// later entries, the follower cannot answer reads.
 #[test]
 fn reads_that_a_full_follower_cannot_answer_go_to_the_leader() {
     let mut world = World::led_by_n1(3);

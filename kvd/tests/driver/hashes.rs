@@ -1,5 +1,5 @@
-//! Replicas compare their state: who is right, who leaves service, and from whom it gets its state
-//! back.
+//! Replicas compare their state: which state is right, which replica leaves service, and where it
+//! gets a new state.
 
 use kvd::driver::Input;
 use kvd::kv::command::{Command, HashAt};
@@ -14,14 +14,14 @@ use raft_core::{
 
 use crate::driver::world::{ET, Packet, World, Write, peer_up, put};
 
-/// Entries between two positions in these tests.
+/// Entries between two checkpoints in these tests.
 const EVERY: u64 = 8;
 
 fn cluster(count: u64) -> World {
     World::led(World::with(count, |options| options.hash_every = EVERY))
 }
 
-/// Writes by way of a node until it has applied the entry at `index`.
+/// Writes through a node until it has applied the entry at `index`.
 fn write_to(world: &mut World, id: u64, index: u64) {
     while world.node(id).driver.store().applied_index() < index {
         let applied = world.node(id).driver.store().applied_index();
@@ -31,7 +31,7 @@ fn write_to(world: &mut World, id: u64, index: u64) {
     }
 }
 
-/// A cluster right before its first position, with two keys that nobody touches any more.
+/// A cluster just before its first checkpoint, with two keys that are not written again.
 fn filled(count: u64) -> World {
     let mut world = cluster(count);
     for key in ["cold", "colder"] {
@@ -55,7 +55,7 @@ fn alarm(world: &World, id: u64) -> Option<String> {
     status(world, id).state_hash.alarm
 }
 
-/// The positions of which a leader has said what the state is, as the log of a node has them.
+/// The checkpoints whose agreed state hash is in the log of a node.
 fn agreed_in_log(world: &World, id: u64) -> Vec<u64> {
     let agreed = agreed_entries(world, id).into_iter();
     agreed.map(|(index, _)| index).collect()
@@ -106,8 +106,8 @@ fn assert_out_of_service(world: &mut World, id: u64) {
     assert_eq!(status(world, id).storage.state, StorageState::Repairing);
 }
 
-/// Makes the mark durable, lets the others find a snapshot and takes it over at `id`. From whom it
-/// came.
+/// Makes the mark durable, lets another node provide a snapshot, and installs it at `id`. Returns
+/// the sender.
 fn rebuild(world: &mut World, id: u64) -> u64 {
     world.handle(id, Input::Quarantined(true));
     world.turn(id);
@@ -139,7 +139,7 @@ fn rebuild(world: &mut World, id: u64) -> u64 {
     panic!("nobody sends n{id} a snapshot");
 }
 
-/// The newest snapshot of a node as the answer to a question for one.
+/// The newest snapshot of a node, staged as the answer to a request for one.
 fn staged(world: &World, from: u64, to: u64) -> Input {
     let order = world.node(from).orders.last().unwrap();
     let Input::SnapshotStaged(mut staged) =
@@ -162,7 +162,7 @@ fn equal_replicas_agree_at_each_position_and_users_see_nothing_of_it() {
         assert_eq!(status(&world, id).state_hash.agreed, 24);
         assert_eq!(alarm(&world, id), None);
         assert!(world.node(id).quarantines.is_empty());
-        // The first entry is the no-op of the leader, and three are what was agreed on.
+        // The first entry is the leader's no-op, and three are state hashes.
         let store = world.node(id).driver.store();
         assert_eq!(store.revision(), store.applied_index() - 4);
     }
@@ -182,7 +182,7 @@ fn follower_whose_value_rotted_leaves_service_until_it_is_rebuilt() {
     let text = alarm(&world, 3).unwrap();
     assert!(text.contains("is being rebuilt"), "{text}");
 
-    // It does not apply what it is sent meanwhile.
+    // Meanwhile it does not apply the entries that it receives.
     let applied = world.node(3).driver.store().applied_index();
     write_to(&mut world, 1, EVERY + 5);
     assert_eq!(world.node(3).driver.store().applied_index(), applied);
@@ -206,7 +206,7 @@ fn follower_whose_value_rotted_leaves_service_until_it_is_rebuilt() {
     }
 }
 
-/// Its log is sound, so it counts: without it there is no quorum here.
+/// Its log is intact, so it counts for the quorum. This test has no quorum without it.
 #[test]
 fn suspect_node_acknowledges_and_votes() {
     let mut world = filled(3);
@@ -256,7 +256,7 @@ fn leader_whose_value_rotted_hands_over_before_anybody_is_told() {
     assert_eq!(alarm(&world, 1), None);
 }
 
-/// Rule: without a majority nobody rebuilds. All three would be wrong to give up what they have.
+/// Rule: no replica rebuilds without a majority. None of the three may discard its state.
 #[test]
 fn three_that_all_differ_raise_the_alarm_and_nobody_leaves() {
     let mut world = filled(3);
@@ -306,7 +306,7 @@ fn what_a_minority_reports_is_not_proposed() {
     assert_eq!(agreed_in_log(&world, 1), [EVERY], "they report again");
 }
 
-/// An older program would have to stop at an entry of a kind that it does not know.
+/// An older release would have to stop at an unknown kind of entry.
 #[test]
 fn nothing_is_proposed_while_a_member_may_not_know_it() {
     let mut world = filled(3);
@@ -368,7 +368,7 @@ fn clients_do_not_say_what_the_state_is() {
     assert_eq!(world.node(1).driver.node().commit_index(), LogIndex(1));
 }
 
-/// Until the mark is durable nothing is asked for, and a disk that was full is tried again.
+/// The node requests no snapshot until the mark is durable, and retries the mark after a full disk.
 #[test]
 fn mark_comes_before_anything_is_replaced() {
     let mut world = filled(3);
@@ -386,7 +386,7 @@ fn mark_comes_before_anything_is_replaced() {
     assert!(world.wire.iter().any(is_ask));
 }
 
-/// A snapshot that was not asked for, or does not go far enough, replaces nothing.
+/// A snapshot that was not requested, or is too old, replaces nothing.
 #[test]
 fn only_the_snapshot_that_was_asked_for_replaces_the_state() {
     let mut world = filled(3);
@@ -417,7 +417,8 @@ fn only_the_snapshot_that_was_asked_for_replaces_the_state() {
     );
 }
 
-/// Who cannot say that it agreed, or is suspect itself, gives nothing.
+/// A node sends no snapshot if it is suspect itself, or does not know that it agreed with the
+/// majority.
 #[test]
 fn only_a_node_that_agreed_gives_its_state() {
     let mut world = filled(3);
@@ -456,8 +457,8 @@ fn only_a_node_that_agreed_gives_its_state() {
     assert!(world.node(2).outgoing_snapshots.is_empty());
 }
 
-/// A node that died before it was rebuilt finds its mark, and does not show what its snapshot
-/// holds.
+/// A node that died before it was rebuilt finds its mark at the start, and does not serve the state
+/// in its snapshot.
 #[expect(
     deprecated,
     reason = "the mark is given to a driver that exists already"
@@ -489,7 +490,7 @@ fn node_that_starts_with_its_mark_is_out_of_service_and_asks_at_once() {
     assert_eq!(alarm(&world, 3), None);
 }
 
-/// The state may come from further on than the own log has got.
+/// The new state may be ahead of the node's own log.
 #[test]
 fn rebuilt_state_may_be_ahead_of_the_log() {
     let mut world = filled(3);

@@ -1,5 +1,4 @@
-//! A leader that contradicts what is committed: two histories have met, and none of them is
-//! overwritten.
+//! A leader contradicts a committed entry: two histories have met, and neither is overwritten.
 
 use kvd::driver::Input;
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
@@ -78,8 +77,7 @@ fn node_with_one_of_two_histories_keeps_it_and_waits_for_a_decision() {
     let alarm = world.node(2).driver.status().state_hash.alarm;
     assert!(alarm.is_some_and(|alarm| alarm.contains("two histories")));
 
-    // Its data can be exported, and it neither stands for election nor takes the other history
-    // over.
+    // Its data can be exported. It neither stands for election nor adopts the other history.
     let local = world.read(2, "k", Consistency::Local);
     world.turn(2);
     assert_eq!(world.found(local).0, ["kept"]);

@@ -14,7 +14,7 @@ use crate::driver::make::present_peer_up;
 use crate::driver::members::add;
 use crate::driver::world::{ET, World, Write, put};
 
-/// A cluster of three nodes of this program.
+/// A cluster of three nodes of this release.
 pub fn cluster() -> World {
     let mut world = World::new(3);
     for id in world.ids() {
@@ -96,7 +96,7 @@ fn every_node_answers_a_watcher_as_soon_as_its_keys_change() {
     set(&mut world, "a", "1");
     assert_eq!(changed(&world, between), ["b/2"]);
     assert_eq!(changed(&world, key), ["a"]);
-    // The next request goes on behind that, on any node.
+    // The next request continues from that position, on any node.
     let next = changes(&world, between).next;
     assert_eq!(next, Position::at(4));
     let all = watch(&mut world, 1, KeyRange::All, next.revision);
@@ -202,7 +202,7 @@ fn past_revisions_are_read_and_unknown_ones_are_refused_by_number() {
     assert_eq!(read(3), Response::Refused(refused));
 }
 
-/// A watcher of a node that is cut off would hear nothing, though the cluster goes on.
+/// A watcher on an isolated node would get no changes, although the cluster continues.
 #[test]
 fn watchers_are_sent_away_from_a_node_without_a_leader() {
     let mut world = cluster();
@@ -233,7 +233,7 @@ fn with_lonely_learner() -> World {
     world.isolate(4);
     world.change(1, vec![add(4)]);
     world.run(ET);
-    // A snapshot needs no answer, which would make the leader promote it.
+    // A snapshot needs no acknowledgement. An acknowledgement would make the leader promote n4.
     world.ask_for_snapshot(1);
     let staged = World::stage(&world.node(1).orders[0], 1, 1, 4, Term(1));
     world.handle(4, staged);

@@ -16,7 +16,7 @@ fn keyed(hash: u32) -> Write {
     Write::named((0xff4b_4559 << 96) | u128::from(hash), 1, increment("n"))
 }
 
-/// Tells each node that the others run this release.
+/// Tells each node that the other nodes run this release.
 fn upgraded(mut world: World) -> World {
     let ids = world.ids();
     for id in &ids {

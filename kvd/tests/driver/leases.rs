@@ -71,7 +71,7 @@ fn renewals_of_many_clients_share_an_entry_and_other_leases_end() {
     assert_eq!(world.refusal(late), &Refusal::NoSuchLease { id: leases[2] });
 }
 
-/// The time of the log stands still while there is no leader.
+/// Log time stands still while there is no leader.
 #[test]
 fn outage_and_new_leader_never_end_a_lease_early() {
     let mut world = cluster();
@@ -91,7 +91,7 @@ fn outage_and_new_leader_never_end_a_lease_early() {
     world.elect(2);
     world.run(ticks / 4);
     assert!(world.value(2, &key).is_some(), "it ended early");
-    // The new leader counts on from the last entry that it has, so the lease may last longer.
+    // The new leader continues from the time of its last entry, so the lease may last longer.
     world.run(ticks);
     assert_eq!(world.value(2, &key), None);
 }

@@ -1,5 +1,5 @@
-//! State machines of users: answers come back from any node, and a node without one neither
-//! proposes nor applies.
+//! User-defined state machines: every node returns their answers, and a node without the machine
+//! neither proposes nor applies its commands.
 
 use kvd::driver::SnapshotOrder;
 use kvd::kv::command::{Command, Custom, OpResult};
@@ -9,7 +9,7 @@ use raft_core::{LogIndex, Storage as _, Term};
 
 use crate::driver::world::{ET, World, Write, is_reply, put};
 
-/// Counts.
+/// A state machine that counts.
 struct Counter;
 
 impl StateMachine for Counter {
@@ -31,7 +31,7 @@ impl StateMachine for Counter {
     }
 }
 
-/// Three nodes, of which these have the machine.
+/// Three nodes. The given ones have the machine.
 #[expect(deprecated, reason = "the drivers exist already")]
 fn world(with: &[u64]) -> World {
     let mut world = World::new(3);
@@ -102,8 +102,8 @@ fn commands_and_questions_are_answered_by_every_node() {
     assert_eq!(replied(&world, local), 121);
 }
 
-/// The leader commits the command, and is lost before its answer arrives: the next one answers
-/// alike.
+/// The leader commits the command, and is lost before its answer arrives. The next leader gives the
+/// same answer.
 #[test]
 fn answer_that_was_lost_with_the_leader_is_given_by_the_next_one() {
     let mut world = world(&[1, 2, 3]);
@@ -129,7 +129,7 @@ fn node_without_the_machine_refuses_before_anything_is_proposed() {
     let last = world.node(1).driver.node().storage().last_index();
     let leader = world.write(1, Write::bare(count(7)));
     assert_eq!(*world.refusal_at_once(1, leader), no_machine());
-    // n2 has it, and passes the command on to a leader that does not.
+    // n2 has the machine, and forwards the command to a leader that lacks it.
     let follower = world.write(2, Write::named(5, 1, count(7)));
     world.settle();
     assert_eq!(*world.refusal(follower), no_machine());
@@ -176,7 +176,7 @@ fn replica_without_the_machine_halts_before_it_applies() {
     );
 }
 
-/// A snapshot holds state, and no program.
+/// A snapshot holds state, but no machines.
 #[test]
 fn machines_stay_when_a_snapshot_takes_the_place_of_the_store() {
     let mut world = world(&[1, 2, 3]);

@@ -1,4 +1,4 @@
-//! Drivers as the tests begin with them.
+//! Creates the drivers that tests start with.
 
 use kvd::driver::{Driver, DriverOptions, HASH_EVERY, Input, TURN_APPLY_BYTES};
 use kvd::kv::limits::{CommandLimits, StoreLimits};
@@ -11,8 +11,8 @@ use raft_core::{Configuration, EntryId, InitialState, Node, NodeId};
 use crate::driver::disk::Disk;
 use crate::driver::world::{CLUSTER, ET};
 
-/// A link to a peer stands that does not know past revisions. So the cluster proposes no entry to
-/// start them, and the tests can count log indexes.
+/// A link to a peer whose release has no past revisions. The cluster therefore proposes no entry to
+/// start the history, and the tests can count log indexes.
 pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
     Input::PeerUp {
         peer: NodeId(peer),
@@ -21,7 +21,7 @@ pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
     }
 }
 
-/// A link to a peer of this program stands.
+/// A link to a peer of this release.
 pub fn present_peer_up(peer: u64) -> Input {
     Input::PeerUp {
         peer: NodeId(peer),
@@ -51,8 +51,7 @@ pub fn options(id: u64, count: u64) -> DriverOptions {
     }
 }
 
-/// A driver of a cluster that was founded with the first `count` nodes, whether it is one of them
-/// or not.
+/// A driver of a cluster that the first `count` nodes founded. It need not be one of them.
 pub fn driver(id: u64, count: u64, options: DriverOptions, disk: &Disk) -> Driver {
     let mut config = raft_core::Config::new(NodeId(id), 0x5EED + id);
     config.election_timeout_ticks = u32::try_from(ET).unwrap();

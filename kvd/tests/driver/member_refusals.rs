@@ -1,4 +1,4 @@
-//! Changes of members that are refused, that are so already, or that nobody can be sure of.
+//! Changes of members that are refused, are already in effect, or have an unknown outcome.
 
 use kvd::driver::Input;
 use kvd::kv::auth::{Principal, Role};
@@ -30,7 +30,7 @@ fn what_would_lose_the_quorum_is_refused() {
     let change = world.change(1, vec![remove(2)]);
     world.settle();
     world.changed(change);
-    // Nobody is left to be the last one.
+    // The last member cannot be removed.
     let change = world.change(1, vec![remove(3)]);
     world.settle();
     world.changed(change);
@@ -200,7 +200,7 @@ fn half_a_change_is_not_called_refused() {
         let change = world.change(1, changes);
         world.turn(1);
         assert_eq!(world.state(1, 4), None);
-        // What is on the wire still arrives.
+        // Messages in flight still arrive.
         for peer in [2, 3].map(NodeId) {
             world.handle(1, Input::PeerDown { peer });
         }

@@ -1,4 +1,4 @@
-//! Members come and go: what the table and the configuration become, and what is refused.
+//! Adding and removing members: the resulting table and configuration, and refusals.
 
 use std::collections::BTreeSet;
 
@@ -66,14 +66,14 @@ impl World {
         }
     }
 
-    /// Writes at `id`, and everybody who is alive and reached learns of it.
+    /// Writes through `id`, and every running, reachable node learns of the write.
     pub fn can_write(&mut self, id: u64, value: &str) {
         let write = self.write(id, Write::bare(put("k", value)));
         self.settle();
         self.written(write);
     }
 
-    /// Why the change is refused; nothing must have come of it.
+    /// The refusal of a change, which must have had no effect.
     pub fn refused(&mut self, at: u64, changes: Vec<MemberRequest>) -> Refusal {
         let last = self.node(at).driver.node().status().last;
         let request = self.change(at, changes);
@@ -110,20 +110,20 @@ fn a_new_node_learns_and_then_votes_by_itself() {
         assert_eq!(world.voters(id), ids([1, 2, 3, 4]), "n{id}");
         assert_eq!(world.state(id, 4), Some(MemberState::Voter), "n{id}");
     }
-    // It counts: without it and one more there is no quorum, with it there is.
+    // The new voter counts: with one other voter cut off, the quorum needs it.
     world.isolate(3);
     world.can_write(1, "after");
     assert_eq!(world.value(4, "k"), Some("after".into()));
 }
 
-/// It learns the members of old times first, and must not take them for those of today.
+/// The new node first applies old lists of members, and must not mistake them for the current one.
 #[test]
 fn a_new_node_that_is_behind_keeps_the_members_that_it_was_given() {
     let mut world = World::led_by_n1(3);
     let change = world.change(1, vec![remove(3)]);
     world.settle();
     world.changed(change);
-    // More than is applied in one turn.
+    // More entries than one turn applies.
     for _ in 0..3 {
         world.can_write(1, &"x".repeat(300 << 10));
     }
@@ -149,8 +149,8 @@ fn a_new_node_that_is_behind_keeps_the_members_that_it_was_given() {
     assert_eq!(world.voters(5), ids([1, 2, 4, 5]));
 }
 
-/// Case 28: a node that was not among the founders never forms a cluster by itself, nor one of its
-/// own kind.
+/// Case 28: a node that is not a founding member never forms a cluster, alone or with other new
+/// nodes.
 #[test]
 fn a_later_node_does_not_stand_for_election() {
     let mut world = World::led_by_n1(3);
@@ -181,7 +181,8 @@ fn a_removed_follower_is_forgotten_and_disturbs_nobody() {
     assert_eq!(world.state(2, 3), Some(MemberState::Removed));
     assert_eq!(world.node(2).told.last().unwrap().1, ids([3]));
 
-    // It has not heard of it, and stands. The others take nothing from it, a vote least of all.
+    // It has not learned of its removal, and stands for election. The others ignore it and give it
+    // no vote.
     let term = world.node(1).driver.node().term();
     world.rejoin(3);
     world.tick(3, 5 * ET);
@@ -192,7 +193,7 @@ fn a_removed_follower_is_forgotten_and_disturbs_nobody() {
     assert!(world.is_leader(1));
     assert_eq!(world.node(1).driver.node().term(), term);
 
-    // Told that it was removed it says so, and keeps quiet.
+    // Once it is told of its removal, it reports that and stays quiet.
     world.handle(3, Input::Removed { by: NodeId(1) });
     world.settle();
     let quiet = world.node(3).driver.node().term();
@@ -220,7 +221,7 @@ fn the_leader_removes_itself() {
     world.settle();
     world.changed(change);
     assert!(!world.is_leader(1));
-    // Nobody will tell it who leads. Its clients need not wait to find that out.
+    // It will never learn of another leader, so its clients are refused at once.
     let write = world.write(1, Write::bare(put("k", "v")));
     let read = world.read(1, "k", Consistency::Linearizable);
     let elsewhere = Refusal::NotLeader { leader: None };
@@ -245,8 +246,8 @@ fn the_leader_removes_itself() {
     world.can_write(leader, "without n1");
 }
 
-/// Case 30: writes go on all the time, and at no moment does a decision need the dead one and the
-/// new one both.
+/// Case 30: writes continue throughout, and no quorum ever needs both the dead member and the new
+/// one.
 #[test]
 fn a_dead_member_is_replaced() {
     let mut world = World::led_by_n1(3);
@@ -314,7 +315,7 @@ fn several_come_and_go_in_one_change() {
     world.can_write(1, "with four");
 }
 
-/// A learner is not made a voter while that would leave too few who answer.
+/// A learner is not promoted while that would leave too few reachable voters.
 #[test]
 fn a_learner_waits_while_its_vote_would_cost_the_quorum() {
     let mut world = World::led_by_n1(3);
@@ -336,15 +337,15 @@ fn a_learner_waits_while_its_vote_would_cost_the_quorum() {
     assert_eq!(world.voters(1), ids([1, 2, 3, 4]));
 }
 
-/// Cases 23 and 24: nothing before the leader's own term is committed, and one change at a time.
-/// A client that lost the answer asks again, and is told that it is so.
-/// A leader dies when the address is in the log and the configuration is not: the next one goes on.
+/// Cases 23 and 24: a leader changes nothing before an entry of its term is committed, and makes
+/// one change at a time. Here the leader dies after the address is in the log but before the
+/// configuration is, and the next leader completes the change.
 #[test]
 fn the_next_leader_ends_what_was_begun() {
     let mut world = World::led_by_n1(3);
     let change = world.change(1, vec![add(4)]);
     world.turn(1);
-    // The table is everywhere; the disks of n2 and n3 have it, and n1 does not hear of that.
+    // n2 and n3 have the new table on their disks, but n1 does not learn that.
     world.deliver(|_| true);
     world.sync(2);
     world.sync(3);
@@ -369,13 +370,13 @@ fn the_next_leader_ends_what_was_begun() {
     assert_eq!(world.voters(3), ids([1, 2, 3, 4]));
 }
 
-/// A removal that is cut off with its leader is rolled back: the client is not told that it was
-/// done.
+/// A removal that is cut off together with its leader is rolled back, and the client is not told
+/// that it succeeded.
 #[test]
 fn a_change_that_is_lost_with_its_leader_is_not_called_done() {
     let mut world = World::led_by_n1(3);
     world.can_write(1, "v");
-    // Once, so that the table is founded and the next change is one entry.
+    // A first change creates the table, so that the next change is a single entry.
     let update = MemberRequest::Update {
         name: "n3".into(),
         address: "n3:2".into(),
@@ -403,9 +404,8 @@ fn a_change_that_is_lost_with_its_leader_is_not_called_done() {
     }
 }
 
-/// The address of n4 is in the log when the links go: a removal cannot be then, and the client is
-/// not told that nothing has happened. A learner alone costs no quorum. A node that was away while
-/// members came and went learns of them from a snapshot, and its shell is told.
+/// A node that was away while the members changed learns of them from a snapshot, and reports them
+/// to its event loop.
 #[test]
 fn members_come_with_a_snapshot() {
     let mut world = World::led_by_n1(3);
@@ -432,7 +432,7 @@ fn members_come_with_a_snapshot() {
     assert_eq!(voters, ids([4]));
 }
 
-/// The others vote for nobody that was removed, whatever their own configuration says at that
+/// The other nodes never vote for a removed node, whatever their own configuration says at that
 /// moment.
 #[test]
 fn messages_of_removed_nodes_are_dropped() {

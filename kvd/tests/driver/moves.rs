@@ -1,4 +1,4 @@
-//! Members that are found elsewhere than the table of members says.
+//! Members whose address differs from the one in the member table.
 
 use kvd::driver::{Input, Note};
 use kvd::kv::auth::{Principal, Role};
@@ -25,8 +25,8 @@ fn note_moved(world: &mut World, at: u64, of: u64, from: &str, to: &str) {
     world.settle();
 }
 
-/// n2 has moved: n1, which leads, changes the table, for all. What comes late or from a node that
-/// does not lead changes nothing.
+/// n2 has moved, and the leader n1 updates the table for all nodes. A late report, or one on a
+/// follower, changes nothing.
 #[test]
 fn table_of_members_follows_a_member_that_has_moved() {
     let mut world = World::led_by_n1(3);

@@ -12,7 +12,7 @@ use crate::driver::world::{ET, Packet, World, Write, increment, is_forward, is_r
 
 const SESSION: u128 = 77;
 
-/// The number under which the only forward on the wire travels.
+/// The id of the only forwarded write in flight.
 fn forwarded(world: &World) -> u64 {
     let request_of = |packet: &Packet| {
         if let PeerMessage::Forward { request, .. } = packet.message {
@@ -93,7 +93,7 @@ fn forwarded_write_that_is_not_answered_in_time_is_unknown() {
     world.assert_unknown(write);
 }
 
-/// Case 43: the reply is lost, and the repetition is answered with the result of the one execution.
+/// Case 43: the reply is lost, and the retry gets the result of the single execution.
 #[test]
 fn session_write_whose_leader_was_lost_is_sent_again_and_runs_once() {
     let mut world = World::led_by_n1(3);
@@ -241,7 +241,8 @@ fn reply_of_a_node_that_was_not_asked_is_ignored() {
 fn proposal_whose_place_another_entry_took_is_sent_again() {
     let mut world = World::led_by_n1(3);
     world.isolate(1);
-    // The first one's place goes to a leader's empty entry, the second one's to another command.
+    // A leader's empty entry takes the index of the first write, and another command that of the
+    // second.
     let bare = [(); 2].map(|()| world.write(1, Write::bare(increment("n"))));
     world.settle();
     world.elect(2);
@@ -267,7 +268,7 @@ fn proposal_whose_place_another_entry_took_is_sent_again() {
     }
 }
 
-/// n2 still takes n1 for the leader when n1 follows n3 already. If n1 passed the write on, n2 would
+/// n2 still considers n1 the leader when n1 already follows n3. If n1 forwarded the write, n2 would
 /// not know where it went.
 #[test]
 fn deposed_leader_sends_forwarded_writes_back_and_does_not_pass_them_on() {
@@ -295,8 +296,8 @@ fn deposed_leader_sends_forwarded_writes_back_and_does_not_pass_them_on() {
 }
 
 /// n1 proposes 2..=4 in term 1, and only n2 gets them. n3, elected by n4 and n5, overwrites n1's
-/// log by 2@2; then n1, elected by the same two, proposes at 4 again. Before that gets anywhere n2
-/// is elected, and commits 2..=4 of term 1.
+/// log with 2@2. Then the same two elect n1, which proposes at index 4 again. Before that entry is
+/// replicated, n2 is elected and commits 2..=4 of term 1.
 #[test]
 fn displaced_proposal_that_may_be_committed_elsewhere_is_not_run_twice() {
     let mut world = World::led_by_n1(5);
@@ -357,8 +358,8 @@ impl StorageLast for raft_core::Node<kvd::log_cache::LogCache> {
     }
 }
 
-/// The client would take it for the end of its only attempt, open another session and run the write
-/// a second time.
+/// The client would assume that its only attempt failed, open another session and run the write a
+/// second time.
 #[test]
 fn session_that_expired_under_a_repetition_says_nothing_of_an_attempt_in_doubt() {
     let mut world = World::led_by_n1(3);

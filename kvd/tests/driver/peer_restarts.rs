@@ -1,23 +1,23 @@
-//! Restarts of peers.
+//! How the driver handles restarts of its peers.
 
 use raft_core::{LogIndex, NodeId};
 
 use crate::driver::world::{World, peer_up};
 
-/// How far the leader n1 knows the log of n2 to reach.
+/// The match index of n2 on the leader n1.
 fn matched_of_n2(world: &World) -> LogIndex {
     let status = world.node(1).driver.node().status();
     let n2 = status.progress.iter().find(|peer| peer.id == NodeId(2));
     n2.expect("n2 is a member").matched
 }
 
-/// The link to n2 stands again, with the process that says so.
+/// Restores the link to n2, which announces this boot counter.
 fn link_to_n2(world: &mut World, boot_counter: u64) {
     world.handle(1, peer_up(2, boot_counter));
 }
 
-/// What a peer acknowledged before its restart is not counted until it says so again; a link that
-/// only broke changes nothing.
+/// After a restart, a peer's acknowledgements do not count until it repeats them. A link that only
+/// broke changes nothing.
 #[test]
 fn acknowledgements_belong_to_one_start_of_the_peer() {
     let mut world = World::led_by_n1(3);

@@ -3,8 +3,8 @@
 use crate::driver::requests::{Write, put};
 use crate::driver::world::World;
 
-/// What the followers have not stored yet is bounded; the rest waits on the leader, and is written
-/// as soon as they catch up.
+/// The number of entries that the followers have not stored yet is bounded. Further writes wait on
+/// the leader, and are proposed as soon as the followers catch up.
 #[test]
 fn leader_proposes_a_bounded_number_of_writes_ahead() {
     let mut world = World::led(World::with(3, |options| {

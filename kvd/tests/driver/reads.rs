@@ -1,5 +1,5 @@
-//! Reads see every write acknowledged before they began, or are refused; local ones say that they
-//! are local.
+//! A read sees every write that was acknowledged before it began, or is refused. Local reads are
+//! marked as local.
 
 use kvd::driver::Input;
 use kvd::wire::client::{Consistency, Refusal};
@@ -19,7 +19,7 @@ fn write(world: &mut World, id: u64, key: &str, value: &str) {
     world.written(write);
 }
 
-/// Case 37: a new leader does not know yet what is committed.
+/// Case 37: a new leader does not know the commit index yet.
 #[test]
 fn leader_answers_only_once_an_entry_of_its_own_term_is_committed() {
     for asked in [1, 2] {
@@ -27,7 +27,7 @@ fn leader_answers_only_once_an_entry_of_its_own_term_is_committed() {
         world.lose_appends(1, 2);
         world.lose_appends(1, 3);
         world.elect(1);
-        // The follower has heard of the leader by its heartbeats.
+        // The follower knows the leader from its heartbeats.
         world.tick(1, 1);
         world.settle();
         let read = world.read(asked, "k", Linearizable);
@@ -58,7 +58,7 @@ fn leader_answers_only_after_a_round_with_a_quorum() {
     assert_eq!(world.found(read).0, ["v"]);
 }
 
-/// Case 40: a follower that applies late answers late, and marks what it answers locally.
+/// Case 40: a follower that applies late answers late, and marks its local answers.
 #[test]
 fn follower_waits_until_it_has_applied_and_marks_local_answers() {
     let mut world = World::led_by_n1(3);
@@ -114,8 +114,8 @@ fn lost_round_is_asked_again() {
     }
 }
 
-/// Cases 38 and 41: what the old leader confirmed before it was deposed does not answer a read that
-/// outlived it.
+/// Cases 38 and 41: a confirmation of the deposed leader does not answer a read that outlived its
+/// term.
 #[test]
 fn read_that_outlives_a_leader_is_asked_anew() {
     let mut world = World::led_by_n1(3);
@@ -139,7 +139,7 @@ fn read_that_outlives_a_leader_is_asked_anew() {
     assert_eq!(world.found(read).0, ["new"]);
 }
 
-/// Case 41: cut off with its clients, it says nothing rather than something old.
+/// Case 41: a leader that is cut off with its clients returns no value rather than a stale one.
 #[test]
 fn leader_that_is_cut_off_never_answers_with_an_old_value() {
     let mut world = World::led_by_n1(3);
@@ -210,7 +210,8 @@ fn reads_of_a_client_that_is_gone_are_forgotten() {
     assert!(world.is_unanswered(asked));
 }
 
-/// The question is lost with the link, which must not take an election timeout to be noticed.
+/// The request is lost with the link. The follower must notice that before an election timeout has
+/// passed.
 #[test]
 fn follower_asks_again_as_soon_as_the_link_to_the_leader_is_back() {
     let mut world = World::led_by_n1(3);
@@ -225,8 +226,8 @@ fn follower_asks_again_as_soon_as_the_link_to_the_leader_is_back() {
     assert_eq!(world.found(read).0, ["v"]);
 }
 
-/// A leader does not answer what a node asks that it has left out. The client must learn at once
-/// that it should ask elsewhere.
+/// A leader does not answer a node that it has removed. The client must learn at once that it
+/// should ask another node.
 #[test]
 fn node_that_learns_of_its_removal_refuses_the_reads_that_it_forwarded() {
     let mut world = World::led_by_n1(3);

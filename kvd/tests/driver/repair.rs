@@ -1,5 +1,5 @@
-//! Damage: what a node with a damaged log or snapshot does and says, and what its driver must add
-//! to what the core does.
+//! How a node with a damaged log or snapshot behaves, and what its driver adds to the repair in the
+//! core.
 
 use kvd::driver::{Driver, Input};
 use kvd::kv::auth::{Principal, Role};
@@ -37,7 +37,7 @@ fn write(world: &mut World, id: u64, value: &str) {
     world.written(write);
 }
 
-/// n1 leads, and everybody holds the entries up to 4.
+/// n1 leads, and all nodes hold the entries up to 4.
 fn cluster(count: u64) -> World {
     let mut world = World::led_by_n1(count);
     for value in ["a", "b", "c"] {
@@ -47,7 +47,7 @@ fn cluster(count: u64) -> World {
     world
 }
 
-/// Ticks everywhere, with what is not in memory read from the disks.
+/// Ticks all nodes, and reads the entries that are not in memory from the disks.
 fn run_and_read(world: &mut World, ticks: u64) {
     for _ in 0..ticks {
         world.run(1);
@@ -75,8 +75,7 @@ fn discard_log(world: &mut World, id: u64) {
     world.snapshot_written(id, None);
 }
 
-/// Begins a new life of a node on what its disk holds, of which these entries are damaged; nothing
-/// is applied yet.
+/// Restarts a node from its disk, on which these entries are damaged. Nothing is applied yet.
 fn restart(world: &mut World, id: u64, faulty: &[FaultyEntry]) {
     let count = world.ids().len() as u64;
     let member = world.node_mut(id);
@@ -125,7 +124,7 @@ fn entry_that_rots_while_a_follower_runs_comes_back_from_a_peer() {
     assert_eq!(status(&world, 2).repair, None);
 }
 
-/// Case 53: until then it acknowledges nothing, and does not stand.
+/// Case 53: until the repair, the node acknowledges nothing and does not stand for election.
 #[test]
 fn damaged_log_comes_back_from_the_peers_after_a_restart() {
     let mut world = cluster(3);
@@ -152,7 +151,7 @@ fn damaged_log_comes_back_from_the_peers_after_a_restart() {
     assert_eq!(world.value(3, "k").unwrap(), "d");
 }
 
-/// Two lost the same entry, and only n1 has it: nobody leads before n1 is back.
+/// Two nodes lost the same entry, and only n1 has it. No node leads until n1 is back.
 #[test]
 fn cluster_waits_for_the_only_holder_and_says_for_whom() {
     let mut world = cluster(3);
@@ -174,8 +173,8 @@ fn cluster_waits_for_the_only_holder_and_says_for_whom() {
     }
 }
 
-/// What a snapshot covers needs no peer: it is read again, be it of the same entry, and the log is
-/// purged up to it.
+/// Damage that a snapshot covers needs no peer. The snapshot is read again, even if no entry was
+/// applied since, and the log is purged up to it.
 #[test]
 fn damage_below_the_newest_snapshot_ends_the_log_there() {
     for written_since in [false, true] {
@@ -205,10 +204,10 @@ fn damage_below_the_newest_snapshot_ends_the_log_there() {
     }
 }
 
-/// The disk may be full: it is tried again until the damage is gone.
+/// The disk may be full, so the snapshot is retried until the damage is gone.
 #[test]
 fn snapshot_in_place_of_damage_is_ordered_again_if_it_could_not_be_written() {
-    // A node alone starts the history by itself: entry 2.
+    // A single node starts the history at once, with entry 2.
     let mut world = cluster(1);
     discard_log(&mut world, 1);
     write(&mut world, 1, "d");
@@ -226,7 +225,8 @@ fn snapshot_in_place_of_damage_is_ordered_again_if_it_could_not_be_written() {
     assert!(world.node(1).orders.last().unwrap().only_one);
 }
 
-/// n2 has applied what it lost, and the others have purged it: its own snapshot takes the place.
+/// n2 has applied the lost entry, and the others have purged it. A snapshot of n2 replaces the
+/// entry.
 #[test]
 fn applied_entry_that_nobody_has_any_more_is_covered_by_an_own_snapshot() {
     let mut world = cluster(3);
@@ -247,7 +247,7 @@ fn applied_entry_that_nobody_has_any_more_is_covered_by_an_own_snapshot() {
     assert_eq!(world.value(2, "k").unwrap(), "d");
 }
 
-/// A cluster of one: there is nobody to ask, but what is applied is not needed from the log.
+/// A cluster of one has no peer to ask, but it does not need the entries that it has applied.
 #[test]
 fn running_node_without_peers_mends_applied_entries_by_a_snapshot() {
     let mut world = cluster(1);
@@ -261,7 +261,7 @@ fn running_node_without_peers_mends_applied_entries_by_a_snapshot() {
 
 #[test]
 fn rotten_snapshot_is_not_offered_again_and_is_written_anew_at_the_same_entry() {
-    // A node alone starts the history by itself: entry 2.
+    // A single node starts the history at once, with entry 2.
     let mut world = cluster(1);
     discard_log(&mut world, 1);
     let storage = |world: &World| world.node(1).driver.node().storage().snapshot();
@@ -318,7 +318,7 @@ fn snapshot_over_damage(is_disk_held: bool) -> World {
     world.turn(1);
     write(&mut world, 1, "e");
     world.rejoin(3);
-    // Nobody hears what n3 asks for.
+    // The requests of n3 are lost.
     let asks = |packet: &Packet| matches!(packet.raft(), Some(Message::RepairAsk(_)));
     for _ in 0..5 * ET {
         for id in world.ids() {
@@ -341,7 +341,7 @@ fn snapshot_over_damage(is_disk_held: bool) -> World {
     world
 }
 
-/// The snapshot is on the disk: what follows it is there as well, and new writes arrive.
+/// Asserts that the snapshot and the entries after it are on the disk, and that new writes arrive.
 fn serves_what_follows_the_snapshot(world: &mut World) {
     world.sync(3);
     assert_eq!(state(world, 3), StorageState::Ok);
@@ -365,8 +365,7 @@ fn snapshot_over_damage_keeps_the_synced_log_behind_it() {
     serves_what_follows_the_snapshot(&mut world);
 }
 
-/// Nothing behind the snapshot is synced: the log is replaced, and what follows is written once
-/// more.
+/// No entry after the snapshot is synced. The log is replaced, and those entries are written again.
 #[test]
 fn snapshot_over_damage_beyond_the_disk_replaces_the_log() {
     let mut world = snapshot_over_damage(true);

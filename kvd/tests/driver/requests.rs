@@ -1,4 +1,4 @@
-//! What clients ask, and what nodes say to each other.
+//! Requests of clients, and messages between nodes.
 
 use bytes::Bytes;
 use kvd::driver::TICK_MS;
@@ -10,7 +10,7 @@ use raft_core::Message;
 
 use crate::driver::world::PATIENCE;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug, Clone)]
 pub struct Packet {
     pub from: u64,
@@ -38,7 +38,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// Without a session: never to be repeated.
+    /// A write without a session, which must never be repeated.
     pub fn bare(command: impl Into<Command>) -> Write {
         let command = command.into().encode();
         Write {
@@ -50,7 +50,7 @@ impl Write {
         }
     }
 
-    /// In the session of this name.
+    /// A write in the session with this name.
     pub fn named(name: u128, sequence: u64, command: impl Into<Command>) -> Write {
         Write {
             session: SessionRef::Named(name),
@@ -83,7 +83,7 @@ pub fn put(key: &str, value: &str) -> Op {
     }
 }
 
-/// Adds one: it shows when a command ran twice.
+/// Adds one, which reveals a command that ran twice.
 pub fn increment(key: &str) -> Op {
     Op::Increment {
         key: key.to_owned().into(),

@@ -1,4 +1,4 @@
-//! One session's writes keep their order, and run once, wherever they go.
+//! The writes of one session keep their order and run once, on whichever node they arrive.
 
 use kvd::kv::command::OpResult;
 use kvd::wire::client::{Refusal, Request, Response};
@@ -13,7 +13,7 @@ fn increments(world: &mut World, id: u64, sequences: std::ops::RangeInclusive<u6
         .collect()
 }
 
-/// Each write counted one further than the one before it.
+/// Asserts that each write counted one more than the write before it.
 fn assert_in_order(world: &World, writes: &[u64]) {
     for (position, write) in (1_u32..).zip(writes) {
         let counted = OpResult::Incremented {
@@ -36,8 +36,8 @@ fn writes_of_one_turn_and_of_many_arrive_in_order() {
     }
 }
 
-/// Case 44, of a change of leader: what was forwarded to the old leader reaches the new one in the
-/// old order.
+/// Case 44, with a change of leader: writes that were forwarded to the old leader reach the new one
+/// in their original order.
 #[test]
 fn forwarded_writes_follow_a_change_of_leader_in_order() {
     let mut world = World::led_by_n1(3);
@@ -115,7 +115,7 @@ fn retry_on_another_node_gets_the_first_result() {
     assert_eq!(world.value(1, "n").unwrap(), "1");
 }
 
-/// Case 46: refused, and not run.
+/// Case 46: such a write is refused and does not run.
 #[test]
 fn sequences_out_of_order_are_refused() {
     let mut world = World::led_by_n1(3);

@@ -1,4 +1,4 @@
-//! Large reads, long lists, many watchers and results that nobody gives up.
+//! Large reads, long lists, many watchers, and results that clients never release.
 
 use kvd::kv::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd::kv::limits::SessionLimits;

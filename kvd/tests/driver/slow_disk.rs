@@ -3,8 +3,8 @@
 use crate::driver::requests::{Write, put};
 use crate::driver::world::{ET, World};
 
-/// Case 54: a leader whose disk hangs hands over to a node with a better one, without a break for
-/// clients: what was written before is written, and writing goes on at the new leader.
+/// Case 54: a leader whose disk hangs hands over to a node with a better disk, and clients see no
+/// interruption. Earlier writes complete, and new ones go to the new leader.
 #[test]
 fn leader_with_a_hanging_disk_hands_over() {
     let mut world = World::led_by_n1(3);
@@ -27,8 +27,8 @@ fn leader_with_a_hanging_disk_hands_over() {
     assert!(world.is_leader(leader), "nobody disturbs the new leader");
 }
 
-/// A disk that is slow, but finishes each sync within an election timeout, keeps the leadership:
-/// the age is that of the oldest unfinished part, not the time since the disk was last idle.
+/// A leader whose disk is slow, but finishes each sync within an election timeout, stays the
+/// leader. The age of the oldest unfinished part counts, not the time since the disk was last idle.
 #[test]
 fn leader_with_a_busy_disk_stays() {
     let mut world = World::led_by_n1(3);

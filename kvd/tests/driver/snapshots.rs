@@ -1,5 +1,5 @@
-//! Snapshots: of what is synced here, one at a time; and one from the leader takes the place of
-//! everything, or of nothing.
+//! A node writes one snapshot at a time, and only of synced entries. A snapshot from the leader is
+//! installed completely or not at all.
 
 use kvd::driver::{Input, SnapshotOrder};
 use kvd::kv::auth::{Principal, Role};
@@ -8,7 +8,7 @@ use raft_core::{EntryId, FetchPurpose, LogIndex, Message, NodeId, Storage as _, 
 
 use crate::driver::world::{World, Write, increment, is_accepted, put};
 
-/// Orders a snapshot after each write; the no-op of a leader is smaller.
+/// A cluster that orders a snapshot after each write, but not after a leader's smaller no-op.
 fn eager(count: u64) -> World {
     World::led(World::with(count, |options| {
         options.snapshot_every_bytes = 89
@@ -28,7 +28,7 @@ fn at(index: u64) -> EntryId {
     }
 }
 
-/// Lets a node order a snapshot of what it holds now.
+/// Makes a node order a snapshot of its current state.
 fn order(world: &mut World, id: u64) -> SnapshotOrder {
     let admin = Principal::new(Role::Admin, "root");
     world.ask_as(id, admin, Request::DiscardLog);
@@ -68,7 +68,7 @@ fn one_snapshot_is_written_at_a_time_and_the_next_one_holds_what_came_meanwhile(
     assert_eq!(world.node(1).orders.len(), 1);
     world.snapshot_written(1, None);
     assert_eq!(world.node(1).orders.len(), 2);
-    // A node alone starts the history by itself: entry 2.
+    // A single node starts the history at once, with entry 2.
     assert_eq!(world.node(1).orders[1].meta.id, at(5));
     assert_eq!(
         world.node(1).orders[0].view.applied_index(),
@@ -139,7 +139,7 @@ fn order_for_a_state_that_has_its_snapshot_does_not_wait_for_the_next_write() {
     assert_eq!(world.node(1).orders.len(), 1);
 }
 
-/// n1 has purged what n3 has missed: it sends a snapshot, on a stream of its own.
+/// n1 has purged the entries that n3 missed, so it sends a snapshot on a separate stream.
 fn leader_with_a_follower_behind(count: u64) -> World {
     let mut world = World::led_by_n1(count);
     world.run(1);
@@ -163,8 +163,7 @@ fn follower_that_needs_purged_entries_is_sent_the_snapshot() {
     assert_eq!(world.value(3, "k"), None);
 }
 
-/// Case 31 (a): it takes the place of store and log; and it is acknowledged only once that is
-/// synced.
+/// Case 31 (a): the snapshot replaces store and log, and is acknowledged only after that is synced.
 #[test]
 fn staged_snapshot_takes_the_place_of_the_store_when_the_core_takes_it() {
     let mut world = leader_with_a_follower_behind(3);
@@ -196,7 +195,7 @@ fn staged_snapshot_takes_the_place_of_the_store_when_the_core_takes_it() {
     );
 }
 
-/// Case 31 (b), (d): what is already here stays; the sender is told all the same.
+/// Case 31 (b), (d): the node keeps what it has, and still answers the sender.
 #[test]
 fn snapshot_that_is_not_needed_changes_nothing() {
     let mut world = World::led_by_n1(3);
@@ -233,8 +232,8 @@ fn snapshot_of_a_deposed_leader_is_not_taken() {
     assert_eq!(world.value(3, "k"), None);
 }
 
-/// The snapshot says what became of the log, but not of these writes: what may be repeated is, the
-/// other is unknown.
+/// A snapshot does not show the outcome of these writes. The repeatable write is sent again, and
+/// the other has an unknown outcome.
 #[test]
 fn writes_below_an_installed_snapshot_are_settled_by_repetition() {
     let mut world = World::led_by_n1(3);
@@ -301,8 +300,8 @@ fn snapshot_that_was_ordered_before_another_was_installed_does_not_set_anything_
     assert_eq!(world.node(3).disk.purged, []);
 }
 
-/// What is not in memory any more is read elsewhere, and what was purged meanwhile is replaced by a
-/// snapshot.
+/// Entries that have left memory are read from the log. If they were purged meanwhile, a snapshot
+/// is sent instead.
 #[test]
 fn follower_far_behind_is_sent_what_was_read_from_the_log() {
     let mut world = World::led_by_n1(3);
@@ -334,8 +333,8 @@ fn follower_far_behind_is_sent_what_was_read_from_the_log() {
     assert_eq!(world.value(3, "k").unwrap(), large);
 }
 
-/// At its bound the log takes no proposal, so nothing is applied, and no number of applied bytes
-/// would ever make a snapshot due.
+/// A log at its limit takes no proposal. So nothing is applied, and the count of applied bytes
+/// would never trigger a snapshot.
 #[test]
 fn a_log_without_room_orders_a_snapshot_of_which_only_one_is_kept() {
     let mut world = World::led_by_n1(1);

@@ -1,4 +1,5 @@
-//! Bounded memory and bounded log: what does not fit waits or is refused, before anything is sent.
+//! Memory and log are bounded: a write that does not fit waits or is refused before anything is
+//! sent.
 
 use kvd::wire::client::{Consistency, Outcome, Refusal};
 use kvd::wire::status::StorageState;
@@ -6,7 +7,7 @@ use raft_core::Role;
 
 use crate::driver::world::{World, Write, is_forward, put};
 
-/// A leader alone, whose disk does nothing by itself.
+/// A single leader whose disk syncs only on request.
 fn held_leader(prepared_bytes: u64) -> World {
     let mut world = World::led_by_n1(1);
     world.hold_disk(1);
@@ -80,7 +81,7 @@ fn write_larger_than_the_prepared_space_waits_for_it() {
     world.written(large);
 }
 
-/// Batches are bounded, but what waits does not wait for another cause to go on.
+/// Batches are bounded, but the remaining writes need no further event to be proposed.
 #[test]
 fn many_batches_are_proposed_in_one_turn_if_there_is_space() {
     let mut world = World::with(1, |options| options.waiting_bytes = 64 << 20);
@@ -104,7 +105,7 @@ fn batches_of_one_turn_together_stay_within_the_prepared_space() {
     assert_eq!(world.node(1).disk.queued_entries(), 5);
 }
 
-/// The log itself is never full: the leader gives it nothing that does not fit.
+/// The log itself never fills up, because the leader gives it only entries that fit.
 #[test]
 fn leader_that_lacks_space_says_so_until_there_is_some() {
     let mut world = held_leader(0);
@@ -274,8 +275,8 @@ fn too_many_waiting_reads_are_refused() {
     world.found(after);
 }
 
-/// Otherwise two followers whose logs are at their limit keep everything from being committed: few
-/// bytes applied make no snapshot due, and no purge ever comes.
+/// Otherwise two followers with full logs would block all commits: too few bytes are applied to
+/// trigger a snapshot, so the log is never purged.
 #[test]
 fn follower_whose_log_is_full_takes_a_snapshot() {
     let mut world = World::led_by_n1(3);
@@ -293,7 +294,8 @@ fn follower_whose_log_is_full_takes_a_snapshot() {
     );
 }
 
-/// It has applied what a quorum holds, and cannot write it down: see design 008.
+/// The follower has applied entries that a quorum holds, but cannot store them. See design note
+/// 008.
 #[test]
 fn follower_whose_log_is_full_takes_a_snapshot_of_what_is_not_synced_here() {
     let mut world = World::led_by_n1(3);

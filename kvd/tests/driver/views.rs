@@ -1,4 +1,4 @@
-//! Many pages show one state.
+//! All pages of one read show the same state.
 
 use bytes::Bytes;
 use kvd::kv::command::{KeyRange, RangeQuery};
@@ -56,7 +56,7 @@ fn later_pages_are_of_the_state_of_the_first() {
         let page = go_on(&mut world, 2, key);
         assert_eq!(world.found(page), (vec!["old".into()], false, applied));
     }
-    // The last page was read, and with it the state is gone.
+    // The node dropped the state when the last page was read.
     let late = go_on(&mut world, 2, "a");
     assert!(matches!(world.refusal(late), Refusal::BadRequest { .. }));
     let again = scan(&mut world, 2);

@@ -1,5 +1,5 @@
-//! Drivers, what they have said to each other and to their clients, and the clock: nothing moves
-//! unless the test says so.
+//! The simulated cluster: drivers, their messages and answers, and the clock. Nothing happens
+//! unless the test asks for it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -31,14 +31,14 @@ pub const ET: u64 = 10;
 /// How long clients wait, in ticks, unless the test says otherwise.
 pub const PATIENCE: u64 = 200;
 pub const CLIENT: ClientId = ClientId(7);
-/// Nothing goes on for longer than this after one cause.
+/// The most rounds that one event may cause.
 const ROUNDS_MAX: usize = 1000;
 
-/// One driver and everything outside it.
+/// One driver and its surroundings.
 pub struct Member {
     pub driver: Driver,
     pub disk: Disk,
-    /// Its disk does nothing until the test says so.
+    /// Its disk does not sync until the test asks for it.
     pub disk_held: bool,
     pub orders: Vec<SnapshotOrder>,
     pub writing: usize,
@@ -47,10 +47,10 @@ pub struct Member {
     pub fetches: Vec<raft_core::Fetch>,
     pub halted: Vec<LogIndex>,
     pub stopped: usize,
-    /// The marks that it wanted, and the snapshots that it relied on after them.
+    /// The marks that the driver requested, and the snapshots that it trusted after them.
     pub quarantines: Vec<Divergence>,
     pub ended_quarantines: Vec<EntryId>,
-    /// What it was told about the members.
+    /// The members that the driver reported.
     pub told: Vec<(Vec<MemberAddress>, BTreeSet<NodeId>)>,
     /// It has ordered its log to use the reserve.
     pub uses_reserve: bool,
@@ -58,7 +58,7 @@ pub struct Member {
     pub dialled: Vec<(NodeId, String)>,
 }
 
-/// All of it.
+/// The whole simulated cluster.
 pub struct World {
     members: BTreeMap<u64, Member>,
     pub wire: VecDeque<Packet>,
@@ -132,8 +132,8 @@ impl World {
         World::led(World::new(count))
     }
 
-    /// A node that was not among the `count` founders starts, with an empty log and links to
-    /// everybody.
+    /// Starts a node that is not among the `count` founders, with an empty log and links to all
+    /// nodes.
     pub fn start_later(&mut self, id: u64, count: u64) {
         let mut options = options(id, count);
         options.name = format!("n{id}");
@@ -246,7 +246,7 @@ impl World {
         }
     }
 
-    /// Ticks everywhere, with everything delivered and synced in between.
+    /// Ticks all nodes, and delivers and syncs everything between ticks.
     pub fn run(&mut self, ticks: u64) {
         for _ in 0..ticks {
             for id in self.ids() {
@@ -269,18 +269,17 @@ impl World {
         self.turn(id);
     }
 
-    /// A report of the log that completes nothing, with the space as it is now.
+    /// Makes the log report its current space, without completing a part.
     pub fn look(&mut self, id: u64) {
         let report = self.node(id).disk.report();
         self.handle(id, Input::Log(report));
         self.turn(id);
     }
 
-    /// Delivers every message that is on its way now and passes the test, in order; the others
-    /// stay.
+    /// Delivers, in order, every message in flight for which `passes` is true. The others stay.
     pub fn deliver(&mut self, passes: impl Fn(&Packet) -> bool) {
         let mut receivers = BTreeSet::new();
-        // What goes to a node that is not started is lost.
+        // Messages to a node that has not started are lost.
         self.wire
             .retain(|packet| self.members.contains_key(&packet.to));
         for packet in std::mem::take(&mut self.wire) {
@@ -300,7 +299,7 @@ impl World {
         }
     }
 
-    /// Loses every message on its way that passes the test.
+    /// Drops every message in flight for which `passes` is true.
     pub fn lose(&mut self, passes: impl Fn(&Packet) -> bool) {
         self.wire.retain(|packet| !passes(packet));
     }
@@ -351,7 +350,7 @@ impl World {
         self.no_appends.clear();
     }
 
-    /// The link between two nodes breaks: what is on it is lost, and both notice.
+    /// Breaks the link between two nodes. Messages in flight are lost, and both nodes notice.
     pub fn link_down(&mut self, a: u64, b: u64) {
         for (from, to) in [(a, b), (b, a)] {
             self.cut.insert((from, to));
@@ -362,7 +361,7 @@ impl World {
         self.turn(b);
     }
 
-    /// Messages between two nodes are lost, and nobody notices.
+    /// Drops messages between two nodes without either of them noticing.
     pub fn silence(&mut self, a: u64, b: u64) {
         for (from, to) in [(a, b), (b, a)] {
             self.cut.insert((from, to));
@@ -370,7 +369,7 @@ impl World {
         }
     }
 
-    /// The link stands again.
+    /// Restores the link.
     pub fn link_up(&mut self, a: u64, b: u64) {
         for (from, to) in [(a, b), (b, a)] {
             self.cut.remove(&(from, to));
@@ -390,8 +389,8 @@ impl World {
         }
     }
 
-    /// Makes `id` the leader: the others it reaches forget the old one, then it stands until it is
-    /// elected.
+    /// Makes `id` the leader. The nodes that it reaches forget the old leader, and then it stands
+    /// until it is elected.
     pub fn elect(&mut self, id: u64) {
         for _ in 0..5 {
             for other in self.others(id) {
@@ -399,7 +398,7 @@ impl World {
                     self.tick(other, ET);
                 }
             }
-            // What they said meanwhile is as good as lost: they must not win themselves.
+            // Their own campaigns are dropped, so that none of them wins.
             let stands =
                 |p: &Packet| matches!(p.raft(), Some(Message::PreVote(_) | Message::Vote(_)));
             self.lose(stands);
@@ -434,7 +433,7 @@ impl World {
         self.last_request
     }
 
-    /// An administrator wants other members.
+    /// Requests a change of members as an administrator.
     pub fn change(&mut self, id: u64, changes: Vec<MemberRequest>) -> u64 {
         let change = Request::ChangeMembers {
             changes,
@@ -555,7 +554,7 @@ impl World {
         meta
     }
 
-    /// A snapshot of what `of` holds, as it would be staged at `to` out of the message `envelope`.
+    /// The state in `of` as a snapshot that is staged at `to`.
     pub fn stage(of: &SnapshotOrder, ticket: u64, from: u64, to: u64, term: Term) -> Input {
         let context = SnapshotContext {
             term: of.meta.id.term.0,

@@ -1,4 +1,4 @@
-//! The examples do what they say, and are as short as promised.
+//! The examples work, and are as short as promised.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Commands on nodes that die: each acknowledged one took effect once.
+//! Commands on nodes that crash: each acknowledged command takes effect exactly once.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,12 @@ use tokio::task::JoinSet;
 use super::support::{Cluster, Count, Counter, TooMuch};
 
 const ROUNDS: u64 = 3;
-/// Submitters at the same time, and what each submits, one after the other.
+/// The number of concurrent submitters, and of the commands that each submits in sequence.
 const SUBMITTERS: u64 = 4;
 const EACH: u64 = 12;
 const SUBMITS: u64 = SUBMITTERS * EACH;
 
-/// Many commands on their way.
+/// Many commands in flight.
 struct Submitting(JoinSet<Vec<u64>>);
 
 /// Submits many commands; returns as soon as the first is answered.
@@ -44,7 +44,7 @@ impl Submitting {
     }
 }
 
-/// In each round the leader dies while commands are on their way through a follower, and comes back
+/// In each round the leader dies while commands are in flight through a follower, and then restarts
 /// with its log.
 #[tokio::test]
 async fn commands_through_a_follower_take_effect_once_though_leaders_die() {
@@ -75,7 +75,7 @@ async fn commands_through_a_follower_take_effect_once_though_leaders_die() {
     }
 }
 
-/// A process without a node: the node that it is connected to dies, whichever that is.
+/// A client over the network loses the node that it is connected to.
 #[tokio::test]
 async fn commands_over_the_network_take_effect_once_though_every_node_dies_once() {
     let mut cluster = Cluster::start(3);
@@ -94,8 +94,7 @@ async fn commands_over_the_network_take_effect_once_though_every_node_dies_once(
     client.close().await;
 }
 
-/// A command under a name, from a process that died before it had the answer and one that comes
-/// after it.
+/// A process submits a named command and dies before the answer. A later process submits it again.
 #[tokio::test]
 async fn a_named_command_has_the_same_answer_in_every_process() {
     let mut cluster = Cluster::start(1);
@@ -110,7 +109,7 @@ async fn a_named_command_has_the_same_answer_in_every_process() {
     assert_eq!(second.ask(&false).await, Ok(2));
     let local = second.ask_local(&false).await.unwrap();
     assert_eq!(local.reply, 2);
-    // The client of a node that is gone says so; nothing was sent.
+    // The client of a stopped node reports that, and sends nothing.
     let gone = first.submit(&Count::One).await;
     assert!(
         matches!(gone, Err(SubmitError::Failed(ClientError::Unreachable(_)))),

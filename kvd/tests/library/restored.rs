@@ -1,4 +1,4 @@
-//! Clusters that begin with a state instead of with nothing.
+//! Clusters that start from a restored state.
 
 use std::time::SystemTime;
 

@@ -1,5 +1,4 @@
-//! Programs that cannot run a command: refused before it is proposed, and stopped before it is
-//! applied.
+//! A node that cannot run a command refuses to propose it, and stops before it applies it.
 
 use kvd::client::ClientError;
 use kvd::exit::{ExitCode, Failure};
@@ -36,14 +35,14 @@ async fn a_node_that_finds_a_command_without_its_machine_stops_with_code_66() {
         failure.what.contains("state machine counter of version 1"),
         "{failure}"
     );
-    // With the machine everything is there.
+    // With the machine, the node has the complete state.
     cluster.restart(0, Counter);
     let counter = cluster.client(0).machine::<Counter>();
     assert_eq!(counter.ask(&false).await, Ok(1));
 }
 
-/// It stops at the same command whenever it is started, until the program is mended; nothing of the
-/// command is ever seen.
+/// The node stops at the same command on every start until the machine is fixed. No effect of the
+/// command is ever visible.
 #[tokio::test]
 async fn a_node_whose_machine_panics_stops_with_code_70() {
     let mut cluster = Cluster::start(1);

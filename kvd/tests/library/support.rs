@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 /// Longer than any election on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Counts. Each answer is another number, so no two submissions can be answered by one execution,
-/// and none executed twice without a gap in the answers.
+/// A counter. Each answer is a different number, so two submissions cannot share one execution, and
+/// a command that ran twice leaves a gap in the answers.
 pub(crate) struct Counter;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl StateMachine for Counter {
     }
 }
 
-/// Nodes with directories below one; each can be killed and started again.
+/// Nodes whose directories share a parent. Each can be killed and restarted.
 pub(crate) struct Cluster {
     home: tempfile::TempDir,
     pub(crate) nodes: Vec<Option<Node>>,
@@ -94,7 +94,7 @@ impl Cluster {
         node.join().unwrap();
     }
 
-    /// A client by way of one node.
+    /// A client that goes through one node.
     pub(crate) fn client(&self, place: usize) -> Client {
         self.nodes[place].as_ref().unwrap().client(PATIENCE)
     }
@@ -111,7 +111,7 @@ impl Cluster {
         })
     }
 
-    /// The place of the leader, as a client learns it.
+    /// The index of the leader, according to a client.
     pub(crate) async fn leader(&self, client: &Client) -> usize {
         let until = tokio::time::Instant::now() + PATIENCE;
         loop {

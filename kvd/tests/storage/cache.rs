@@ -1,4 +1,4 @@
-//! The cache against a plain list.
+//! Compares the cache with a plain list.
 
 use kvd::log_cache::LogCache;
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ fn cache(floor: EntryId, limit_bytes: u64) -> LogCache {
     LogCache::new(InitialState::default(), floor, None, limit_bytes)
 }
 
-/// A log as a list of everything above the floor, and how much of its front is not in memory.
+/// The model of a log: all entries above the floor, and how many at the front are not in memory.
 #[derive(Debug)]
 struct Model {
     floor: EntryId,
@@ -118,7 +118,7 @@ impl Model {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Keep so many of the last entries fewer, then append so many, in a term so much higher.
+    /// The number of entries to truncate, the number to append, and the increase of the term.
     Append(u64, u64, u64),
     Purge(usize),
     Evict(u64),
@@ -218,7 +218,7 @@ fn stored_entries_that_were_never_in_memory_have_terms() {
         cached(&cache, LogIndex(20)..LogIndex(22), 0),
         Err(StorageError::Later)
     );
-    // A conflict deeper than what is in memory.
+    // A conflict below the entries in memory.
     cache.append(&entries(18..=19, 7));
     assert_eq!(cache.last_index(), LogIndex(19));
     assert_eq!(cache.term(LogIndex(17)).map(|term| term.0), Ok(5));

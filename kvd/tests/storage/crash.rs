@@ -1,5 +1,5 @@
-//! A node's life on one disk, stopped at every storage call, and recovered; recovery stopped as
-//! well.
+//! Runs a node on one disk, crashes it at every storage call, and recovers it. Recovery is crashed
+//! too.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ pub fn committed_term(index: u64) -> u64 {
     }
 }
 
-/// What a node has been told is durable, and what it was asked for last.
+/// The state that was reported as durable, and the last request to the log.
 #[derive(Clone, Debug, Default)]
 struct Promised {
     hard_state: (u64, Option<u64>),
@@ -58,7 +58,7 @@ impl Promised {
             .extend(new.map(|entry| (entry.index.0, entry.term.0)));
     }
 
-    /// Whether the part under way may have taken away what was promised for this index.
+    /// Whether the part in progress may have replaced the entry that was promised at this index.
     fn may_be_replaced(&self, index: u64) -> bool {
         self.under_way.as_ref().is_some_and(|part| {
             let overwritten = part.entries.first();
@@ -129,7 +129,7 @@ impl Life {
         self.snapshot(8)?;
         self.persist(hard_state(2, None), None, entries(11..=20, 2))?;
         self.snapshot(18)?;
-        // Another leader of term 2 would be a contradiction; these will never be committed.
+        // These entries will never be committed.
         self.persist(None, None, entries(21..=35, 2))?;
         self.snapshot(28)?;
         self.worker.idle().ok()?;
@@ -155,8 +155,8 @@ fn stopped<T>(result: Result<T, kvd::snapshots::SnapshotDirError>) -> Option<T> 
     }
 }
 
-/// Runs a node from a fresh disk until the machine stops at `call`; whether it lived to the end,
-/// and what it was promised.
+/// Runs a node from a fresh disk until the machine stops at `call`. Returns the disk, whether the
+/// run completed, and what was reported as durable.
 fn run_until(base: &SimFs, call: u64) -> (SimFs, bool, Promised) {
     let fs = base.fork();
     fs.stop_at_call(fs.calls() + call);
@@ -178,7 +178,7 @@ fn run_until(base: &SimFs, call: u64) -> (SimFs, bool, Promised) {
     (fs, whole, promised)
 }
 
-/// Looks at what a restart found.
+/// Checks the state that a restart found.
 fn check(recovered: &Recovered<SimFs>, promised: &Promised, what: &str) {
     let wal = &recovered.wal;
     let (term, vote) = wal.hard_state();
@@ -214,8 +214,8 @@ fn check(recovered: &Recovered<SimFs>, promised: &Promised, what: &str) {
     assert!(snapshots.len() <= 4, "{what}: {snapshots:?}");
 }
 
-/// Everything behind the snapshot is there, readable, and gives the state of the history that its
-/// terms name.
+/// Asserts that all entries after the snapshot are readable, and give the state that matches their
+/// terms.
 pub fn replay(recovered: &Recovered<SimFs>, what: &str) {
     let (wal, mut store) = (&recovered.wal, recovered.store.clone());
     let applied = store.applied_index();
@@ -236,7 +236,8 @@ pub fn replay(recovered: &Recovered<SimFs>, what: &str) {
     assert_eq!(store.hash(), expected.hash(), "{what}");
 }
 
-/// After recovery the node goes on: the next entry goes behind the last one, and stays.
+/// Asserts that the node continues after recovery: the next entry follows the last one, and
+/// persists.
 fn goes_on(fs: &SimFs, recovered: Recovered<SimFs>, what: &str) {
     let last = recovered.wal.last_index();
     let term = recovered.wal.hard_state().0 + 1;
@@ -273,8 +274,8 @@ pub fn restart(fs: &SimFs, seed: u64) -> SimFs {
 }
 
 /// Cases 17, 33, 35: appends, votes, snapshots written and pruned, purges, a snapshot received and
-/// installed, a suffix overwritten; the process dies or the power goes at every storage call. What
-/// was promised is there, and the state is one that was committed.
+/// installed, a suffix overwritten; the process dies or the power goes at every storage call.
+/// Everything that was reported as durable survives, and the state is a committed one.
 #[test]
 fn node_that_stops_at_any_storage_call_recovers() {
     let base = fresh(3);
@@ -309,8 +310,7 @@ fn budget() -> Duration {
 fn node_that_stops_again_while_it_recovers_recovers() {
     let base = fresh(3);
     let begun = Instant::now();
-    // A stride that visits all calls in a scattered order, so that a short run sees all parts of
-    // the life.
+    // The stride visits all calls in a scattered order, so that a short run covers all phases.
     let calls = (1..).find(|call| run_until(&base, 25 * call).1).unwrap() * 25;
     let order = (0..calls).map(|at| 1 + (at * 377) % calls);
     let mut recoveries = 0;
@@ -360,8 +360,8 @@ pub fn staged() -> SimFs {
     fs
 }
 
-/// Cases 31, 33: a received snapshot is durable, the process dies before the log knows of it. The
-/// store that a restart begins with is that of the snapshot, and the log begins behind it.
+/// Cases 31, 33: a received snapshot is durable, but the process dies before the log knows of it.
+/// After the restart, the store comes from the snapshot and the log begins after it.
 #[test]
 fn received_snapshot_survives_a_crash_before_its_installation() {
     let fs = staged();

@@ -18,7 +18,7 @@ pub fn in_term_one(_: u64) -> u64 {
     1
 }
 
-/// Runs a node's log through some parts and ends as `kill -9` would.
+/// Gives some parts to a node's log, and ends like `kill -9`.
 pub fn run(fs: &SimFs, parts: Vec<Persist>, commit: u64) {
     let mut worker = LogWorker::new(start(fs).expect("a healthy disk").wal);
     for part in parts {
@@ -111,8 +111,8 @@ fn committed_entries_after_the_snapshot_are_applied_again() {
     );
 }
 
-/// Case 31 (a): the log ends before a received snapshot, so a crash has interrupted its
-/// installation: it is finished.
+/// Case 31 (a): the log ends before a received snapshot, so a crash interrupted the installation.
+/// Recovery finishes it.
 #[test]
 fn received_snapshot_ahead_of_the_log_replaces_it() {
     let fs = fresh(1);
@@ -142,7 +142,8 @@ fn received_snapshot_ahead_of_the_log_replaces_it() {
     assert_eq!(shape(&again), (51, 52, 50));
 }
 
-/// Case 31 (b): the log is longer and holds the snapshot's last entry: what follows is kept.
+/// Case 31 (b): the log is longer and holds the snapshot's last entry. The entries after it are
+/// kept.
 #[test]
 fn received_snapshot_that_agrees_with_the_log_keeps_the_suffix() {
     let fs = fresh(1);
@@ -158,7 +159,7 @@ fn received_snapshot_that_agrees_with_the_log_keeps_the_suffix() {
     assert_eq!(recovered.cache.initial_state().commit, LogIndex(20));
 }
 
-/// Case 31 (c): the log is longer and has another entry in that place: all of it goes.
+/// Case 31 (c): the log is longer and has another entry at that index. The whole log is dropped.
 #[test]
 fn received_snapshot_that_conflicts_with_the_log_replaces_it() {
     let fs = fresh(1);
@@ -227,8 +228,8 @@ fn purged(fs: &SimFs) {
     fs.crash_process();
 }
 
-/// Case 36: the newest snapshot has rotted; the one before it and the log behind that one give the
-/// same state.
+/// Case 36: the newest snapshot has rotted. The previous one and the log after it give the same
+/// state.
 #[test]
 fn rotten_snapshot_falls_back_to_the_older_one_and_the_log() {
     let fs = fresh(1);
@@ -248,8 +249,8 @@ fn rotten_snapshot_falls_back_to_the_older_one_and_the_log() {
     assert_eq!(store.hash(), store_at(30, in_term_one).hash());
 }
 
-/// Case 36: both have rotted, and the log alone does not reach back: refused, with the place and
-/// what is missing.
+/// Case 36: both snapshots have rotted, and the log does not reach back far enough. The error names
+/// the place and the missing entries.
 #[test]
 fn gap_between_snapshot_and_log_is_refused() {
     let fs = fresh(1);
@@ -324,7 +325,7 @@ fn configurations_of_the_stored_log_are_gathered() {
     );
     fs.crash_process();
 
-    // A snapshot brings the one in force at its end.
+    // A snapshot holds the configuration that is in force at its last entry.
     let mut view = store_at(0, in_term_one);
     log[..20].iter().for_each(|entry| apply(&mut view, entry));
     let mut meta = meta(20, 1);

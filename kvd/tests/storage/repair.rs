@@ -1,4 +1,4 @@
-//! A log with damaged entries: what recovery tells the core of it, and how the copies come back.
+//! A log with damaged entries: what recovery reports to the core, and how copies repair them.
 
 use kvd::exit::{ExitCode, Failure};
 use kvd::log_worker::{LogJob, LogWorker};
@@ -34,7 +34,7 @@ fn damaged(commit: u64, damages: &[(u64, Part)]) -> SimFs {
     let fs = fresh(1);
     let parts = vec![persist(1, hard_state(3, Some(1)), log())];
     run(&fs, parts, commit);
-    // Records are found one after the other, so the last ones first.
+    // Records are located by walking from the front, so the last ones are damaged first.
     for (index, part) in damages.iter().rev() {
         damage(&fs, *index, *part);
     }
@@ -115,8 +115,8 @@ fn damage_in_a_segment_that_was_closed_is_found_by_reading_it() {
     assert_eq!(read(&fs, 1), entries(1..=200, 1));
 }
 
-/// The log is at its limit, and new entries wait for room, which only what the lost ones lead to
-/// can make: their copies do not wait, be they in the same part or behind it.
+/// The log is at its limit, and new entries wait for room that only the repair can lead to. So the
+/// copies of lost entries must not wait, whether they are in the same part or in a later one.
 #[test]
 fn copies_do_not_wait_behind_entries_without_room() {
     for in_the_same_part in [true, false] {
@@ -148,8 +148,7 @@ fn copies_do_not_wait_behind_entries_without_room() {
     }
 }
 
-/// A page of a full segment that the medium does not give back is damage of the entries in it, and
-/// no signal.
+/// An unreadable page in a full segment counts as damage of its entries, and raises no signal.
 #[test]
 fn unreadable_page_of_a_segment_that_was_closed_is_damage() {
     let fs = fresh(1);
@@ -167,7 +166,7 @@ fn unreadable_page_of_a_segment_that_was_closed_is_damage() {
     assert!(lost.len() <= 5, "{lost:?}");
 }
 
-/// What the snapshot covers needs no peer: also a node that is alone starts.
+/// Damage that the snapshot covers needs no peer, so even a single node starts.
 #[test]
 fn damage_at_or_below_the_newest_good_snapshot_is_purged() {
     for last in [20, 25] {
@@ -195,7 +194,7 @@ fn write_snapshot_of(fs: &SimFs, index: u64, term: u64) {
     dir.write(&view, &meta(index, term)).unwrap();
 }
 
-/// Case 53: nobody else could have a copy.
+/// Case 53: no other node could have a copy.
 #[test]
 fn node_without_peers_is_refused_and_names_the_place() {
     let fs = damaged(30, &[(12, Part::Payload)]);
@@ -209,7 +208,7 @@ fn node_without_peers_is_refused_and_names_the_place() {
     assert!(failure.offset.is_some() && failure.file.is_some());
 }
 
-/// The only voter took another member in: that one may have a copy, so it is asked.
+/// The only voter has added another member. That member may have a copy, so it is asked.
 #[test]
 fn member_that_joined_later_counts_as_a_peer() {
     let fs = fresh(1);
@@ -224,7 +223,7 @@ fn member_that_joined_later_counts_as_a_peer() {
     assert_eq!(faulty(&recovered).len(), 1);
 }
 
-/// Its kind says that members changed, but not how.
+/// The kind of the entry shows that the members changed, but not how.
 #[test]
 fn damaged_change_of_members_is_told_as_one() {
     let fs = fresh(1);
@@ -239,11 +238,11 @@ fn damaged_change_of_members_is_told_as_one() {
     assert_eq!(recovered.cache.initial_state().configurations, []);
 }
 
-/// The log cannot tell whether its 20 is the last entry of a received snapshot: neither may give
-/// way.
+/// The log cannot tell whether its entry 20 is the last entry of a received snapshot, so neither
+/// may be discarded.
 #[test]
 fn snapshot_that_ends_at_a_damaged_entry_is_used_only_if_it_is_certain_to_be_that_entry() {
-    // (term of the snapshot's 20, commit index, what becomes of it)
+    // (term of the snapshot's entry 20, commit index, expected outcome)
     let cases = [
         (2, 10, (1, 30, 0)),
         (2, 25, (21, 30, 20)),
@@ -288,8 +287,7 @@ fn repaired_entries_are_read_by_the_log_and_known_to_the_cache() {
     assert_eq!(read(&fs, 1), log());
 }
 
-/// Whatever the part under way has done when the machine stops, everything else of the log is
-/// there.
+/// The rest of the log survives, however far the part in progress got before the crash.
 #[test]
 fn crash_while_entries_are_repaired_loses_no_other_entry() {
     let base = damaged(15, &[(12, Part::Payload), (20, Part::Header)]);
@@ -322,15 +320,15 @@ fn crash_while_entries_are_repaired_loses_no_other_entry() {
     }
 }
 
-/// A snapshot over damaged entries: what follows it may be acknowledged, and must not be gone for a
-/// moment.
+/// A snapshot covers damaged entries. The entries after it may be acknowledged, so they must never
+/// be absent, not even briefly.
 #[test]
 fn snapshot_in_front_of_a_log_keeps_what_follows_it_through_any_crash() {
     let base = damaged(15, &[(12, Part::Payload), (20, Part::Header)]);
     receive_snapshot(&base, 25, 3);
     for call in 1.. {
         let fs = base.fork();
-        // The node runs since before the snapshot came, so the log was not purged when it started.
+        // The node was already running when the snapshot arrived, so no start has purged the log.
         let (wal, _) = raft_log::Wal::open(
             &fs,
             &kvd::identity::log_dir(&data()),
@@ -340,7 +338,7 @@ fn snapshot_in_front_of_a_log_keeps_what_follows_it_through_any_crash() {
         .unwrap();
         let mut worker = LogWorker::new(wal);
         fs.stop_at_call(fs.calls() + call);
-        // Accepted but not synced when the snapshot is taken over.
+        // These entries are accepted but not synced when the snapshot is installed.
         worker.push(LogJob::Persist(persist(1, None, entries(31..=31, 3))));
         let mut part = persist(2, None, entries(32..=32, 3));
         part.snapshot = Some(meta(25, 3).into());
@@ -363,7 +361,7 @@ fn snapshot_in_front_of_a_log_keeps_what_follows_it_through_any_crash() {
     }
 }
 
-/// A copy that was on its way while the log was purged.
+/// The log was purged while the copy was in flight.
 #[test]
 fn repaired_entry_that_was_purged_meanwhile_is_skipped() {
     let fs = damaged(30, &[(12, Part::Payload)]);

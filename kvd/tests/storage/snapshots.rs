@@ -79,7 +79,8 @@ fn with_two() -> SimFs {
     fs
 }
 
-/// Case 33: a crash while a snapshot is written leaves the one before or the new one, never a part.
+/// Case 33: a crash while a snapshot is written leaves the previous snapshot or the new one, never
+/// a partial file.
 #[test]
 fn crash_while_writing_leaves_no_part_of_a_snapshot() {
     let view = store_at(60, in_term_one);
@@ -95,7 +96,7 @@ fn crash_while_writing_leaves_no_part_of_a_snapshot() {
     );
 }
 
-/// Case 35: so does a crash while one is received.
+/// Case 35: a crash while a snapshot is received leaves no partial file either.
 #[test]
 fn crash_while_receiving_leaves_no_part_of_a_snapshot() {
     let bytes = snapshot_bytes(&store_at(60, in_term_one), &meta(60, 1));
@@ -126,8 +127,7 @@ fn crash_while_pruning_keeps_the_newest() {
     );
 }
 
-/// Case 35: the transfer ends after any chunk; nothing of it is to be seen, then or after a
-/// restart.
+/// Case 35: the transfer may end after any chunk. It leaves no trace, before or after a restart.
 #[test]
 fn transfer_that_ends_early_leaves_nothing() {
     let fs = with_two();
@@ -176,7 +176,7 @@ fn rotten_snapshot_is_not_loaded_not_sent_and_not_relied_on() {
         }
         assert_eq!(fresh.prune().unwrap(), id(20, 1), "40 and 20 are kept");
         assert_eq!(indexes(&fresh), [20, 40], "the rotten one is gone");
-        // Back to the beginning.
+        // Restores the damaged file for the next round.
         write(&dir, 60);
         assert_eq!(fs.bytes(&file), good);
     }
@@ -191,13 +191,13 @@ fn snapshot_that_rots_after_it_was_loaded_stops_pruning() {
     fs.flip_bit(&file, 12_345);
     assert!(matches!(dir.prune(), Err(SnapshotDirError::Damaged { .. })));
     assert_eq!(indexes(&dir), [20, 40, 60]);
-    // It is known by now.
+    // The damage is known by now.
     assert_eq!(dir.prune().unwrap(), id(20, 1));
     assert_eq!(indexes(&dir), [20, 40]);
 }
 
-/// Case 36: it is written anew under the same name, and what was received counts as the node's own
-/// once it would write that itself.
+/// Case 36: a rotten snapshot is written again under the same name. A received snapshot counts as
+/// the node's own once the node would write the same one.
 #[test]
 fn snapshot_is_written_again_only_if_it_has_rotted() {
     let fs = with_two();
@@ -246,7 +246,7 @@ fn unreadable_snapshot_falls_back_to_the_one_before() {
     assert!(!error.is_fatal());
 }
 
-/// Case 36: each byte of a transfer that is flipped makes it fail, and what was there stays.
+/// Case 36: any flipped byte makes a transfer fail, and the existing snapshots stay.
 #[test]
 fn received_snapshot_with_any_flipped_byte_is_refused() {
     let fs = with_two();
@@ -261,7 +261,7 @@ fn received_snapshot_with_any_flipped_byte_is_refused() {
             other => panic!("byte {at}: {other:?}"),
         }
         assert_eq!(files(&fs), before, "byte {at}");
-        // Thousands of unsynced changes of names would make the simulated disk slow.
+        // Thousands of unsynced directory changes would make the simulated disk slow.
         fs.sync_dir(&snapshot_dir(&data())).unwrap();
     }
     assert_eq!(newest(&fs), state(40));
@@ -297,7 +297,7 @@ fn snapshot_other_than_announced_is_refused() {
     assert!(files(&fs).is_empty());
 }
 
-/// Case 61: a transfer beyond the limit ends there, whatever it says.
+/// Case 61: a transfer ends when it exceeds the limit, whatever it claims about itself.
 #[test]
 fn received_snapshot_beyond_the_limit_is_refused() {
     let fs = SimFs::new(1);
@@ -315,7 +315,7 @@ fn received_snapshot_beyond_the_limit_is_refused() {
     assert!(files(&fs).is_empty());
 }
 
-/// Case 52: a full disk is a definite refusal that leaves nothing behind, and space that returns is
+/// Case 52: a full disk gives a definite refusal and leaves no file. Space that is freed later is
 /// used.
 #[test]
 fn full_disk_refuses_a_snapshot_and_leaves_nothing() {
@@ -360,8 +360,8 @@ fn failed_sync_ends_the_use_of_the_directory() {
     }
 }
 
-/// Any single storage call of a write fails: the directory holds what it held or the whole new
-/// snapshot, and a file that cannot be read back never gets its name.
+/// Any single storage call of a write fails. The directory then holds its old contents or the whole
+/// new snapshot. A file that cannot be read back never gets its final name.
 #[test]
 fn snapshot_that_cannot_be_written_or_read_back_gets_no_name() {
     let base = with_two();
@@ -408,8 +408,8 @@ fn pruning_keeps_as_many_as_configured_and_names_the_oldest() {
     assert_eq!(indexes(&dir), [20, 30]);
 }
 
-/// A received snapshot that the core has not installed stands for entries that the log does not
-/// have. If it counted, the log would be told to purge what is not there.
+/// A received snapshot that the core has not installed covers entries that the log does not have.
+/// If it counted, the log would be told to purge entries that it lacks.
 #[test]
 fn received_snapshot_does_not_shorten_the_log_before_it_is_reached() {
     let fs = with_two();
@@ -421,7 +421,7 @@ fn received_snapshot_does_not_shorten_the_log_before_it_is_reached() {
     write(&dir, 60);
     assert_eq!(dir.prune().unwrap(), id(40, 1));
     assert_eq!(indexes(&dir), [40, 60, 90]);
-    // Once the node has come as far by itself, it counts like any other.
+    // Once the node has reached that index by itself, the snapshot counts like any other.
     write(&dir, 100);
     assert_eq!(dir.prune().unwrap(), id(90, 1));
     assert_eq!(indexes(&dir), [90, 100]);

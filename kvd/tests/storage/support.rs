@@ -90,7 +90,7 @@ pub fn entries(range: std::ops::RangeInclusive<u64>, term: u64) -> Vec<Entry> {
     range.map(|index| entry(index, term)).collect()
 }
 
-/// What the cache answers when the core asks for entries.
+/// The cache's answer to the core's request for entries.
 pub fn cached(
     cache: &LogCache,
     range: std::ops::Range<LogIndex>,
@@ -218,10 +218,10 @@ pub fn open_snapshots(fs: &SimFs) -> SnapshotDir<SimFs> {
 const SEGMENT_HEADER_BYTES: usize = 4096;
 const PREFIX_BYTES: usize = 16;
 
-/// What of a record is damaged.
+/// The damaged part of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Nothing but its neighbours tells what it was.
+    /// Only the neighbouring records show what the entry was.
     Header,
     /// The header still tells term and kind.
     Payload,
@@ -237,7 +237,7 @@ pub fn damage(fs: &SimFs, index: u64, part: Part) {
     fs.flip_bit(&file, (offset + within) * 8);
 }
 
-/// The medium does not give back the beginning of the record of an entry any more.
+/// Makes the start of an entry's record unreadable.
 pub fn make_unreadable(fs: &SimFs, index: u64) {
     let (file, offset) = record_at(fs, index);
     fs.set_unreadable(&file, offset);
@@ -261,7 +261,7 @@ fn record_at(fs: &SimFs, index: u64) -> (PathBuf, u64) {
     panic!("there is no entry {index}")
 }
 
-/// Names of what lies in the snapshot directory.
+/// The file names in the snapshot directory.
 pub fn files(fs: &SimFs) -> Vec<String> {
     fs.list(&snapshot_dir(&data())).unwrap_or_default()
 }
@@ -278,7 +278,7 @@ pub fn receive(
     Ok(incoming.finish()?.1)
 }
 
-/// Whether an error is only that the simulated machine stands still.
+/// Whether an error only means that the simulated machine has stopped.
 pub trait Stopped {
     fn is_stopped(&self) -> bool;
 }
@@ -299,8 +299,8 @@ impl Stopped for RecoverError {
     }
 }
 
-/// Stops the machine at each storage call of `act`, by death of the process and by power cuts, and
-/// lets `check` look at what a restart finds.
+/// Stops the machine at each storage call of `act`, by process crashes and by power cuts, and calls
+/// `check` on the state that a restart finds.
 pub fn at_each_call(
     base: &SimFs,
     act: impl Fn(&SnapshotDir<SimFs>) -> bool,
@@ -333,7 +333,7 @@ pub fn at_each_call(
     }
 }
 
-/// Whether it was done; a machine that stopped is the only excuse.
+/// Whether the operation succeeded. The only allowed error is a stopped machine.
 pub fn done<T>(result: Result<T, SnapshotDirError>) -> bool {
     match result {
         Ok(_) => true,

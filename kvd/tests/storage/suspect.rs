@@ -1,5 +1,4 @@
-//! The mark that a state is not to be trusted: it outlives every crash until the state is another
-//! one.
+//! The mark of a suspect state survives every crash until the state is replaced.
 
 use kvd::kv::command::HashAt;
 use kvd::snapshots::{Divergence, SnapshotDir, SnapshotDirError};
@@ -23,7 +22,7 @@ fn in_term_one(_: u64) -> u64 {
     1
 }
 
-/// Two snapshots of a state that is wrong: that of another entry under their names.
+/// Two snapshots with a wrong state: each holds the state of another entry than its name says.
 fn wrong() -> SimFs {
     let fs = fresh(7);
     let dir = open_snapshots(&fs);
@@ -71,7 +70,7 @@ fn mark_is_found_by_the_next_start_and_says_why() {
     );
 }
 
-/// That there is a mark is what counts.
+/// Only the existence of the mark matters.
 #[test]
 fn mark_that_cannot_be_read_is_a_mark() {
     let fs = wrong();
@@ -82,7 +81,7 @@ fn mark_that_cannot_be_read_is_a_mark() {
     assert_eq!(dir.divergence().unwrap(), Some(Divergence::default()));
 }
 
-/// A peer must not get a state that is wrong, not even if it has most of it already.
+/// A peer must not get a wrong state, even if most of it has been sent already.
 #[test]
 fn suspect_snapshots_are_not_sent_to_the_end() {
     let dir = open_snapshots(&wrong());
@@ -111,7 +110,8 @@ fn trust_begins_with_the_snapshot_that_came_from_a_peer() {
     assert!(sent.is_ok(), "it is sent again");
 }
 
-/// It may end with the same entry as the newest own one, and takes its name.
+/// The received snapshot may end at the same entry as the node's newest one, and then takes its
+/// name.
 #[test]
 fn snapshot_of_the_same_entry_replaces_the_own_one() {
     let fs = wrong();
@@ -124,7 +124,7 @@ fn snapshot_of_the_same_entry_replaces_the_own_one() {
     assert!(is_right(&open_snapshots(&fs)));
 }
 
-/// A snapshot that has rotted meanwhile ends no suspicion, and nothing is removed.
+/// A snapshot that has rotted meanwhile does not clear the mark, and nothing is removed.
 #[test]
 fn rotten_snapshot_is_not_relied_on() {
     let fs = wrong();
@@ -139,7 +139,7 @@ fn rotten_snapshot_is_not_relied_on() {
     assert_eq!(dir.divergence().unwrap(), Some(SUSPECT));
 }
 
-/// Stopped at any storage call the directory is marked, or holds the right state and no other.
+/// After a crash at any storage call, the directory is marked or holds only the right state.
 #[test]
 fn stopped_at_any_call_a_state_is_marked_or_right() {
     let base = wrong();

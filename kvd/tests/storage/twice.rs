@@ -9,17 +9,17 @@ use crate::storage::support::{
     entries, hard_state, meta, open_snapshots, persist, receive, snapshot_bytes, start, store_at,
 };
 
-/// Cases 31, 33: the process dies at any call of an installation, the next one dies at any call of
-/// its recovery, and then the power goes. The first recovery believes what is only in the cache, so
-/// it must make that durable before it acts on it.
+/// Cases 31, 33: the process dies at any call of an installation, the next process dies at any call
+/// of its recovery, and then the power fails. The first recovery reads data that is only in the
+/// page cache, so it must sync that data before it acts on it.
 #[test]
 fn installation_that_is_interrupted_twice_is_finished() {
     let base = staged();
     for call in 1.. {
         let fs = base.fork();
         let Recovered { wal, .. } = start(&fs).unwrap();
-        // Recovery has finished the installation; the log is made to go another way, and then the
-        // core installs.
+        // Recovery has finished the installation. The log now gets conflicting entries, and then
+        // the core installs a snapshot.
         let mut worker = LogWorker::new(wal);
         worker.push(LogJob::Persist(persist(1, None, entries(61..=75, 3))));
         worker.work().unwrap();

@@ -68,8 +68,8 @@ fn of_several_votes_only_the_newest_is_written() {
     assert_eq!(found(&fs).2, (4, Some(3)));
 }
 
-/// Entries of a later term overwrite a suffix. Whenever the machine stops: if anything of the new
-/// term is there, or anything of the old one is gone, then the new term is stored too.
+/// Entries of a later term overwrite a suffix. After a crash at any point, the new term must be
+/// stored if any new entry is present or any old entry is gone.
 #[test]
 fn term_is_durable_before_anything_that_depends_on_it() {
     let base = fresh(1);
@@ -164,7 +164,7 @@ fn full_disk_is_reported_and_resumed() {
     assert_eq!(found(&fs), (1, 120, (1, None)));
 }
 
-/// Case 52: what a restart finds after a full disk is what was reported.
+/// Case 52: after a full disk, a restart finds exactly what was reported.
 #[test]
 fn full_disk_then_crash_keeps_what_was_reported() {
     let fs = fresh(1);
@@ -195,7 +195,7 @@ fn full_disk_then_crash_keeps_what_was_reported() {
     assert_eq!(found(&fs), (1, 4, (3, None)));
 }
 
-/// Case 52: a purge gives space back although it was asked for after what waits.
+/// Case 52: a purge frees space although it was requested after the parts that wait.
 #[test]
 fn purge_overtakes_entries_that_wait_for_space() {
     let fs = fresh(1);
@@ -251,8 +251,8 @@ fn full_worker() -> LogWorker<SimFs> {
     worker
 }
 
-/// A snapshot of what is applied may lie ahead of a full log: what there is of the log goes, and
-/// the rest follows.
+/// A snapshot of applied entries may be ahead of a full log. The stored entries are purged first,
+/// and the others later.
 #[test]
 fn purge_beyond_the_end_of_a_full_log_makes_room_for_the_rest() {
     let mut worker = full_worker();
@@ -265,8 +265,8 @@ fn purge_beyond_the_end_of_a_full_log_makes_room_for_the_rest() {
     assert_eq!(work(&mut worker).floor, id(250, 1));
 }
 
-/// A snapshot that is to be installed is durable already: what it makes needless goes before the
-/// part that finds no space.
+/// A snapshot that waits to be installed is already durable. The entries that it covers are purged
+/// before the part that has no space is written.
 #[test]
 fn snapshot_behind_a_part_without_space_makes_room_for_it() {
     for keeps_log in [true, false] {
@@ -281,8 +281,8 @@ fn snapshot_behind_a_part_without_space_makes_room_for_it() {
     }
 }
 
-/// The snapshot covers too little to make room. It is reported all the same, because the node must
-/// go on from it before it can write a larger one.
+/// The snapshot covers too little to make room. It is still reported, because the node must
+/// continue from it before it can write a later one.
 #[test]
 fn snapshot_behind_a_part_without_space_is_reported_although_the_log_stays_full() {
     let mut worker = full_worker();
@@ -299,8 +299,8 @@ fn snapshot_behind_a_part_without_space_is_reported_although_the_log_stays_full(
     );
 }
 
-/// Here nothing can be purged early, since a waiting part cuts off nearly all; but the snapshot
-/// takes the place of that, too.
+/// Nothing can be purged early, because a waiting part truncates nearly everything. But the
+/// snapshot replaces that part too.
 #[test]
 fn parts_that_a_waiting_snapshot_replaces_need_no_space() {
     let mut worker = full_worker();
@@ -314,7 +314,8 @@ fn parts_that_a_waiting_snapshot_replaces_need_no_space() {
     assert_eq!(report.floor, id(300, 2));
 }
 
-/// What a waiting part cuts off stays until then: the cut must not lie below the floor.
+/// Entries that a waiting part will truncate stay until then, because the truncation must not start
+/// below the floor.
 #[test]
 fn purge_of_a_full_log_leaves_what_is_yet_to_be_cut() {
     let mut worker = full_worker();
@@ -371,7 +372,7 @@ fn snapshot_takes_the_place_of_the_log_and_entries_follow_it() {
     part.snapshot = Some(meta(50, 3).into());
     worker.push(LogJob::Persist(part));
     worker.push(LogJob::Persist(persist(3, None, entries(54..=54, 3))));
-    // Asked for before the snapshot came.
+    // This purge was requested before the snapshot arrived.
     worker.push(LogJob::Purge { through: id(20, 1) });
     let report = work(&mut worker);
     assert_eq!(report.persisted, Some(PersistId(3)));
@@ -391,7 +392,7 @@ fn snapshot_part_that_finds_no_space_is_resumed_behind_the_snapshot() {
     )));
     work(&mut worker);
     fs.set_capacity(Some(0));
-    // More than the segment that the snapshot sets free.
+    // More bytes than the segment that the snapshot frees.
     let mut part = persist(2, hard_state(3, None), entries(51..=500, 3));
     part.snapshot = Some(meta(50, 3).into());
     worker.push(LogJob::Persist(part));
