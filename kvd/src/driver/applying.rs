@@ -1,20 +1,19 @@
-//! Applies committed entries, in portions that let the node go on answering its peers.
+//! Applies committed entries in portions, so that the node keeps answering its peers.
 //!
-//! The core hands out a bounded number of bytes before it hears that they are applied. A turn that
-//! has applied its portion reports that only at the next event or turn, so it gets no more, however
-//! much is committed.
+//! The core hands out a bounded number of bytes until it learns that they are applied. A turn that
+//! has applied its portion reports that only at the next event or turn. So it gets no more entries,
+//! however many are committed.
 
 use kvd_store::store::Applied;
 use raft_core::{Entry, EntryKind, LogIndex};
 
 use super::{Driver, Output};
 
-/// Bytes of committed entries after which a turn applies no more. The rest follows in later turns,
-/// see [`Driver::has_more`]: a node that starts with a long tail of log, or was away, answers its
-/// peers meanwhile. About 4 ms of work.
+/// Bytes of committed entries that one turn applies: about 4 ms of work. The rest follows in later
+/// turns, see [`Driver::has_more`]. So a node with a long backlog still answers its peers.
 pub const TURN_APPLY_BYTES: u64 = 512 << 10;
 
-/// What this turn has applied.
+/// The progress of applying in this turn.
 #[derive(Debug, Default)]
 pub(super) struct Applying {
     turn_bytes: u64,
@@ -29,22 +28,21 @@ impl Applying {
 }
 
 impl Driver {
-    /// Whether there is work left over that no input will bring: call [`Driver::run_turn`] soon.
+    /// Whether work remains that no event will trigger. If so, call [`Driver::turn`] again soon.
     pub fn has_more(&self) -> bool {
         let has_answers =
             self.reads.has_more(&self.replica) || self.watches.has_more(&self.replica);
         self.applying.unreported.is_some() || has_answers && !self.halted
     }
 
-    /// Tells the core what the turn before has applied, so that it hands out more.
+    /// Reports the entries that the previous turn applied, so that the core hands out more.
     pub(super) fn report_applied(&mut self) {
         if let Some(index) = self.applying.unreported.take() {
             self.replica.node.on_applied(index);
         }
     }
 
-    /// Applies entries, or keeps them for as long as there is no state that they could be applied
-    /// to.
+    /// Applies entries, or keeps them while the state is being rebuilt.
     pub(super) fn apply(&mut self, entries: Vec<Entry>) {
         let mut entries = entries.into_iter();
         while !self.quarantine.is_frozen()
@@ -52,8 +50,7 @@ impl Driver {
         {
             let index = entry.index;
             self.applying.turn_bytes += entry.payload.len() as u64;
-            // The state may have been rebuilt from a snapshot that goes further than the core had
-            // come.
+            // The state may have been rebuilt from a snapshot that is ahead of the core.
             if index > LogIndex(self.replica.store.applied_index()) && !self.apply_one(entry) {
                 return;
             }

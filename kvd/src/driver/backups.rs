@@ -1,5 +1,5 @@
-//! Backups: the driver hands out a view of the state, and the shell makes a file of it outside the
-//! loop.
+//! Backups: the driver hands out a view of the state, and the shell turns it into a file outside
+//! the loop.
 
 use kvd_api::protocol::Refusal;
 use kvd_store::snapshot::SnapshotContext;
@@ -15,12 +15,12 @@ use crate::storage::snapshots::CLUSTER_VERSION;
 /// [`Input::Answered`](super::Input::Answered).
 #[derive(Debug)]
 pub struct BackupOrder {
-    /// For whom.
+    /// The client that asked.
     pub client: ClientId,
-    /// For which of its requests.
+    /// The id of its request.
     pub id: u64,
-    /// The state and what it covers, if a backup begins. `None`: the next piece of the one that
-    /// this client has begun.
+    /// The state and its context, if a backup begins. `None` asks for the next piece of this
+    /// client's current backup.
     pub begins: Option<Box<(Store, SnapshotContext)>>,
 }
 

@@ -20,12 +20,12 @@ use super::replica::Replica;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
 
-/// How many recent checkpoints are kept, own and reported. The result of a majority normally
-/// arrives within two.
+/// How many recent checkpoints are kept, both local and reported. The result of a majority normally
+/// arrives within two checkpoints.
 const KEPT: usize = 8;
 
-/// Election timeouts after which a report is sent again while no majority is known, and for which
-/// reports may differ before that is an alarm.
+/// Election timeouts after which a report is sent again while no majority is known. Reports that
+/// differ for this long raise the alarm.
 const PATIENCE_TIMEOUTS: u64 = 5;
 
 /// The comparison of states, as this node sees it.
@@ -33,11 +33,11 @@ const PATIENCE_TIMEOUTS: u64 = 5;
 pub(super) struct Checkpoints {
     /// Entries between two checkpoints.
     every: u64,
-    /// Hashes of the own state at the last checkpoints, oldest first.
+    /// Hashes of this node's state at the last checkpoints, oldest first.
     own: VecDeque<HashAt>,
     /// The newest checkpoint at which a majority is known to have had the same state.
     settled: u64,
-    /// The newest one at which this node is known to have had it as well.
+    /// The newest checkpoint at which this node is known to have agreed with the majority.
     agreed: u64,
     /// The last report that was sent: to which leader, of which checkpoint, at which tick.
     reported: Option<(NodeId, u64, u64)>,
@@ -57,7 +57,7 @@ struct Reports {
 
 impl Checkpoints {
     pub(super) fn new(every: u64) -> Checkpoints {
-        // Each checkpoint adds an entry: with one after every entry there would be no end.
+        // Each checkpoint adds an entry, so an interval of 1 would loop for ever.
         assert!(every > 1, "the distance of checkpoints is {every}");
         Checkpoints {
             every,
@@ -84,13 +84,13 @@ impl Checkpoints {
         self.reported.take_if(|(to, ..)| *to == peer);
     }
 
-    /// Whether this node is known to have had this state, or that of a majority at a later
-    /// checkpoint.
+    /// Whether this node is known to have had this state, or to have agreed with the majority at a
+    /// later checkpoint.
     fn has_agreed(&self, hash: &HashAt) -> bool {
         self.own.contains(hash) || self.agreed > 0 && self.agreed >= hash.index
     }
 
-    /// Forgets the own hashes: the state has diverged.
+    /// Forgets this node's hashes, because its state has diverged.
     pub(super) fn forget(&mut self) {
         self.own.clear();
         self.agreed = 0;
@@ -132,7 +132,7 @@ impl Checkpoints {
 }
 
 impl Reports {
-    /// What a majority of the voters has reported.
+    /// The hash that a majority of the voters has reported.
     fn majority(&self, configuration: &Configuration) -> Option<HashAt> {
         let hashes: BTreeSet<u64> = self.by.values().map(|report| report.hash).collect();
         let of = |hash: u64| {
@@ -152,8 +152,8 @@ impl Reports {
 }
 
 impl Checkpoints {
-    /// Remembers the hash of the own state if the entry at `index`, which was just applied, is a
-    /// checkpoint.
+    /// Remembers the hash of this node's state if the entry at `index`, which was just applied, is
+    /// a checkpoint.
     pub(super) fn note_applied(&mut self, index: u64, replica: &Replica) {
         if !index.is_multiple_of(self.every) || replica.is_quarantined {
             return;
@@ -172,11 +172,11 @@ impl Checkpoints {
         }
     }
 
-    /// Compares the own state with that of a majority, which an entry has just brought. Returns the
-    /// difference if this replica has diverged.
+    /// Compares this node's state with the majority's hash from the entry that was just applied.
+    /// Returns the difference if this replica has diverged.
     pub(super) fn compare(&mut self, agreed: HashAt) -> Option<Divergence> {
         self.settle(agreed.index);
-        // Nothing can be said after a start from a later snapshot, or of a hash of another
+        // No comparison is possible after a start from a later snapshot, or with a hash of another
         // algorithm.
         let own = self.own_at(agreed.index);
         let own = own.filter(|own| own.algorithm == agreed.algorithm)?;
@@ -207,7 +207,7 @@ impl Checkpoints {
         }
     }
 
-    /// Sends the newest own hash to the leader, and again while no majority is known.
+    /// Sends this node's newest hash to the leader, and repeats that while no majority is known.
     pub(super) fn report(&mut self, replica: &mut Replica) {
         let Some(own) = self.own.back().copied() else {
             return;
@@ -282,7 +282,8 @@ impl Checkpoints {
                 self.proposed = agreed.index;
                 Ok(true)
             }
-            // During a transfer, or while too much is uncommitted. The reports stay.
+            // The core refuses during a transfer, or while too much is uncommitted. The reports are
+            // kept.
             Err(_) => Ok(false),
         }
     }

@@ -1,11 +1,11 @@
-//! Counts durations by their size, as histograms of metrics need them.
+//! Counts durations in buckets, for the histograms of the metrics.
 
 /// The upper bound of the first bucket, in microseconds. Each further one is twice as large.
 const FIRST_US: u64 = 100;
 /// Buckets with a bound: 0.1 ms to 13 s. The last one takes everything longer.
 const BOUNDED: usize = 18;
 
-/// How many durations there were of each size.
+/// The number of durations in each bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Durations {
     counts: [u64; BOUNDED + 1],

@@ -1,4 +1,4 @@
-//! What a leader does for the history of the store: it starts it, and drops what exceeds the limits.
+//! The leader starts the history of the store, and drops the revisions that exceed the limits.
 
 use kvd_api::command::{Command, HISTORY_VERSION, STRICT_VERSION};
 use kvd_api::history::{HistoryChange, HistoryLimits};
@@ -8,11 +8,11 @@ use raft_core::{EntryId, LogIndex};
 use super::replica::{INTERNAL_ENTRY_BYTES, Replica};
 use crate::tick::TICK_MS;
 
-/// Ticks between two looks at the limits.
+/// Ticks between two checks of the limits.
 const LOOK_TICKS: u64 = 1_000 / TICK_MS;
 
-/// Records that a turn frees beside twice as many as it added. This takes less than half a
-/// millisecond.
+/// A turn frees this many records, plus twice the number that it added. Freeing this many takes
+/// less than half a millisecond.
 const FREED_PER_TURN: usize = 512;
 
 /// The upkeep of the history.
@@ -20,12 +20,12 @@ const FREED_PER_TURN: usize = 512;
 pub(super) struct History {
     /// The entry that starts or shortens the history.
     proposed: Option<EntryId>,
-    /// The limits are looked at again at this tick.
+    /// The tick of the next check of the limits.
     next_look: u64,
 }
 
 impl History {
-    /// Proposes what is due, if this node leads. Returns whether it has proposed anything.
+    /// Proposes an entry if one is due and this node leads. Returns whether it did.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
         if self.proposed.is_some() || !replica.is_leader() || replica.is_quarantined {
             return false;
@@ -37,7 +37,8 @@ impl History {
             return false;
         }
         let change = match replica.store.has_history() {
-            // The store must be that of the own term: an earlier leader may have started it.
+            // The store must be up to date in this term, because an earlier leader may have started
+            // the history.
             false if replica.is_all_applied() && replica.every_member_knows(HISTORY_VERSION) => {
                 HistoryChange::Keep(HistoryLimits::default())
             }
@@ -83,7 +84,7 @@ impl History {
         self.proposed = None;
     }
 
-    /// Frees some of what was dropped.
+    /// Frees some of the dropped records.
     pub(super) fn free(replica: &mut Replica) {
         replica.store.free_history(FREED_PER_TURN);
     }
@@ -108,12 +109,12 @@ impl Replica {
         }
     }
 
-    /// The refusal of requests that need the history, as long as the cluster has none.
+    /// The refusal of requests that need the history, while the cluster has none.
     pub(super) fn without_history(&self) -> Option<Refusal> {
         if self.store.has_history() {
             return None;
         }
-        // Members that are away tell nothing about their release, and the log may not be applied yet.
+        // The release of an absent member is unknown, and the log may not be applied yet.
         if self.leader.is_none() && self.met_older_than(HISTORY_VERSION).is_empty() {
             return Some(self.no_leader());
         }

@@ -1,11 +1,10 @@
-//! Leases: renewals of many clients share log entries, and the leader ends the leases whose time is
-//! over.
+//! Leases: the renewals of many clients share log entries, and the leader ends expired leases.
 //!
-//! Time is that of the log. The end of a lease is an entry like any other, and each replica checks
-//! it again when it applies the entry, so a renewal that was committed before wins.
+//! Leases use log time. A lease ends through an ordinary entry, and each replica checks the expiry
+//! again when it applies that entry. So a renewal that was committed earlier wins.
 //!
-//! A new leader counts on from the time of the last entry. While there are leases, an idle leader
-//! therefore writes the time into the log, as an entry that ends no lease.
+//! A new leader continues from the time of the last entry. So while there are leases, an idle
+//! leader writes the time into the log, as an entry that ends no lease.
 
 use kvd_api::command::{ANSWER_ITEMS_CEILING, Command, HISTORY_VERSION};
 use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
@@ -31,7 +30,7 @@ const NO_ROOM_TICKS: u64 = 500 / TICK_MS;
 /// The most renewals that may wait for an answer.
 const RENEWALS_MAX: usize = 1 << 20;
 
-/// A client, or a node that forwards for one, waits for the renewal of a lease.
+/// A lease renewal that a client, or a forwarding node, waits for.
 #[derive(Debug)]
 struct Renewal {
     origin: Origin,
@@ -39,13 +38,13 @@ struct Renewal {
     deadline: u64,
 }
 
-/// Renewals and ends of leases that are on their way.
+/// Renewals and expiries of leases that are in flight.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     waiting: Vec<Renewal>,
-    /// The entry with the last renewals, and who waits for it.
+    /// The entry with the last renewals, and the requests that wait for it.
     proposed: Option<(EntryId, Vec<Renewal>)>,
-    /// The entry that ends leases, or only tells the time.
+    /// The entry that ends leases, or only records the time.
     ending: Option<EntryId>,
     /// No renewal is proposed before this tick.
     not_before: u64,
@@ -100,7 +99,7 @@ impl Leases {
         true
     }
 
-    /// Proposes what is due, if this node leads. Returns whether it has proposed anything.
+    /// Proposes the entries that are due, if this node leads. Returns whether it proposed any.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
         if !replica.is_leader() || replica.is_quarantined || !replica.has_room_for_internal() {
             return false;
@@ -124,7 +123,8 @@ impl Leases {
                 self.not_before = replica.now + RENEW_TICKS;
                 true
             }
-            // During a transfer, or while too much is uncommitted. The renewals stay.
+            // The core refuses during a transfer, or while too much is uncommitted. The renewals
+            // are kept.
             Err(_) => false,
         }
     }
@@ -153,7 +153,7 @@ impl Leases {
             return;
         };
         if entry.term != term || entry.index != index {
-            // Another entry has taken the place.
+            // Another entry was committed at that index.
             self.waiting.extend(renewed);
             return;
         }
@@ -187,8 +187,8 @@ impl Leases {
         self.waiting.retain(|renewal| !is_of(renewal.origin));
     }
 
-    /// Refuses the renewals whose time is over. If no quorum has room, it refuses all of them from
-    /// time to time, before the nodes that forwarded them give up.
+    /// Refuses the renewals that have timed out. If no quorum has room, it periodically refuses all
+    /// of them, before the forwarding nodes time out.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
         let now = replica.now;
         let is_hopeless = !replica.node.quorum_has_room() && now.is_multiple_of(NO_ROOM_TICKS);
@@ -203,8 +203,8 @@ impl Leases {
     }
 }
 
-/// The refusal of a renewal that no quorum could store. The owner of a lease must go on trying, and
-/// [`Refusal::NoSpace`] would be final for it.
+/// The refusal of a renewal that no quorum could store. The owner of a lease must keep trying, but
+/// would treat [`Refusal::NoSpace`] as final.
 fn no_room(replica: &Replica) -> Refusal {
     Refusal::NoQuorum {
         reachable: 0,

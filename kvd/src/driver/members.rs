@@ -1,7 +1,7 @@
 //! Changing the members.
 //!
-//! Two things are replicated: the configuration, which is the core's and holds ids, and the table
-//! of members in the store, which holds what people and sockets need. A change runs through both:
+//! Two things are replicated: the core's configuration, which holds ids, and the member table in
+//! the store, which holds names and addresses. A change passes through both:
 //!
 //! ```text
 //!  add      table: joining --> configuration: learner --> table: learner ... configuration: voter --> table: voter
@@ -9,9 +9,9 @@
 //!  replace  as add; the configuration that makes the new one a voter is also the one that leaves the old one out
 //! ```
 //!
-//! Each leader brings the two together, also what an earlier leader had begun: the table follows a
-//! configuration once that is committed, and the configuration follows members that are to join. So
-//! nothing has to be remembered outside the log, and no change stays half done when a leader dies.
+//! Each leader reconciles the two, also after a change that an earlier leader began. The table
+//! follows a committed configuration, and the configuration follows the joining members in the
+//! table. So all state is in the log, and no change stays half done when a leader dies.
 
 mod addresses;
 mod plan;
@@ -31,27 +31,27 @@ use self::reconcile::due_edits;
 use super::replica::Replica;
 use super::{ClientId, Output};
 
-/// Requests for other members that may wait for the end of a turn.
+/// The most requests to change members that may wait for the end of a turn.
 const ASKED_MAX: usize = 64;
 
 /// Why a new leader does not change members yet.
 const JUST_ELECTED: &str = "the leader has just been elected, and has committed nothing yet";
 
-/// Changes under way. All of this may be lost: the log has what matters.
+/// Changes in progress. This state may be lost, because the log is enough to complete a change.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     /// Index of the last change of the table that the shell was given.
     reported: u64,
-    /// Requests that wait for the end of the turn, or for the first commit of a new leader. Each with
-    /// the tick at which its time is over.
+    /// Requests that wait for the end of the turn, or for the first commit of a new leader. Each
+    /// has its deadline in ticks.
     asked: VecDeque<(u64, Asked)>,
     /// The request that waits for its answer.
     job: Option<Job>,
     /// A change of the table that is not applied yet.
     edit: Option<EntryId>,
-    /// Table and configuration that were found to fit together.
+    /// The versions of table and configuration that were last found to match.
     reconciled: Option<(u64, LogIndex)>,
-    /// When learners were last looked at.
+    /// The tick of the last check of the learners.
     looked_at_tick: u64,
     moves: Moves,
     /// Addresses from an administrator that the shell has not taken yet.
@@ -75,27 +75,27 @@ struct Job {
     id: u64,
     deadline: u64,
     stage: Stage,
-    /// The table changes as well: then a refusal of the rest does not undo it.
+    /// The change also edits the table. A refusal of the rest does not undo that edit.
     announces: bool,
-    /// What the configuration must become.
+    /// The changes to the configuration.
     changes: Vec<raft_core::MemberChange>,
     goals: Vec<Goal>,
     before: Quorum,
     after: Quorum,
 }
 
-/// How far it has come.
+/// The progress of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The table changes first; this is the entry.
     Table(EntryId),
     /// The configuration is to be proposed.
     Configuration,
-    /// All is proposed.
+    /// Everything is proposed.
     Settling,
 }
 
-/// What must have become of a member before the client is answered.
+/// The state that a member must reach before the client is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Goal {
     Present(NodeId),
@@ -104,8 +104,8 @@ enum Goal {
 }
 
 impl Members {
-    /// Queues a requested change. It is looked at after the events of this turn: only then does the
-    /// store hold everything that is committed.
+    /// Queues a requested change. It is examined after the events of this turn, because only then
+    /// does the store hold all committed entries.
     pub(super) fn take_request(&mut self, asked: Asked, replica: &mut Replica) {
         if self.asked.len() < ASKED_MAX {
             let deadline = replica.deadline(asked.timeout_ms);
@@ -182,8 +182,8 @@ impl Members {
         Ok(entry)
     }
 
-    /// Takes the next step of what is under way; returns whether there was one. Only a leader takes
-    /// steps.
+    /// Takes the next step of the current change, if this node leads. Returns whether there was
+    /// one.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
         if !replica.is_leader() {
             return self.take_asked(replica);
@@ -231,7 +231,7 @@ impl Members {
                 }
                 true
             }
-            // Until its time is up: what is in the way goes by.
+            // The obstacle is temporary, so the request waits until its deadline.
             Err(Refusal::MembersBusy { .. }) => false,
             Err(refusal) => {
                 let announced = self.job.as_ref().is_some_and(|job| job.announces);
@@ -249,7 +249,7 @@ impl Members {
         }
     }
 
-    /// Answers the request; without a refusal it was done.
+    /// Answers the request: with the refusal, or else with success.
     fn conclude_job(&mut self, refusal: Option<Refusal>, replica: &mut Replica) {
         let Some(job) = self.job.take() else {
             return;
@@ -264,7 +264,7 @@ impl Members {
         replica.answer(job.client, job.id, response);
     }
 
-    /// An entry was applied: perhaps the change of the table that a request waits for.
+    /// An entry was applied. It may be the table edit that a request waits for.
     pub(super) fn note_applied(
         &mut self,
         index: LogIndex,
@@ -290,8 +290,8 @@ impl Members {
         }
     }
 
-    /// Leadership moved. A leader that left with its own change has done it; else the next one may
-    /// do it, or not.
+    /// Leadership has moved. If the leader stepped down because of its own change, the change is
+    /// complete. Otherwise the next leader may or may not complete it.
     pub(super) fn leadership_changed(&mut self, replica: &mut Replica) {
         self.edit = None;
         self.reconciled = None;
@@ -324,7 +324,7 @@ impl Members {
         }
     }
 
-    /// Whether nothing is under way: neither in the configuration nor in the table.
+    /// Whether no change of the configuration or the table is in progress.
     fn is_settled(&self, replica: &Replica) -> bool {
         replica.is_configuration_committed()
             && self.edit.is_none()
@@ -390,8 +390,8 @@ fn propose_change(
     let change = ConfigurationChange::new(changes.iter().copied());
     let planned = replica.node.plan_configuration(&change);
     let planned = planned.map_err(|error| refusal_of(&error, replica))?;
-    // Learners cost nothing. To refuse them here, when they are announced, would leave them half
-    // added.
+    // Learners do not affect the quorum. They are in the table by now, so a refusal would leave
+    // them half added.
     if planned.is_joint() || planned.voters != replica.node.configuration().voters {
         check_quorum(&planned, replica)?;
     }

@@ -1,4 +1,4 @@
-//! Messages that wait until what they promise is on the disk of this node.
+//! Holds messages back until the state that they promise is on this node's disk.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ use super::replica::Replica;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogJob;
 
-/// What is durable here, and what waits for more to be.
+/// The durable position of the log, and the messages that wait for a later one.
 #[derive(Debug)]
 pub(super) struct Outbox {
     /// The newest part of the log that is durable, with all before it.
@@ -45,7 +45,7 @@ impl Outbox {
         }
     }
 
-    /// The log has everything up to `persisted` on the disk: sends what has waited for it.
+    /// Sends the messages that waited for the log to be durable up to `persisted`.
     pub(super) fn release(&mut self, persisted: PersistId, replica: &mut Replica) {
         if persisted <= self.persisted {
             return;
@@ -65,8 +65,8 @@ impl Outbox {
 
     /// Gives the log the commit index, so that a node that starts alone can serve local reads.
     ///
-    /// Never beyond what is synced here: a commit index behind the end of the log would make a
-    /// later start look like damage.
+    /// The index never exceeds the synced entries: a commit index beyond the end of the log would
+    /// look like damage at the next start.
     pub(super) fn note_commit(&mut self, replica: &mut Replica) {
         let commit = replica.node.commit_index();
         let commit = commit.min(replica.node.persisted_index());
@@ -78,7 +78,7 @@ impl Outbox {
     }
 }
 
-/// Sends messages of the core now; a snapshot travels on a stream of its own.
+/// Sends messages of the core at once. A snapshot uses a separate stream.
 pub(super) fn send_all(messages: Vec<Envelope>, replica: &mut Replica) {
     for envelope in messages {
         let to = envelope.to;

@@ -16,7 +16,7 @@ use super::ClientId;
 /// The work of one portion, as the [size](answer_bytes) of its answers. It takes a few milliseconds.
 const PORTION_BYTES: usize = 2 << 20;
 
-/// The memory of an answer, or of a key in it, beside keys and values.
+/// The memory overhead of an answer, or of one key in it.
 const ITEM_BYTES: usize = 256;
 
 /// Requests that could be answered, by client and in order.
@@ -50,8 +50,8 @@ impl<T> Paced<T> {
         self.queues.entry(client).or_default().push_back(request);
     }
 
-    /// Begins a portion. New requests and queued ones get one each in a turn, so that neither
-    /// starves the other.
+    /// Begins a portion. In each turn, new requests and queued requests get separate portions, so
+    /// that neither starves the other.
     pub(super) fn begin_portion(&mut self) {
         self.spent = 0;
     }

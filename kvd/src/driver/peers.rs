@@ -1,4 +1,4 @@
-//! What this node knows of the other members: their links and starts, and who is not well.
+//! This node's knowledge of the other members: their links, starts and problems.
 
 use std::collections::BTreeMap;
 
@@ -33,8 +33,8 @@ impl Peers {
         }
     }
 
-    /// One line for each member that is not well, as far as this node can tell. What members say of
-    /// themselves is in their status.
+    /// One line for each member with a problem that this node can see. Members report other
+    /// problems in their own status.
     pub(super) fn concerns(&self, replica: &Replica) -> Vec<Concern> {
         let concern = |id: NodeId, text: String| Concern {
             member: replica.name_of(id),
@@ -52,7 +52,7 @@ impl Peers {
             concern(NodeId(*id), text.to_owned())
         });
         let members = replica.node.configuration().members();
-        // A halted node ignores the others, so it would take them all for silent.
+        // A halted node ignores the others, so it would report them all as silent.
         let judged = members.iter().filter(|_| !replica.is_halted());
         let hindered = judged.filter_map(|id| {
             let text = warning(replica.hindrance(*id)?, *id == replica.id)?;

@@ -28,8 +28,8 @@ impl Snapshots {
         }
     }
 
-    /// The snapshot that was to be sent is damaged: another one is needed, unless a newer one
-    /// exists already.
+    /// The snapshot that was to be sent is damaged. A new one is needed, unless a newer one exists
+    /// already.
     pub(super) fn handle_damaged(&mut self, id: EntryId, replica: &mut Replica) {
         let newest = replica.node.storage().snapshot().map(|meta| meta.id);
         if newest == Some(id) {
@@ -39,7 +39,7 @@ impl Snapshots {
         }
     }
 
-    /// Does what the core can only ask for.
+    /// Carries out the repairs that the core requests.
     pub(super) fn handle_events(&mut self, events: &[raft_core::Event]) {
         for event in events {
             if let raft_core::Event::SnapshotAccepted { meta } = event {

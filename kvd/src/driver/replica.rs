@@ -1,5 +1,5 @@
-//! What all parts of the driver share: the consensus core, the store, the clock, the links, the
-//! options, the log's space, and the effects of this turn.
+//! The state that all parts of the driver share: the consensus core, the store, the clock, the
+//! links, the options, the log's space, and the effects of this turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,15 +28,14 @@ use crate::storage::log_cache::LogCache;
 use crate::storage::log_worker::LogReport;
 use crate::tick::TICK_MS;
 
-/// Requests that may wait for changes unless the node is told another number.
+/// The default limit for requests that wait for changes.
 const WATCHERS_MAX: usize = 100_000;
 
-/// The longest command unless the node is told another size. An entry with it fits into a frame
-/// between nodes.
+/// The default limit for the size of a command. Its entry fits into a frame between nodes.
 const REQUEST_BYTES_MAX: u64 = raft_net::limits::CLIENT_FRAME_BYTES_MAX as u64;
 
-/// Room in the log that an entry needs which the leader proposes by itself, except for a change of
-/// the members.
+/// Room in the log for an entry that the leader proposes by itself. A change of members may need
+/// more.
 pub(super) const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
 
 /// This node as every part of the driver sees it.
@@ -45,7 +44,7 @@ pub(super) struct Replica {
     pub(super) options: DriverOptions,
     /// The most requests that wait for changes on this node.
     pub(super) watchers_max: usize,
-    /// The most leases of the cluster beyond which this node takes no new one.
+    /// The number of leases in the cluster at which this node refuses new ones.
     pub(super) leases_max: usize,
     /// The longest command that this node takes.
     pub(super) request_bytes_max: u64,
@@ -58,17 +57,18 @@ pub(super) struct Replica {
     pub(super) now: u64,
     /// Microseconds by a clock of the shell; 0 without one. Only measurements may use it.
     pub(super) clock_us: u64,
-    /// How long the present event waited until it was handled.
+    /// How long the current event waited before it was handled.
     pub(super) waited_us: u64,
     /// Leader, role and term of the core when its last events were handled.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
     pub(super) term: Term,
-    /// The time of the log as this node has counted it since its election, in milliseconds.
+    /// The log time in milliseconds, as this node has counted it since its election.
     pub(super) clock_ms: u64,
-    /// The time of the applied entries, and the tick since which it has stood under this leader.
+    /// The log time of the applied entries, and the tick since which it is unchanged under this
+    /// leader.
     stamp: (u64, u64),
-    /// Clients that have many answers which they have not read.
+    /// Clients with many unread answers.
     pub(super) slow_clients: BTreeSet<ClientId>,
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
@@ -76,13 +76,13 @@ pub(super) struct Replica {
     pub(super) protocols: BTreeMap<NodeId, u16>,
     /// Members that do not take part.
     pub(super) outsiders: Outsiders,
-    /// A peer has said that this node was removed.
+    /// A peer has reported that this node was removed.
     pub(super) told_removed: bool,
     /// The state of this node has diverged from that of the majority, and is being rebuilt.
     pub(super) is_quarantined: bool,
     /// An administrator wants other nodes to lead and to take the clients.
     pub(super) is_drained: bool,
-    /// A leader contradicts what is committed here: the text of the alarm.
+    /// The text of the alarm, if a leader contradicts an entry that is committed here.
     pub(super) second_history: Option<String>,
     /// The line of this node, once it belongs to a founded cluster.
     pub(super) line: Option<Line>,
@@ -96,7 +96,7 @@ pub(super) struct Replica {
     pub(super) syncs: Syncs,
     pub(super) laggards: Laggards,
     pub(super) stopping: Option<Stopping>,
-    /// What the shell must do after this turn, in order.
+    /// The effects of this turn, in order.
     pub(super) effects: Vec<Output>,
 }
 
@@ -160,8 +160,8 @@ impl Replica {
         self.now + u64::from(timeout_ms).div_ceil(TICK_MS).max(1)
     }
 
-    /// The present time of the log: that of the applied entries, plus the time that has passed on
-    /// this leader since. Never a wall clock.
+    /// The current log time: the time of the applied entries, plus the time that has passed on this
+    /// leader since. It never comes from a wall clock.
     pub(super) fn log_time_ms(&self) -> u64 {
         self.clock_ms.max(self.store.log_time_ms())
     }
@@ -179,7 +179,7 @@ impl Replica {
         }
     }
 
-    /// The leader has changed. The new one counts on from the applied entries.
+    /// The leader has changed. The new one continues from the time of the applied entries.
     pub(super) fn restart_clock(&mut self) {
         self.clock_ms = self.store.log_time_ms();
         self.stamp = (self.clock_ms, self.now);
@@ -190,8 +190,8 @@ impl Replica {
         self.is_leader() && self.has_room_for_internal() && self.node.quorum_has_room()
     }
 
-    /// The present time of the log, for display. A follower knows it only while there are leases:
-    /// if no entry has come after [`STAMP_MS`], the clock of the leader stands still.
+    /// The current log time, for display. A follower knows it only while there are leases: if no
+    /// entry has arrived for [`STAMP_MS`], the leader's clock stands still.
     pub(super) fn estimated_time_ms(&self) -> u64 {
         let (stamp_ms, since) = self.stamp;
         if self.is_leader() || stamp_ms != self.store.log_time_ms() {
@@ -211,8 +211,8 @@ impl Replica {
         protocol.is_some_and(|protocol| command_version(*protocol) >= version)
     }
 
-    /// Whether all members understand commands of this version. One that does not would have to stop
-    /// at the entry.
+    /// Whether all members understand commands of this version. A member that does not would have
+    /// to stop at the entry.
     pub(super) fn every_member_knows(&self, version: u8) -> bool {
         let members = self.node.configuration().members();
         let mut others = members.iter().filter(|id| **id != self.id);
@@ -285,8 +285,8 @@ impl Replica {
         }
     }
 
-    /// Refers a client to the leader. `why`: what keeps this node from answering, if no other
-    /// leads.
+    /// Refers a client to the leader. If no other node leads, the refusal gives `why`: the reason
+    /// why this node cannot answer.
     pub(super) fn elsewhere(&self, why: String) -> Refusal {
         let leader = self.leader.filter(|leader| *leader != self.id);
         match leader.and_then(|leader| self.member(leader)) {
@@ -352,7 +352,7 @@ impl Replica {
     }
 
     /// Gives a payload with its checksum to the core. Its bytes count as proposed only if the core
-    /// takes it: nothing would ever give back the room of a refused one.
+    /// accepts it, because the room of a refused payload would never be released.
     pub(super) fn propose_with<E>(
         &mut self,
         payload: bytes::Bytes,
@@ -373,8 +373,8 @@ impl Replica {
 
 /// The members as this node knows them.
 impl Replica {
-    /// The addresses in the replicated table. As long as that table lacks this node, also those
-    /// that the node was given when it joined, which are newer.
+    /// The addresses in the replicated table. While that table lacks this node, the result also has
+    /// the newer addresses that the node was given when it joined.
     ///
     /// n1 to n3 were replaced by n4 to n6, and n7 joins these. It applies the log from the
     /// beginning, so for a while its table lists n1 to n3. If it relied on that, it would refuse
@@ -443,8 +443,8 @@ impl Replica {
         id == self.id || self.links.contains(&id)
     }
 
-    /// The held index of each member: up to there the entries are committed and durable in its log.
-    /// Empty unless this node leads.
+    /// The held index of each member: the entries up to it are committed, and durable in that
+    /// member's log. Empty unless this node leads.
     pub(super) fn held_indexes(&self) -> BTreeMap<NodeId, LogIndex> {
         if !self.is_leader() {
             return BTreeMap::new();
@@ -469,14 +469,14 @@ impl Replica {
     }
 }
 
-/// An id as users see it where a name is missing.
+/// An id as it is shown to users if the name is unknown.
 pub(super) fn hex(id: NodeId) -> String {
     format!("{:016x}", id.0)
 }
 
 #[cfg(test)]
 impl Replica {
-    /// A node of a cluster of its own, for tests of a single part.
+    /// A single-node cluster, for tests of one part.
     pub(super) fn alone() -> Replica {
         let id = NodeId(1);
         let initial = raft_core::InitialState {

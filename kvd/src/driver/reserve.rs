@@ -1,7 +1,8 @@
 //! Lets a cluster whose disks are full store the entries that free space.
 //!
-//! Such an entry goes into the rest of the log. If there is no rest, or if earlier entries wait for
-//! space, the nodes that the quorum needs take a segment from the reserve. See `docs/design/008`.
+//! Such an entry goes into the remaining room of the log. If there is none, or if earlier entries
+//! wait for space, the nodes that the quorum needs take a segment from the reserve. See
+//! `docs/design/008`.
 
 use std::collections::BTreeSet;
 
@@ -33,8 +34,8 @@ pub(super) struct Reserve {
 }
 
 impl Reserve {
-    /// Takes the order for the log. One that `must_wait` is dropped, and given again soon; that time
-    /// does not count as waiting in vain.
+    /// Takes the order for the log. With `must_wait` the order is dropped and soon given again;
+    /// that time does not count as waiting in vain.
     pub(super) fn take_order(&mut self, must_wait: bool) -> bool {
         if !self.exists {
             return false;
@@ -46,8 +47,8 @@ impl Reserve {
     }
 }
 
-/// Whether there is a deletion that `counts`, and beside deletions nothing but reads. `None` is
-/// another kind of write.
+/// Whether the operations are only reads and deletions, with at least one deletion for which
+/// `counts` is true. `None` stands for another kind of write.
 fn only_deletes<'a>(
     ops: impl Iterator<Item = Option<&'a Op>>,
     counts: impl Fn(&KeyRange) -> bool,
@@ -97,11 +98,11 @@ impl Replica {
         self.store.query(&query).count > 0
     }
 
-    /// The bytes that this leader may propose of entries that free space, while no quorum has room.
-    /// It orders a segment from the reserve if `needed_bytes` do not fit.
+    /// The bytes of space-freeing entries that this leader may propose while no quorum has room. It
+    /// orders a segment from the reserve if `needed_bytes` do not fit.
     ///
-    /// Nothing is proposed while entries are uncommitted. The followers may have no room for those,
-    /// and more entries would use up the rest that the next leader needs.
+    /// Nothing is proposed while entries are uncommitted. The followers may have no room for them,
+    /// and more entries would use up the room that the next leader needs.
     pub(super) fn room_to_free(&mut self, needed_bytes: u64) -> u64 {
         let left = match self.has_uncommitted() {
             true => 0,
@@ -127,10 +128,10 @@ impl Replica {
         waiting.is_some_and(|(_, since)| since + patience <= self.now)
     }
 
-    /// Called at each tick. Gets waiting entries stored if the cluster cannot go on without them.
+    /// Called at each tick. Stores waiting entries if the cluster cannot continue without them.
     pub(super) fn unblock(&mut self) {
         if self.leader.is_none() {
-            // A vote leaves only when everything before it is stored.
+            // A vote is sent only when everything before it is stored.
             self.store_waiting_entries();
         } else if self.is_leader()
             && self.now.is_multiple_of(RETRY_TICKS)
@@ -162,7 +163,8 @@ impl Replica {
         self.node.storage().last_index() > self.node.commit_index()
     }
 
-    /// The full ones among the linked voters that are furthest and form a quorum with this leader.
+    /// The voters with a full log, among the most advanced linked voters that form a quorum with
+    /// this leader.
     ///
     /// A voter that is further behind keeps its free space. It needs that for the snapshot with
     /// which it catches up.
@@ -184,7 +186,7 @@ impl Replica {
         needed
     }
 
-    /// Whether this node has lacked room lately, or as the leader knows of a member that lacks it.
+    /// Whether this node has lacked room recently, or leads and knows of a member that lacks room.
     pub(super) fn knows_of_a_full_disk(&self) -> bool {
         let is_full = |peer: &PeerStatus| peer.lacks_room;
         self.space.was_short_lately(self.now) || self.node.status().progress.iter().any(is_full)

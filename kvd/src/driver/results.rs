@@ -1,9 +1,9 @@
 //! Drops large results that clients have left in their sessions, before they fill the table.
 //!
-//! A client gives up a result with its next write, so one that has finished never does. The leader
-//! does it in the name of the client, with the same keep-alive that the client could send. Every
-//! release applies that alike. The session stays: a late repetition of a write is still not applied
-//! twice, but its outcome is unknown.
+//! A client releases a result with its next write, so a finished client never does. The leader
+//! releases it on the client's behalf, with the same keep-alive that the client could send. All
+//! releases apply that in the same way. The session stays: a late retry is still not applied twice,
+//! but its outcome is unknown.
 
 use kvd_api::command::Command;
 use kvd_api::envelope::SessionRef;
@@ -22,7 +22,7 @@ const ROUND_ENTRIES_MAX: usize = 1024;
 /// The upkeep of the results in the table of sessions.
 #[derive(Debug, Default)]
 pub(super) struct Results {
-    /// The last entry of the round that is on its way.
+    /// The last entry of the round in flight.
     proposed: Option<EntryId>,
     /// No round begins before this tick.
     not_before: u64,
@@ -51,7 +51,8 @@ impl Results {
             let session = (SessionRef::Id(results.session), results.next);
             match replica.propose_as(&results.owner, session, &Command::KeepAlive) {
                 Ok(entry) => self.proposed = Some(entry),
-                // During a transfer, or while too much is uncommitted. The next round goes on.
+                // The core refuses during a transfer, or while too much is uncommitted. The next
+                // round continues.
                 Err(_) => break,
             }
             kept -= results.bytes;

@@ -1,17 +1,17 @@
-//! The orderly stop: leadership is handed over first, so that clients find another node before this
-//! one falls silent.
+//! The clean stop. Leadership is handed over first, so that clients find another node before this
+//! one stops answering.
 
 use super::replica::Replica;
 use super::{Driver, Output};
 
-/// Election timeouts that a hand-over may take before a stopping leader goes without one.
+/// Election timeouts that a stopping leader waits for its hand-over.
 const HAND_OVER_TIMEOUTS: u64 = 4;
 
-/// A stop under way.
+/// A stop in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stopping {
     deadline: u64,
-    /// It led when it was told to stop.
+    /// The node was the leader when it was told to stop.
     leads: bool,
     /// [`Output::Stopped`] was returned.
     is_reported: bool,
@@ -34,8 +34,8 @@ impl Replica {
         }
     }
 
-    /// Whether another node leads, if this one did. Nobody waits for a follower; a leader stays
-    /// until it has heard its successor.
+    /// Whether the hand-over is complete. A follower needs none; a leader waits until it has heard
+    /// its successor.
     fn has_handed_over(&self, stopping: Stopping) -> bool {
         let is_alone = self.node.configuration().voters.len() == 1;
         !stopping.leads || is_alone || !self.is_leader() && self.leader.is_some()
@@ -43,8 +43,8 @@ impl Replica {
 }
 
 impl Driver {
-    /// Reports once that the node may stop: another one leads and all requests are answered, or the
-    /// time for that is up.
+    /// Reports once that the node may stop: another node leads and all requests are answered, or
+    /// the deadline has passed.
     pub(super) fn maybe_stop(&mut self) {
         let replica = &mut self.replica;
         let Some(stopping) = replica.stopping.filter(|it| !it.is_reported) else {
@@ -59,8 +59,7 @@ impl Driver {
             is_reported: true,
             ..stopping
         });
-        // The last that the log is given, so that a later start knows everything that was committed
-        // here.
+        // This is the last job for the log, so that the next start knows the full commit index.
         self.outbox.note_commit(replica);
         replica.effects.push(Output::Stopped);
     }

@@ -1,7 +1,7 @@
 //! Decides whether the disk of this node counts as slow.
 //!
-//! A busy machine has a slow sync now and then, so one is not enough unless it is very slow. Fast
-//! syncs end the verdict. So does time, because an idle node makes no syncs.
+//! A busy machine has an occasional slow sync, so a single one counts only if it is very slow. Fast
+//! syncs end the verdict. It also expires, because an idle node makes no syncs.
 
 use std::collections::VecDeque;
 
@@ -10,9 +10,9 @@ use kvd_api::health::SLOW_SYNC;
 use crate::tick::TICK_MS;
 
 const SLOW_MS: u64 = SLOW_SYNC.as_millis() as u64;
-/// A single sync of this length is enough, also while it is under way.
+/// A single sync of this length makes the disk slow, even before it has finished.
 const VERY_SLOW_MS: u64 = 1_000;
-/// The newest syncs that are judged. The disk is slow if most of them are.
+/// The number of recent syncs that are judged. The disk is slow if most of them are.
 const SYNCS_MAX: usize = 5;
 /// Ticks after the last slow sync at which the verdict ends.
 const MEMORY_TICKS: u64 = 10_000 / TICK_MS;

@@ -17,17 +17,17 @@ pub struct StagedSnapshot {
     pub ticket: u64,
     /// The peer's message.
     pub envelope: Envelope,
-    /// What the file says of itself.
+    /// The header of the file.
     pub header: SnapshotHeader,
     /// The state that it holds.
     pub store: Store,
 }
 
-/// What an entry takes in the log beside its payload: local prefix, header, padding, its place in
-/// the seal index.
+/// The bytes of an entry in the log beside its payload: local prefix, header, padding, and its slot
+/// in the seal index.
 const STORED_OVERHEAD_BYTES: u64 = 88;
 
-/// Ticks to wait after a snapshot that could not be written: the disk may be full for a while.
+/// Ticks to wait after a failed snapshot, because the disk may be full for a while.
 const RETRY_TICKS: u64 = 100;
 
 /// A state has shrunk when it has lost an eighth of its size, and at least this many bytes.
@@ -44,24 +44,24 @@ pub(super) struct Snapshots {
     wanted_through: LogIndex,
     /// The log has become full: a snapshot may make room.
     wants_room: bool,
-    /// A disk is full, and a snapshot is wanted in place of all older ones and of the log. A full
-    /// follower is then sent this snapshot, and not the entries that it has no room for.
+    /// A disk is full, so a snapshot should replace all older ones and the log. A full follower
+    /// then gets this snapshot instead of entries that it has no room for.
     wants_only_one: bool,
-    /// The snapshot that is being written was wanted for that reason.
+    /// The snapshot in progress was ordered because of `wants_only_one`.
     writes_only_one: bool,
     /// The state has shrunk, and no disk was known to be full since then.
     has_shrunk: bool,
     /// The largest size of the state since it last shrank.
     peak_bytes: u64,
-    /// The log is damaged at this entry: a snapshot that covers it is wanted, and the log only from
-    /// there on.
+    /// The log is damaged at this entry. A snapshot should cover it, so that the log can be purged
+    /// up to there.
     instead_of: Option<LogIndex>,
-    /// After one that could not be written, the next is not tried before this tick.
+    /// After a failed snapshot, the next one is not tried before this tick.
     not_before: u64,
-    /// The one that the core is just being offered.
+    /// The snapshot that is being offered to the core.
     offered: Option<StagedSnapshot>,
-    /// The one that the core has accepted. It installs it at once, or as soon as the log up to it
-    /// is durable.
+    /// The snapshot that the core has accepted. The core installs it at once, or as soon as the log
+    /// up to it is durable.
     accepted: Option<StagedSnapshot>,
 }
 
@@ -91,13 +91,13 @@ impl Snapshots {
         self.instead_of = self.instead_of.max(Some(index));
     }
 
-    /// The newest snapshot is not to be counted on any more.
+    /// Stops relying on the newest snapshot.
     pub(super) fn forget_newest(&mut self) {
         self.newest = LogIndex(0);
     }
 
-    /// The core has accepted the snapshot that ends with `id`. One that it accepted before is of no
-    /// use any more.
+    /// The core has accepted the snapshot that ends with `id`. It replaces any that was accepted
+    /// before.
     pub(super) fn accept(&mut self, id: EntryId) {
         let offered = self.offered.take();
         assert!(
@@ -118,7 +118,7 @@ impl Snapshots {
         self.writing
     }
 
-    /// The state is now that of another node's snapshot.
+    /// The state was replaced by another node's snapshot.
     pub(super) fn restart(&mut self) {
         self.bytes_since = 0;
     }
@@ -141,8 +141,8 @@ impl Snapshots {
         self.wants_only_one |= replica.knows_of_a_full_disk();
     }
 
-    /// Gives the room of deleted data back if a disk is full. A node may learn that only later: when
-    /// it has become the leader, or when a full member returns.
+    /// Frees the space of deleted data if a disk is full. A node may learn of the full disk only
+    /// later: when it becomes the leader, or when a full member returns.
     fn watch_size(&mut self, replica: &Replica) {
         let bytes = replica.store.snapshot_bytes();
         self.peak_bytes = self.peak_bytes.max(bytes);
@@ -160,8 +160,8 @@ impl Snapshots {
 
     /// Orders a snapshot when one is due.
     ///
-    /// Only entries that are synced here are covered, so that the log goes on from the snapshot. A
-    /// full log is the exception: nothing else makes room, see `docs/design/008`.
+    /// A snapshot covers only entries that are synced here, so that the log continues from it. The
+    /// exception is a full log, because nothing else makes room; see `docs/design/008`.
     pub(super) fn maybe_write(&mut self, replica: &mut Replica) {
         let applied = LogIndex(replica.store.applied_index());
         // The state has diverged; or it was rebuilt, and is ahead of what is committed here.
@@ -169,9 +169,9 @@ impl Snapshots {
             return;
         }
         self.watch_size(replica);
-        // A log without room holds up all writes, and so also the bytes after which a snapshot
-        // would be due. If the disk is full for another reason, a snapshot makes no room: then one
-        // is written, and not one after each entry.
+        // A full log blocks all writes, so the count of applied bytes never triggers a snapshot. If
+        // the disk is full for another reason, a snapshot makes no room. So only one is written,
+        // not one after each entry.
         let waits_for_room = self.wants_room && replica.space.is_full()
             || replica.space.has_starved(replica.now)
             || replica.is_blocked();

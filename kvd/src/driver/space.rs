@@ -1,4 +1,4 @@
-//! The space in the log that a leader may propose into, and what a node does when there is none.
+//! Tracks the log space that a leader may use for proposals, and handles a lack of it.
 //!
 //! ```text
 //!              full, or a write starves             for 200 ms, snapshots apart
@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A leader that lacks room hands over, and a follower tells its leader. Writes wait for that as
-//! long as a quorum has room; else they are refused before they are proposed, unless they free
+//! long as a quorum has room. Otherwise they are refused before they are proposed, unless they free
 //! space (`reserve.rs`). See `docs/design/008`.
 
 use std::collections::VecDeque;
@@ -19,30 +19,30 @@ use raft_core::{Persist, PersistId};
 use super::replica::Replica;
 use crate::storage::log_worker::LogReport;
 
-/// What a write costs in the log beside its command, rounded up: local prefix, header, envelope and
-/// padding.
+/// The bytes of a write in the log beside its command, rounded up: local prefix, header, envelope
+/// and padding.
 pub(super) const ENTRY_OVERHEAD_BYTES: u64 = 256;
 
-/// Room in the log that not even entries which free space may take: enough for the first entries of
-/// some leaders.
+/// Room in the log that is kept for the first entries of a few leaders. Even entries that free
+/// space must not use it.
 const ELECTION_BYTES: u64 = 16 * ENTRY_OVERHEAD_BYTES;
 
-/// Ticks after which missing room is more than a segment that is just being prepared.
+/// Ticks after which a lack of room cannot be explained by a segment that is being prepared.
 const STARVED_TICKS: u64 = 100;
 
-/// Ticks after which a log that is full, or starves a write, is not expected to get room by itself
-/// any more. Not counted while a snapshot is being written, after which the log can be purged.
+/// Ticks after which a log that is full, or starves a write, is no longer expected to get room by
+/// itself. The time of a snapshot does not count, because the log can be purged after it.
 const FULL_TICKS: u64 = 20;
 
-/// Ticks after which a part that a full log has been given waits for room, and not just for its
+/// Ticks after which an unfinished part in a full log counts as waiting for room, not just for its
 /// sync.
 const BLOCKED_TICKS: u32 = 20;
 
-/// Ticks for which a log still counts as full lately. The first step of a compaction may free just
-/// enough for some writes, and the room of the next steps is to be given back all the same.
+/// Ticks for which a log counts as recently full. The first step of a compaction may free just
+/// enough for a few writes, and the space of the later steps must still be freed.
 const LATELY_TICKS: u64 = 6_000;
 
-/// Space in the log that was prepared and is not spoken for (a leader proposes nothing beyond it).
+/// The prepared space in the log that is still unused. A leader proposes nothing beyond it.
 #[derive(Debug)]
 pub(super) struct LogSpace {
     prepared: u64,
@@ -53,16 +53,16 @@ pub(super) struct LogSpace {
     full: bool,
     /// For how long it has been full, without the time in which a snapshot was being written.
     full_ticks: u64,
-    /// Since which tick a write waits that has no room.
+    /// The tick since which a write has waited for room.
     starved_since: Option<u64>,
-    /// For how long beyond [`STARVED_TICKS`], without the time in which a snapshot was being
+    /// Ticks of that wait beyond [`STARVED_TICKS`], without the time in which a snapshot was being
     /// written.
     overdue_ticks: u64,
-    /// Writes have waited for room in vain, and none has come since then.
+    /// Writes have waited for room in vain, and no room has been added since.
     lacks_room: bool,
     /// The last tick at which the log was short of room.
     short_at: Option<u64>,
-    /// What the core knows.
+    /// Whether the core was last told that the log lacks room.
     reported_lack: bool,
 }
 
@@ -82,7 +82,7 @@ impl LogSpace {
         }
     }
 
-    /// Takes the log's report; whether it has just become full.
+    /// Takes the log's report, and returns whether the log has just become full.
     pub(super) fn report(&mut self, report: &LogReport) -> bool {
         // A log that stops being full may have had its segments all along.
         if report.prepared_bytes > self.prepared || self.full && !report.full {
@@ -107,7 +107,7 @@ impl LogSpace {
         self.proposed += bytes;
     }
 
-    /// Everything proposed so far is in this persist part, or was cut off again.
+    /// Everything proposed so far is in this persist part, or was truncated.
     pub(super) fn spend(&mut self, persist: &Persist) {
         self.proposed = 0;
         let written = persist.repaired.iter().chain(&persist.entries);
@@ -128,7 +128,7 @@ impl LogSpace {
         }
     }
 
-    /// Notes at each turn of a leader whether a write waits that has no room.
+    /// Notes at each turn of a leader whether a write waits for room.
     pub(super) fn note_starved(&mut self, starved: bool, now: u64) {
         if starved {
             self.starved_since.get_or_insert(now);
@@ -139,21 +139,21 @@ impl LogSpace {
         }
     }
 
-    /// Whether writes have waited for so long that it is not just the next segment being prepared.
+    /// Whether writes have waited longer than it takes to prepare the next segment.
     pub(super) fn has_starved(&self, now: u64) -> bool {
         let begun = self.starved_since;
         begun.is_some_and(|since| since + STARVED_TICKS <= now)
     }
 
-    /// Whether this node cannot store what is written. A full log must have been so for `patience`
-    /// more ticks.
+    /// Whether this node cannot store new writes. A full log counts only after `patience` more
+    /// ticks.
     fn lacks_room(&self, patience: u64) -> bool {
         self.lacks_room || self.full_ticks >= FULL_TICKS + patience
     }
 
-    /// Shown to operators: the log takes nothing new, or what is prepared does not suffice
-    /// for the writes of this leader. That lasts until a segment comes, also while no write waits:
-    /// the next one is refused as well.
+    /// Whether operators are told of a lack of room: the log is full, or its prepared space is too
+    /// small for this leader's writes. This lasts until a segment is added, even while no write
+    /// waits, because the next write would be refused too.
     pub(super) fn is_short(&self) -> bool {
         self.full || self.lacks_room
     }
@@ -166,12 +166,13 @@ impl LogSpace {
         self.full
     }
 
-    /// Whether parts that the log was given wait for room; the oldest of them for `age_ticks`.
+    /// Whether parts in the log wait for room. `age_ticks` is the age of the oldest one.
     pub(super) fn is_blocked(&self, age_ticks: u32) -> bool {
         self.full && age_ticks >= BLOCKED_TICKS
     }
 
-    /// What may still be proposed. The rest of a full log is kept for entries that free space.
+    /// The bytes that may still be proposed. The rest of a full log is kept for entries that free
+    /// space.
     pub(super) fn left(&self) -> u64 {
         match self.full {
             true => 0,
@@ -179,8 +180,8 @@ impl LogSpace {
         }
     }
 
-    /// What may still be proposed of entries that free space. Some is kept for what the nodes need
-    /// to elect a leader: without the first entry of its term it could not answer reads.
+    /// The bytes of space-freeing entries that may still be proposed. Some room is kept for an
+    /// election: a leader cannot answer reads without the first entry of its term.
     pub(super) fn left_to_free(&self) -> u64 {
         self.unspent().saturating_sub(ELECTION_BYTES)
     }
@@ -192,8 +193,8 @@ impl LogSpace {
 }
 
 impl Replica {
-    /// The refusal of a write whose time ended while it waited for room. *No space* is final for a
-    /// client, so it is not said while a snapshot may still make room.
+    /// The refusal of a write that timed out while it waited for room. Clients treat *no space* as
+    /// final, so it is not used while a snapshot may still make room.
     pub(super) fn no_room(&self) -> Refusal {
         match self.space.lacks_room(0) {
             true => Refusal::NoSpace,
@@ -203,9 +204,9 @@ impl Replica {
 
     /// Tells the core whether the log has room: at each tick, and when the log has reported.
     ///
-    /// A leader gives up later than its followers, by more than a heartbeat; an election timeout
-    /// has at least five of these. So it knows which followers are full, and does not hand over to
-    /// one whose disk filled up together with its own.
+    /// A leader reports a lack of room more than a heartbeat later than its followers; an election
+    /// timeout has at least five heartbeats. So it knows which followers are full, and does not
+    /// hand over to one whose disk filled up together with its own.
     pub(super) fn report_room(&mut self) {
         let patience = match self.is_leader() {
             true => self.options.election_timeout_ticks / 4,

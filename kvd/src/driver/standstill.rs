@@ -16,7 +16,8 @@ pub(super) struct Standstill {
 }
 
 impl Standstill {
-    /// Counts a tick. `has_writes`: clients wait for writes here, which may not be in the log yet.
+    /// Counts a tick. `has_writes` says that clients wait here for writes, which may not be in the
+    /// log yet.
     pub(super) fn tick(&mut self, has_writes: bool, replica: &Replica) {
         let commit = replica.node.commit_index();
         let is_waiting = has_writes || replica.node.storage().last_index() > commit;

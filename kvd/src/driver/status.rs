@@ -1,4 +1,4 @@
-//! What a node reports of itself: status, health and notes.
+//! A node's reports about itself: status, health and notes.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::voters::Hindrance;
 use crate::peers::wire::report::MemberReport;
 use crate::tick::TICK_MS;
 
-/// What the shell knows and the driver does not.
+/// Facts about the machine that only the shell can measure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
     /// Bytes of the log on disk.
@@ -24,15 +24,15 @@ pub struct Facts {
     pub sync_p99_us: u64,
     /// Free bytes on the file system of the log.
     pub disk_free_bytes: u64,
-    /// When the certificate ends, RFC 3339.
+    /// When the certificate expires, in RFC 3339.
     pub certificate_expires: String,
     /// The longest turn of the loop in the last seconds, in microseconds.
     pub longest_turn_us: u64,
 }
 
 impl MemberReport {
-    /// The concerns that the member also tells clients. The others say why it does not serve now,
-    /// such as the lack of a leader, and only nodes of release `b645346` use them.
+    /// The concerns that the member also reports to clients. The other concerns say why it does not
+    /// serve, such as the lack of a leader; only nodes of release `b645346` use them.
     pub(crate) fn concerns_for_clients(&self) -> impl Iterator<Item = &Concern> {
         let hangs = Hindrance::HangingSync.to_string();
         let concerns = self.concerns.iter();
@@ -45,7 +45,7 @@ impl Driver {
     pub fn status(&self) -> NodeStatus {
         let core = self.replica.node.status();
         let configuration = self.replica.node.configuration();
-        // The core of a halted node stands still in the role that it had.
+        // The core of a halted node keeps its last role.
         let takes_part = !self.replica.is_halted();
         let leader = core.leader.filter(|_| takes_part);
         let names = |ids: &std::collections::BTreeSet<NodeId>| {
@@ -137,7 +137,7 @@ impl Driver {
         }
     }
 
-    /// Whether the cluster serves, as this node sees it, and what else is noteworthy.
+    /// Whether the cluster serves, as this node sees it, with any warnings.
     pub(super) fn health(&self) -> Response {
         let mut reasons = self.troubles();
         reasons.extend(self.drained());
@@ -148,7 +148,7 @@ impl Driver {
         Response::Health { healthy, reasons }
     }
 
-    /// What this node tells another one about the cluster.
+    /// This node's report on the cluster, for another node.
     pub(crate) fn report(&self) -> MemberReport {
         let own = |text| Concern {
             member: self.replica.options.name.clone(),
@@ -216,7 +216,7 @@ impl Driver {
         reasons
     }
 
-    /// What is worth knowing of this node, though it is well.
+    /// The warnings of a healthy node.
     pub(super) fn notes(&self) -> Vec<Concern> {
         let note = |text| Concern {
             member: self.replica.options.name.clone(),

@@ -1,4 +1,4 @@
-//! How long the log has been at its oldest unfinished work.
+//! Tracks the age of the log's oldest unfinished write.
 
 use std::collections::VecDeque;
 

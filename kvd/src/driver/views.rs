@@ -1,9 +1,8 @@
-//! States that are kept for readers of many pages, so that all pages of one command show the same
-//! state.
+//! Keeps views of the state for paged reads, so that all pages of one command show the same state.
 //!
-//! The store's maps are persistent: keeping an old state costs only what has changed since. It is
-//! kept for the stream that asked, until its last page, the end of the stream, or a minute without
-//! a question.
+//! The store's maps are persistent, so an old view costs only the data that has changed since. A
+//! view is kept for the stream that asked, until its last page, the end of the stream, or a minute
+//! without a request.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +15,12 @@ use super::ClientId;
 use super::replica::Replica;
 use crate::tick::TICK_MS;
 
-/// Readers that may have a state of their own at a time: each keeps old values in memory.
+/// The most views at a time. Each keeps old values in memory.
 const VIEWS_MAX: usize = 64;
-/// Ticks without a question after which a state is given up.
+/// Ticks without a request after which a view is dropped.
 const IDLE_TICKS: u64 = 60_000 / TICK_MS;
 
-/// All states that are kept.
+/// All views that are kept.
 #[derive(Debug, Default)]
 pub(super) struct Views(BTreeMap<ClientId, View>);
 
@@ -43,7 +42,7 @@ impl Views {
 }
 
 impl Views {
-    /// The first of many pages; the state is kept for the others.
+    /// Reads the first page, and keeps the view for the other pages.
     pub(super) fn first_page(
         &mut self,
         client: ClientId,
@@ -67,7 +66,7 @@ impl Views {
         self.next_page(client, query, replica)
     }
 
-    /// A page of the state that is kept for this stream.
+    /// Reads a page from the view of this stream.
     pub(super) fn next_page(
         &mut self,
         client: ClientId,

@@ -10,9 +10,9 @@ use raft_core::{Configuration, LogIndex, NodeId, PeerStatus, quorum_size};
 use super::replica::Replica;
 use crate::tick::TICK_MS;
 
-/// Ticks between two looks at the progress of the others.
+/// Ticks between two checks of the other members' progress.
 const LOOK_TICKS: u64 = 1_000 / TICK_MS;
-/// Ticks without a new acknowledgement after which a member that lacks entries stands still.
+/// Ticks without a new acknowledgement after which a lagging member counts as stalled.
 const STILL_TICKS: u64 = 10_000 / TICK_MS;
 /// Election timeouts after which a sync or an answer hangs, and is not just slow.
 const HANGING_TIMEOUTS: u64 = 10;
@@ -39,7 +39,8 @@ impl fmt::Display for Hindrance {
             Hindrance::NoSpace => f.write_str("no space left for its log"),
             Hindrance::HangingSync => f.write_str("its disk hangs: a sync does not end"),
             Hindrance::Repairing => f.write_str("it repairs its log"),
-            // A new leader does not know how far a member is until that one acknowledges something.
+            // A new leader does not know a member's match index until the member acknowledges
+            // something.
             Hindrance::Behind { matched, .. } if matched.0 == 0 => {
                 f.write_str("behind without progress: it has acknowledged nothing to this leader")
             }
@@ -53,8 +54,8 @@ impl fmt::Display for Hindrance {
 }
 
 impl Replica {
-    /// Why this member cannot take a write, as far as this node knows. Only the leader knows more
-    /// of another member than its link.
+    /// Why this member cannot take a write, as far as this node knows. A follower knows only
+    /// whether it has a link to another member.
     pub(super) fn hindrance(&self, id: NodeId) -> Option<Hindrance> {
         let status = self.node.status();
         if id == self.id {
@@ -101,7 +102,7 @@ impl Replica {
         available.count()
     }
 
-    /// How many voters a decision takes, and how many of them can take a write.
+    /// The size of the quorum, and the number of voters that can take a write.
     pub(super) fn quorum_of(&self, configuration: &Configuration) -> Quorum {
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let voters = &configuration.voters;
@@ -113,8 +114,8 @@ impl Replica {
         }
     }
 
-    /// Looks at each tick at who answers, and once a second at how far the others are. Only a leader
-    /// knows.
+    /// Checks at each tick which members answer, and once a second how far they are. Only a leader
+    /// knows that.
     pub(super) fn watch_progress(&mut self) {
         if !self.is_leader() {
             self.laggards = Laggards::default();
@@ -137,18 +138,17 @@ impl Replica {
     }
 }
 
-/// What a leader has seen of the members that do not keep up.
+/// A leader's observations of lagging members.
 #[derive(Debug, Default)]
 pub(super) struct Laggards {
-    /// For each member that lacks entries: how far it is, and since which tick it has acknowledged
-    /// nothing new.
+    /// For each lagging member: its match index, and the tick since which that is unchanged.
     behind: BTreeMap<NodeId, (LogIndex, u64)>,
     /// For each member with a link: the last tick at which it counted as active.
     heard: BTreeMap<NodeId, u64>,
 }
 
 impl Laggards {
-    /// Takes how far the members are that lack entries.
+    /// Records the match index of each lagging member.
     fn look(&mut self, behind: &BTreeMap<NodeId, LogIndex>, now: u64) {
         self.behind.retain(|member, _| behind.contains_key(member));
         for (member, matched) in behind {
@@ -179,7 +179,7 @@ mod tests {
         laggards.look(&at(5), STILL_TICKS - 1);
         assert!(!laggards.stands_still(n2, LogIndex(5), STILL_TICKS - 1));
         assert!(laggards.stands_still(n2, LogIndex(5), STILL_TICKS));
-        // A single new acknowledgement is progress, and one that has everything is not behind.
+        // A single new acknowledgement is progress, and a member with all entries is not behind.
         assert!(!laggards.stands_still(n2, LogIndex(6), STILL_TICKS));
         laggards.look(&at(6), STILL_TICKS);
         assert!(!laggards.stands_still(n2, LogIndex(6), STILL_TICKS));

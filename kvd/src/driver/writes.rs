@@ -1,7 +1,6 @@
-//! Writes on their way: from the request, through the leader's log, to the answer.
+//! Writes in flight: from the request, through the leader's log, to the answer.
 //!
-//! A write is a *ticket* until it is answered. Where it stands decides what may be said when time
-//! runs out:
+//! A write is a *ticket* until it is answered. Its stage decides which answer a timeout may give:
 //!
 //! ```text
 //!   Waiting --> Proposed(index, term) --> answered when that entry is applied
@@ -38,20 +37,18 @@ use super::space::{ENTRY_OVERHEAD_BYTES, making_room};
 use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
 use crate::tick::TICK_MS;
 
-/// Largest batch of payload bytes that is proposed in one call; bounds how much one turn puts
-/// before a heartbeat.
+/// The most payload bytes that one call proposes. This bounds the data that one turn queues before
+/// a heartbeat.
 const PROPOSE_BYTES_MAX: u64 = 4 << 20;
 
-/// Entries of a leader that may be proposed and not committed. A commit covers all of them, so more
-/// would not make the cluster faster. They would only wait on the followers instead of here, and keep
-/// heartbeats waiting with them.
+/// The most uncommitted entries of a leader. One commit covers all of them, so more would not make
+/// the cluster faster. They would only wait on the followers instead of here, and delay heartbeats.
 const UNCOMMITTED_COUNT_MAX: u64 = 4096;
 
-/// How long opening a session may take; the request carries no time of its own.
+/// The timeout for opening a session. The request carries none.
 const OPEN_SESSION_TIMEOUT_MS: u32 = 5_000;
 
-/// Each start of a node numbers its tickets in a range of two to this; there is room for sixteen
-/// million starts.
+/// Each start of a node has 2^40 ticket ids, which leaves room for sixteen million starts.
 const TICKETS_PER_START_BITS: u32 = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,7 +90,7 @@ impl Origin {
     }
 }
 
-/// Where a ticket stands.
+/// The stage of a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Waiting,
@@ -110,8 +107,7 @@ struct Ticket {
     /// Microseconds, by [`Replica::clock_us`].
     arrived_us: u64,
     stage: Stage,
-    /// An earlier attempt than the present one may still take effect: then no refusal of a later
-    /// one is a *failed*.
+    /// An earlier attempt may still take effect, so a later refusal leaves the outcome unknown.
     in_doubt: bool,
     is_grant: bool,
     /// It is proposed even if no quorum has room.
@@ -138,13 +134,13 @@ impl Ticket {
 #[derive(Debug)]
 pub(super) struct Writes {
     tickets: BTreeMap<TicketId, Ticket>,
-    /// Tickets to be sent, in the order in which they came: the sequence numbers of a session must
-    /// not overtake each other.
+    /// Tickets to be sent, in the order of arrival, because the writes of a session must not
+    /// overtake each other.
     waiting: BTreeSet<TicketId>,
-    /// Tickets by the name of their entry. A node that led twice may have two at one index, and
-    /// cannot know which of them will be committed: n1 of five proposes 4@1, which only n2 gets; n3
-    /// overwrites n1's log up to 2@2; n1 leads again and proposes 4@3; before a quorum has that, n2
-    /// is elected by the others and commits 4@1.
+    /// Tickets by the index and term of their entry. A node that led twice may have two at one
+    /// index, and cannot know which of them will be committed: n1 of five proposes 4@1, which only
+    /// n2 gets; n3 overwrites n1's log up to 2@2; n1 leads again and proposes 4@3; before a quorum
+    /// has that, n2 is elected by the others and commits 4@1.
     proposed: BTreeMap<(LogIndex, Term), TicketId>,
     deadlines: BTreeSet<(u64, TicketId)>,
     bytes: u64,
@@ -155,8 +151,8 @@ pub(super) struct Writes {
     last: u64,
     /// The last entry that this node proposed as leader.
     last_proposed: Option<(LogIndex, Term)>,
-    /// Nothing is sent to a leader that has just refused before this tick, so that two nodes that
-    /// each take the other for the leader do not spin.
+    /// After a leader's refusal, nothing is sent before this tick. Otherwise two nodes that each
+    /// consider the other the leader would spin.
     not_before: u64,
     pub(super) stopwatch: Stopwatch,
 }
@@ -196,7 +192,7 @@ impl Writes {
         if replica.is_leader() {
             self.take_or_refuse(origin, principal, write, replica);
         } else {
-            // Two nodes that each take the other for the leader would pass it on for ever.
+            // Two nodes that each consider the other the leader would forward it for ever.
             let leader = replica.leader.and_then(|id| replica.member(id));
             self.conclude(
                 origin,
@@ -217,7 +213,7 @@ impl Writes {
         replica.send(from, PeerMessage::ForwardReply { request, response });
     }
 
-    /// Opens a session, or finds the one of this name: a write that changes nothing else.
+    /// Opens a session, or finds the one with this name. This is a write that changes nothing else.
     pub(super) fn open_session(
         &mut self,
         client: ClientId,
@@ -288,7 +284,8 @@ impl Writes {
         self.tickets.insert(id, ticket);
     }
 
-    /// Sends everything that waits: into the own log as leader, else to the leader.
+    /// Sends all waiting writes: a leader proposes them, and any other node forwards them to the
+    /// leader.
     pub(super) fn route(&mut self, replica: &mut Replica) {
         if self.waiting.is_empty() {
             replica.space.note_starved(false, replica.now);
@@ -317,8 +314,8 @@ impl Writes {
         }
     }
 
-    /// No quorum has room. Only writes that free space are proposed. The others are refused before
-    /// that, so that the outcome is definite and known at once.
+    /// Routes writes while no quorum has room. Only writes that free space are proposed. The others
+    /// are refused, so that their outcome is definite and known at once.
     fn route_without_room(&mut self, replica: &mut Replica) {
         replica.space.note_starved(false, replica.now);
         self.refuse_for_want_of_room(|ticket| !ticket.frees_space, replica);
@@ -345,7 +342,8 @@ impl Writes {
         }
     }
 
-    /// Proposes what fits into one batch and into `left` bytes; whether there may be more to do.
+    /// Proposes the writes that fit into one batch and into `left` bytes. Returns whether more may
+    /// be left.
     fn propose_batch(&mut self, left: u64, replica: &mut Replica) -> bool {
         let (ids, proposals, bytes) = self.next_batch(left, replica);
         if ids.is_empty() {
@@ -366,7 +364,7 @@ impl Writes {
                 }
                 true
             }
-            // Waits in the queue, whose bound refuses what comes later.
+            // The writes stay in the queue. Later ones are refused when it is full.
             Err(
                 ProposeError::Overloaded { .. }
                 | ProposeError::NotLeader { .. }
@@ -420,8 +418,8 @@ impl Writes {
         for id in ids {
             let ticket = &self.tickets[&id];
             if let Origin::Peer { .. } = ticket.origin {
-                // It came from a node that took this one for the leader; that node knows better by
-                // now where to send it.
+                // The sender considered this node the leader, and by now knows better where to send
+                // the write.
                 let leader = replica.member(leader);
                 self.finish(
                     id,
@@ -458,7 +456,7 @@ impl Writes {
             return;
         };
         if ticket.stage != Stage::Forwarded(from) {
-            // Sent again elsewhere since; the newer attempt will answer, with the same result.
+            // The write was resent elsewhere. The newer attempt will give the same result.
             return;
         }
         let repeatable = ticket.is_repeatable();
@@ -470,7 +468,8 @@ impl Writes {
             self.not_before = replica.now + 1;
             self.set_stage(id, Stage::Waiting);
         } else if matches!(refusal, Refusal::OutcomeUnknown { .. }) && repeatable {
-            // The leader was deposed, or could not reach a quorum; the next one may know.
+            // The leader was deposed or could not reach a quorum. The next leader may know the
+            // outcome.
             self.not_before = replica.now + 1;
             self.doubt(id);
         } else {
@@ -478,7 +477,7 @@ impl Writes {
         }
     }
 
-    /// Answers the write whose entry was just applied; writes whose place another entry took are
+    /// Answers the write whose entry was just applied. Writes whose index another entry took are
     /// sent again.
     pub(super) fn answer_applied(
         &mut self,
@@ -495,19 +494,18 @@ impl Writes {
         }
     }
 
-    /// Sends the writes again whose place in the log was taken by the entry that was just applied.
+    /// Resends the writes whose index was taken by the entry that was just applied.
     pub(super) fn reroute_displaced(&mut self, index: LogIndex) {
         let later = self.proposed.split_off(&(index.next(), Term(0)));
         let settled = std::mem::replace(&mut self.proposed, later);
         for id in settled.into_values() {
-            // The entry of this attempt is not in the log and, its place being committed, never
-            // will be.
+            // Another entry is committed at this index, so this attempt can never take effect.
             self.set_stage(id, Stage::Waiting);
         }
     }
 
-    /// Writes that were proposed at or below an installed snapshot: it says what became of the log,
-    /// but not of them.
+    /// Reroutes the writes that were proposed at or below an installed snapshot, which does not
+    /// show their outcome.
     pub(super) fn reroute_covered(&mut self, through: LogIndex, replica: &mut Replica) {
         let above = self.proposed.split_off(&(through.next(), Term(0)));
         let covered = std::mem::replace(&mut self.proposed, above);
@@ -516,8 +514,8 @@ impl Writes {
         }
     }
 
-    /// The link to `peer` is gone, or it leads no longer: what was forwarded to it may never be
-    /// answered.
+    /// `peer` has lost its link or its leadership, so the writes that were forwarded to it may
+    /// never be answered.
     pub(super) fn reroute_forwarded_to(&mut self, peer: NodeId, replica: &mut Replica) {
         let lost: Vec<TicketId> = self
             .tickets
@@ -542,7 +540,7 @@ impl Writes {
         }
     }
 
-    /// Role, term or leader has changed; `before` led.
+    /// Role, term or leader has changed. `before` is the previous leader.
     pub(super) fn leadership_changed(&mut self, before: Option<NodeId>, replica: &mut Replica) {
         if let Some(old) = before.filter(|old| Some(*old) != replica.leader) {
             self.reroute_forwarded_to(old, replica);
@@ -553,8 +551,8 @@ impl Writes {
         }
     }
 
-    /// This node leads no longer: what it proposed may or may not survive. What may be repeated is
-    /// sent to the next leader at once instead of waiting for other entries to reach its index.
+    /// This node has stopped leading, so its proposals may or may not survive. Repeatable writes go
+    /// to the next leader at once, instead of waiting for other entries to reach their index.
     fn reroute_proposed(&mut self) {
         let proposed = std::mem::take(&mut self.proposed);
         for (entry, id) in proposed {
@@ -630,8 +628,9 @@ impl Writes {
         self.take_or_refuse(origin, principal, write, replica);
     }
 
-    /// Ends all open writes, because this node must not say what became of any. `why` is for a node
-    /// that knows no other leader. Clients and other nodes repeat what may have had an effect.
+    /// Ends all open writes, because this node must not report their outcome. The refusal gives
+    /// `why` if no other leader is known. Clients and other nodes repeat the writes that may have
+    /// had an effect.
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         self.proposed.clear();
         let open: Vec<(TicketId, bool)> = self
@@ -648,16 +647,15 @@ impl Writes {
         }
     }
 
-    /// Whether nothing is on its way any more.
+    /// Whether no write is in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.tickets.is_empty()
     }
 }
 
 impl Writes {
-    /// No tickets yet. Their numbers begin after those of every earlier start of this node: they
-    /// travel with forwarded writes, and a late answer to one of an earlier start must not be taken
-    /// for the answer to a new one.
+    /// Starts without tickets. Their ids are higher than all ids of earlier starts. Forwarded
+    /// writes carry the id, and a late answer for an earlier start must not match a new write.
     pub(super) fn new(boot_counter: u64) -> Writes {
         Writes {
             last_proposed: None,
@@ -674,7 +672,7 @@ impl Writes {
         }
     }
 
-    /// The present attempt may take effect or not; the next one goes out as soon as there is a
+    /// The current attempt may or may not take effect. The next one is sent as soon as there is a
     /// leader.
     fn doubt(&mut self, id: TicketId) {
         if let Some(ticket) = self.tickets.get_mut(&id) {
@@ -729,9 +727,9 @@ fn envelope<'a>(
     }
 }
 
-/// A definite refusal of the last attempt says nothing of an earlier one that is in doubt. Nor does
-/// an expired session: the client would take it for the end of its one attempt, and begin anew
-/// under another session.
+/// Turns a refusal into an unknown outcome if an earlier attempt is in doubt. This includes an
+/// expired session: the client would assume that its only attempt failed, and retry in another
+/// session.
 fn honest(ticket: &Ticket, response: Response) -> Response {
     if let Response::Refused(refusal) = &response
         && ticket.in_doubt

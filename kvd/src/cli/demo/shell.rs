@@ -39,7 +39,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 /// Timeout for changes that may take long on a busy machine: elections, nodes that catch up.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks at such a change: the times that stories report are this exact.
+/// Pause between two checks for such a change, and so the resolution of the times in stories.
 const LOOK: Duration = Duration::from_millis(2);
 
 /// Whether the shell continues.

@@ -1,4 +1,4 @@
-//! Members that are found elsewhere than the table of members says.
+//! Members whose address differs from the one in the member table.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use super::plan::check_reachable;
 use crate::driver::replica::Replica;
 use crate::tick::TICK_MS;
 
-/// Ticks for which a report of a move counts. It is repeated every ten seconds while it is true.
+/// Ticks for which a report of a move is valid. It is repeated every ten seconds while it is true.
 const REPORT_TICKS: u64 = 30_000 / TICK_MS;
 
 /// Members that have left their address in the table.
 #[derive(Debug, Default)]
 pub(super) struct Moves {
     reported: BTreeMap<NodeId, Move>,
-    /// A move was reported since the last look at them.
+    /// A move was reported since the last check.
     has_news: bool,
 }
 
@@ -53,7 +53,7 @@ impl Moves {
 }
 
 impl Members {
-    /// Takes addresses of members from an administrator: all of them, or none.
+    /// Accepts an administrator's addresses of members: all of them, or none.
     pub(in crate::driver) fn suggest(
         &mut self,
         members: Vec<MemberPlace>,
@@ -78,8 +78,8 @@ impl Members {
         std::mem::take(&mut self.suggested)
     }
 
-    /// A member answers at `to`, and not at `from` any more. A leader changes the table of members
-    /// if that still says `from`.
+    /// A member has moved from `from` to `to`. A leader updates the member table if it still lists
+    /// `from`.
     pub(in crate::driver) fn note_moved(
         &mut self,
         member: NodeId,
@@ -94,8 +94,8 @@ impl Members {
         }
     }
 
-    /// Proposes the reported moves in one change; whether there were any. What is refused is left:
-    /// the node that has seen a move reports it again.
+    /// Proposes the reported moves in one change, and returns whether there were any. A refused
+    /// move is dropped, because the node that saw it reports it again.
     pub(super) fn follow_moves(&mut self, replica: &mut Replica) -> bool {
         if !self.moves.has_news || self.under_way(replica).is_some() {
             return false;

@@ -25,7 +25,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// All is as it was asked for.
+    /// Whether the members are already as requested.
     pub(super) fn changes_nothing(&self) -> bool {
         self.update.edits.is_empty() && self.configuration.is_empty()
     }
@@ -89,7 +89,7 @@ impl Members {
         Ok(())
     }
 
-    /// What keeps the members from being changed at this moment.
+    /// The reason why the members cannot be changed at this moment.
     pub(super) fn under_way(&self, replica: &Replica) -> Option<String> {
         let status = replica.node.status();
         if let Some(to) = status.transfer {
@@ -195,7 +195,7 @@ fn vacate_addresses(table: &MemberTable, edits: &mut Vec<MemberEdit>) {
     edits.splice(..0, vacated);
 }
 
-/// Refuses invalid addresses, and those that a node can listen on but that no other could dial.
+/// Refuses invalid addresses, and addresses that a node can listen on but no peer could dial.
 pub(super) fn check_reachable(address: &str) -> Result<(), Refusal> {
     let refuse = |why: String| Refusal::MembersRefused {
         why: format!("the address {address} {why}"),
@@ -211,7 +211,7 @@ pub(super) fn check_reachable(address: &str) -> Result<(), Refusal> {
     }
 }
 
-/// The configuration when everybody who is on the way has become a voter.
+/// The configuration after all joining members have become voters.
 fn target_of(configuration: &Configuration, table: &MemberTable) -> Configuration {
     let mut voters: BTreeSet<NodeId> = configuration.voters.clone();
     for (id, record) in table.present() {
@@ -230,7 +230,7 @@ fn target_of(configuration: &Configuration, table: &MemberTable) -> Configuratio
     Configuration::new(voters)
 }
 
-/// Refuses a configuration in which too few voters could take a write: in either half of it.
+/// Refuses a configuration if either half has too few voters that can take a write.
 pub(super) fn check_quorum(next: &Configuration, replica: &Replica) -> Result<(), Refusal> {
     for voters in next.voter_sets() {
         let (available, quorum) = (replica.available_count(voters), quorum_size(voters.len()));
@@ -258,7 +258,7 @@ fn hindrances(voters: &BTreeSet<NodeId>, replica: &Replica) -> String {
     hindered.collect::<Vec<_>>().join("; ")
 }
 
-/// The core's refusal in the words of users.
+/// Translates the core's error into a refusal for users.
 pub(super) fn refusal_of(error: &ChangeError, replica: &Replica) -> Refusal {
     let busy = |why: String| Refusal::MembersBusy { why };
     let name = |id: &NodeId| replica.name_of(*id);
@@ -301,14 +301,14 @@ pub(super) fn refusal_of(error: &ChangeError, replica: &Replica) -> Refusal {
     Refusal::MembersRefused { why }
 }
 
-/// The table, with those in it that the cluster was founded with.
+/// The table, including the founding members.
 pub(super) fn founded_table(replica: &Replica) -> MemberTable {
     let update = MemberUpdate {
         founding: founding(replica),
         edits: Vec::new(),
     };
     let table = replica.store.members();
-    // What it was founded with is left out if it makes no sense, and missed where it is needed.
+    // An invalid list of founding members is left out. A change that needs them then fails.
     table.updated(&update).unwrap_or_else(|_| table.clone())
 }
 

@@ -1,4 +1,5 @@
-//! Brings table and configuration together, also after a change that an earlier leader began.
+//! Reconciles the member table and the configuration, also after a change that an earlier leader
+//! began.
 
 use kvd_api::members::{MemberEdit, MemberState, MemberUpdate};
 use raft_core::{ConfigurationChange, MemberChange, NodeId};
@@ -8,7 +9,8 @@ use super::{Members, propose_change};
 use crate::driver::replica::Replica;
 
 impl Members {
-    /// The next step towards a table and a configuration that say the same; whether there was one.
+    /// Takes the next step towards a matching table and configuration. Returns whether there was
+    /// one.
     pub(super) fn reconcile(&mut self, replica: &mut Replica) -> bool {
         let table = replica.store.members();
         if table.is_empty()
@@ -42,9 +44,9 @@ impl Members {
         false
     }
 
-    /// Members that an earlier leader has announced, and not added.
+    /// Members that an earlier leader put into the table, but not into the configuration.
     fn joining(&self, replica: &Replica) -> Vec<MemberChange> {
-        // A request under way adds its own.
+        // A request in progress adds its own members.
         if self.job.is_some() {
             return Vec::new();
         }
@@ -57,8 +59,8 @@ impl Members {
             .collect()
     }
 
-    /// Makes voters of the learners that have caught up and can be reached. Looked at once a tick:
-    /// while one catches up this costs a plan each time.
+    /// Promotes the learners that have caught up and are reachable. This runs only once per tick,
+    /// because each check costs a plan while a learner catches up.
     fn promote_learners(&mut self, replica: &mut Replica) -> bool {
         if self.looked_at_tick == replica.now {
             return false;
@@ -86,7 +88,7 @@ impl Members {
     }
 }
 
-/// The edits that bring the table up to the configuration in force, which is committed.
+/// The edits that make the table match the current, committed configuration.
 pub(super) fn due_edits(replica: &Replica) -> Vec<MemberEdit> {
     let configuration = replica.node.configuration();
     let mut edits = Vec::new();
@@ -114,8 +116,8 @@ fn has_learners(replica: &Replica) -> bool {
     members.any(|(_, record)| record.state < MemberState::Voter)
 }
 
-/// The new one becomes a voter and the one that it replaces leaves, in one step: at no moment do
-/// both count, or neither.
+/// Promotes a learner and removes the voter that it replaces in one step, so that exactly one of
+/// them counts at any time.
 fn promotion(
     learner: NodeId,
     replaces: Option<NodeId>,

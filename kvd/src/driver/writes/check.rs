@@ -69,8 +69,8 @@ impl Writes {
         Ok(command)
     }
 
-    /// Refuses the waiting writes at which a member would have to stop. Only the leader can tell,
-    /// and a write may have been queued here before this node led.
+    /// Refuses the waiting writes that an older member could not apply. Only the leader can tell,
+    /// and a write may have been queued here before this node became the leader.
     pub(super) fn refuse_newer_commands(&mut self, replica: &mut Replica) {
         if replica.every_member_knows(STRICT_VERSION) {
             return;
@@ -89,7 +89,8 @@ impl Writes {
 }
 
 /// The refusal of a strict transaction whose reads do not fit at this moment. While a member is
-/// merely away, this keeps the client from sending the older form, which would cut them and run.
+/// only absent, this keeps the client from sending the older form, which would truncate the reads
+/// and run.
 fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
     // A clone shares its contents with the store.
     let mut trial = replica.store.clone();
@@ -117,7 +118,7 @@ fn decode(command: &[u8], limits: &CommandLimits) -> Result<Command, Refusal> {
 fn check_issuer(command: &Command) -> Result<(), Refusal> {
     let why = match command {
         Command::Members(_) => "the table of members is edited by the cluster itself",
-        Command::StateHash(_) => "what the state is, the cluster finds out by itself",
+        Command::StateHash(_) => "only the cluster may propose a state hash",
         Command::Lease(LeaseChange::Expire { .. }) => "leases end by themselves",
         Command::Op(_)
         | Command::Txn(_)

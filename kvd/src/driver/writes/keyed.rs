@@ -31,9 +31,9 @@ pub(super) fn opens_session(write: &ForwardedWrite) -> bool {
     is_keyed(write) && write.sequence == 1
 }
 
-/// The answer to a repetition, if this replica has applied the first attempt. It needs no log entry,
-/// so no limit refuses it, and it does not count as a use of the session. A write without
-/// any time asks only for this answer, and is refused if there is none.
+/// The answer to a retry, if this replica has applied the first attempt. It needs no log entry, so
+/// no limit refuses it, and it does not count as a use of the session. A write with a timeout of
+/// zero asks only for this answer, and is refused if there is none.
 pub(super) fn first_answer(
     principal: &Principal,
     write: &ForwardedWrite,
@@ -63,7 +63,7 @@ pub(super) fn check_members(write: &ForwardedWrite, replica: &Replica) -> Result
 }
 
 impl Writes {
-    /// Refuses a new key while three quarters of the table are too young to make room. Only the
+    /// Refuses a new key while three quarters of the table are too young to be evicted. Only the
     /// leader can tell: on a follower, log time stands still between two entries.
     pub(super) fn check_share(
         &self,

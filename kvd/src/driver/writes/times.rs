@@ -41,7 +41,7 @@ impl WriteTimes {
         self.apply.add(stages.apply, count);
     }
 
-    /// Adds the durations of others.
+    /// Adds the durations of other writes.
     pub(crate) fn merge(&mut self, other: &WriteTimes) {
         self.queue.merge(&other.queue);
         self.log.merge(&other.log);
@@ -119,12 +119,12 @@ impl Stopwatch {
         }
     }
 
-    /// This node leads no longer: what becomes of its batches is not known here.
+    /// This node has stopped leading, so it will not learn the outcome of its batches.
     pub(in crate::driver) fn forget(&mut self) {
         self.batches.clear();
     }
 
-    /// What was measured since the last call.
+    /// The measurements since the last call.
     pub(in crate::driver) fn take(&mut self) -> WriteTimes {
         std::mem::take(&mut self.done)
     }
@@ -133,7 +133,7 @@ impl Stopwatch {
 impl Batch {
     fn stages(&self, applied: u64) -> Stages {
         let committed = self.committed.unwrap_or(applied);
-        // If the followers were faster than the leader's own disk, only they were waited for.
+        // If the followers were faster than the leader's own disk, the batch waited only for them.
         let durable = self.durable.filter(|durable| *durable <= committed);
         let durable = durable.unwrap_or(self.proposed);
         Stages {

@@ -79,7 +79,7 @@ impl Recorder {
         if max_bytes == 0 {
             return Ok(recorder);
         }
-        // What is recorded is no reason to keep a node from starting.
+        // Unreadable event files must not prevent a start.
         recorder.next = last_number(&dir).unwrap_or_default() + 1;
         let earlier = newest_bytes(&dir, RECALLED_BYTES).unwrap_or_default();
         for record in leading_up_to(boot, &earlier) {
