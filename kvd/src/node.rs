@@ -19,6 +19,7 @@ mod links;
 pub(crate) mod observe;
 mod orders;
 mod outlet;
+mod shared;
 mod tls;
 
 use std::collections::BTreeMap;
@@ -30,7 +31,7 @@ use std::time::Duration;
 
 use kvd_client::client::Client;
 use kvd_store::machine::Machines;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use self::control::{Control, Crash};
 use crate::config::Config;
@@ -175,6 +176,35 @@ impl Node {
     /// use and the log gives the reason.
     pub fn reload(&self) {
         let _ = self.orders.send(Control::Reload);
+    }
+
+    /// Receives the orders of `kvctl node reload`, `log-level` and `stop`, whose rights are checked.
+    /// The node refuses them while there is no receiver, and closes the receiver when it ends.
+    pub fn orders(&self) -> mpsc::UnboundedReceiver<PendingOrder> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        // If the node has ended, the receiver is closed.
+        let _ = self.orders.send(Control::PassOrders(sender));
+        receiver
+    }
+
+    /// Loads the certificates, and then takes the values that can change without a restart.
+    /// [`Loaded::reloaded`](crate::config::Loaded::reloaded) makes such a configuration.
+    ///
+    /// # Errors
+    /// The certificates cannot be used; the text names the file. Nothing has changed.
+    pub async fn reconfigure(&self, config: Config) -> Result<(), String> {
+        let ended = |_| "the node has ended".to_owned();
+        // A send that fails drops `done`.
+        let (done, loaded) = oneshot::channel();
+        let _ = self
+            .orders
+            .send(Control::LoadFrom(config.tls.dir.clone(), done));
+        loaded.await.map_err(ended)??;
+        let (done, applied) = oneshot::channel();
+        let _ = self
+            .orders
+            .send(Control::Reconfigure(Box::new(config), done));
+        applied.await.map_err(ended)
     }
 
     /// Whether the node has ended, or is about to, because it was removed from its cluster.

@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::auth::Principal;
+use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
-use raft_net::{FrameError, FrameReceiver, FrameSender};
+use raft_net::{FrameError, FrameReceiver, FrameSender, Identity};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -165,6 +165,16 @@ pub(crate) struct NewClient<R, W> {
     /// Its share of a bounded number of connections, if there is a bound. Released when the client
     /// stops sending requests.
     pub(super) place: Option<OwnedSemaphorePermit>,
+}
+
+/// The principal that a certificate stands for. Nodes use peer links and are not accepted as
+/// clients.
+pub(super) fn principal_of(identity: &Identity) -> Option<Principal> {
+    match identity {
+        Identity::Client { name, .. } => Some(Principal::new(Role::Client, name)),
+        Identity::Admin { name, .. } => Some(Principal::new(Role::Admin, name)),
+        Identity::Node { .. } => None,
+    }
 }
 
 async fn read_requests<R: AsyncRead + Unpin>(

@@ -1,9 +1,114 @@
 //! The threads and tasks that wait for the disk, so that the event loop never does.
 
-pub(crate) mod disk_delay;
-pub(crate) mod facts;
-pub(crate) mod freshness;
+mod disk_delay;
+mod facts;
+mod fetch;
+mod freshness;
 pub(crate) mod log_thread;
 pub(crate) mod room;
-pub(crate) mod scrub_thread;
-pub(crate) mod snapshot_tasks;
+mod scrub_thread;
+mod snapshot_tasks;
+
+use std::collections::HashMap;
+use std::io;
+use std::path::Path;
+
+use raft_log::Reader;
+use raft_log::fs::OsFs;
+use raft_net::IncomingSnapshot;
+use tokio::sync::oneshot;
+
+use self::facts::FactFinder;
+use self::freshness::FreshnessKeeper;
+use self::log_thread::LogThread;
+use self::scrub_thread::ScrubThread;
+pub(crate) use self::snapshot_tasks::SnapshotTasks;
+use super::outlet::Answers;
+use crate::driver::{ClientId, Driver};
+use crate::exit::Failure;
+use crate::storage::log_worker::LogWorker;
+
+/// The part of the event loop that hands work to the disk.
+pub(super) struct Disk {
+    pub(super) log: LogThread,
+    pub(super) snapshots: SnapshotTasks,
+    pub(super) facts: FactFinder,
+    pub(super) freshness: FreshnessKeeper,
+    _scrub: ScrubThread,
+    reader: Reader<OsFs>,
+    /// The transfers of snapshots that wait for the driver, by ticket.
+    staged: HashMap<u64, oneshot::Sender<()>>,
+    last_ticket: u64,
+}
+
+impl Disk {
+    /// Starts the threads of the log. They report where the snapshot tasks do. `own_client` makes
+    /// the reads that prove the freshness of the data.
+    pub(super) fn start(
+        data: &Path,
+        own_client: (ClientId, Answers),
+        worker: LogWorker<OsFs>,
+        reader: Reader<OsFs>,
+        snapshots: SnapshotTasks,
+    ) -> io::Result<Disk> {
+        Ok(Disk {
+            log: LogThread::start(worker, snapshots.failures.clone())?,
+            _scrub: ScrubThread::start(&reader, snapshots.inbox.clone())?,
+            snapshots,
+            facts: FactFinder::new(data),
+            freshness: FreshnessKeeper::new(data, own_client),
+            reader,
+            staged: HashMap::new(),
+            last_ticket: 0,
+        })
+    }
+
+    /// Reads old entries for the core.
+    pub(super) fn fetch(&self, fetch: raft_core::Fetch) {
+        let (inbox, problems) = (&self.snapshots.inbox, &self.snapshots.problems);
+        fetch::start(fetch, self.reader.clone(), inbox.clone(), problems.clone());
+    }
+
+    /// Checks the whole log, and answers this request.
+    pub(super) fn scrub(&self, client: ClientId, id: u64) {
+        let inbox = self.snapshots.inbox.clone();
+        scrub_thread::scrub_now(self.reader.clone(), inbox, client, id);
+    }
+
+    /// Stages a snapshot that a peer sends. The transfer ends with [`Disk::snapshot_taken`].
+    pub(super) fn receive_snapshot(&mut self, incoming: IncomingSnapshot) {
+        self.last_ticket += 1;
+        let (taken, is_taken) = oneshot::channel();
+        // The receivers of transfers that failed before they were staged are closed.
+        self.staged.retain(|_, taken| !taken.is_closed());
+        self.staged.insert(self.last_ticket, taken);
+        self.snapshots.receive(self.last_ticket, incoming, is_taken);
+    }
+
+    /// Ends the transfer of a snapshot that the driver has taken.
+    pub(super) fn snapshot_taken(&mut self, ticket: u64) {
+        if let Some(taken) = self.staged.remove(&ticket) {
+            // The send fails if the task that waits for it has lost its link.
+            let _ = taken.send(());
+        }
+    }
+
+    /// Shares the free space between the log and the snapshots anew, after a turn.
+    pub(super) fn follow_room(&self, driver: &mut Driver) {
+        room::follow(driver, &self.snapshots.dir, &self.log);
+    }
+
+    pub(super) fn segment_count(&self) -> u64 {
+        self.reader.segment_count() as u64
+    }
+
+    /// Closes the log after an orderly stop, and otherwise leaves it as a crash would.
+    pub(super) async fn end(self, is_orderly: bool) -> Result<(), Failure> {
+        let log = self.log;
+        let ended = tokio::task::spawn_blocking(move || match is_orderly {
+            true => log.close(),
+            false => log.abandon(),
+        });
+        ended.await.expect("ending the log does not panic")
+    }
+}

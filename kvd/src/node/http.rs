@@ -8,6 +8,7 @@
 
 mod body;
 mod caller;
+mod certified;
 mod cluster;
 mod conditions;
 mod connections;

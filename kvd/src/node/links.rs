@@ -1,10 +1,268 @@
 //! The links to other nodes: who is admitted, where they are, and how they are doing.
 
-pub(crate) mod addresses;
-pub(crate) mod admission;
+mod addresses;
+mod admission;
+mod gathering;
+mod identity_file;
 pub(crate) mod knocks;
 pub(crate) mod overview;
-pub(crate) mod probes;
-pub(crate) mod questions;
-pub(crate) mod refusals;
+mod probes;
+mod questions;
+mod refusals;
 pub(crate) mod survey;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kvd_api::protocol::MemberAddress;
+use raft_core::NodeId;
+use raft_log::fs::OsFs;
+use raft_net::{Endpoint, Hello, PeerAddress, Question, Refusal};
+use tokio::sync::mpsc;
+
+use self::addresses::Addresses;
+use self::admission::Gate;
+pub(crate) use self::admission::note_held;
+use self::gathering::Gathering;
+use self::identity_file::IdentityFile;
+use self::knocks::Knocks;
+use self::probes::Probes;
+use self::questions::Questions;
+use self::refusals::RefusalsFile;
+use self::survey::{Sources, Survey};
+use super::disk::log_thread::FromLog;
+use super::observe::recent::Recent;
+use super::observe::recorder::Recorder;
+use super::shared::Shared;
+use crate::config::Config;
+use crate::driver::Event;
+use crate::exit::Failure;
+use crate::peers::admission::{Admission, AdmissionOptions};
+use crate::peers::lineage::Incarnation;
+use crate::peers::wire::peer::PeerMessage;
+use crate::storage::identity::NodeIdentity;
+
+/// The part of the event loop that deals with peers, apart from consensus.
+pub(super) struct Links {
+    gate: Gate,
+    pub(super) knocks: Knocks,
+    questions: Questions,
+    addresses: Addresses,
+    probes: Probes,
+    survey: Survey,
+    gathering: Gathering,
+}
+
+impl Links {
+    /// Reads what earlier starts of `node` have learned about its peers.
+    pub(super) fn open(
+        config: &Config,
+        node: u64,
+        identity: NodeIdentity<OsFs>,
+        peers: &[PeerAddress],
+        reports: mpsc::UnboundedSender<FromLog>,
+        recent: Arc<Recent>,
+    ) -> (Links, Admission) {
+        let mut admission = Admission::new(AdmissionOptions {
+            node,
+            founders: identity.founders(),
+            lineage: identity.lineage().clone(),
+        });
+        let (refusals, mut refused) = RefusalsFile::open(&config.node.data);
+        refused.retain(|member, _| peers.iter().any(|peer| peer.id == *member));
+        admission.recall_refused(refused);
+        let addresses = Addresses::open(config, &identity);
+        let (knocker, knocks) = Knocks::new();
+        let links = Links {
+            gate: Gate::new(IdentityFile::new(identity, reports, knocker), refusals),
+            knocks,
+            questions: Questions::new(),
+            addresses,
+            probes: Probes::new(),
+            survey: Survey::default(),
+            gathering: Gathering::new(recent, config.http.listen.is_some()),
+        };
+        (links, admission)
+    }
+
+    /// What the endpoint asks whether a handshake is accepted.
+    pub(super) fn handshake_judge(&self) -> Arc<dyn raft_net::Admission> {
+        self.gate.file.clone()
+    }
+
+    /// Lets a new endpoint connect to the peers.
+    pub(super) fn connect(&self, endpoint: &Endpoint, peers: Vec<PeerAddress>) {
+        let ids: Vec<u64> = peers.iter().map(|peer| peer.id).collect();
+        endpoint.set_peers(peers);
+        self.addresses.suggest(endpoint, ids);
+    }
+
+    /// Stores the lineage before an orderly stop.
+    pub(super) async fn close(&self, shared: &Shared) -> Result<(), Failure> {
+        let lineage = shared.admission.lineage().clone();
+        self.gate.file.close(lineage).await
+    }
+
+    /// Carries out what the admission has decided, see [`Gate::follow`].
+    pub(super) fn follow_admission(&mut self, shared: &mut Shared) -> Result<(), Failure> {
+        self.gate.follow(shared, &mut self.knocks)
+    }
+
+    /// Stores the present and former members, connects to new ones and disconnects removed ones.
+    pub(super) fn follow_members(
+        &mut self,
+        shared: &mut Shared,
+        members: &[MemberAddress],
+        removed: &BTreeSet<NodeId>,
+    ) {
+        let removed: BTreeSet<u64> = removed.iter().map(|id| id.0).collect();
+        shared.admission.forget(&removed);
+        self.gate
+            .file
+            .record_members(members.to_vec(), removed.clone());
+        let peer = |member: &MemberAddress| PeerAddress {
+            id: member.id,
+            name: member.name.clone(),
+            address: member.address.clone(),
+        };
+        shared
+            .endpoint
+            .set_peers(members.iter().map(peer).collect());
+        let members: Vec<u64> = members.iter().map(|member| member.id).collect();
+        self.addresses.follow_members(shared, &members, &removed);
+    }
+
+    /// Handles a new link, whose handshake carries the incarnation of the peer.
+    pub(super) fn peer_up(
+        &mut self,
+        shared: &mut Shared,
+        peer: u64,
+        hello: &Hello,
+    ) -> Result<(), Failure> {
+        let present = Incarnation {
+            counter: hello.boot_counter,
+            id: hello.boot_id,
+        };
+        shared.admission.note_last(shared.driver.last_index().0);
+        shared.admission.link_up(peer, present, hello.version);
+        self.addresses.found_peer(shared, peer, hello);
+        self.follow_admission(shared)
+    }
+
+    pub(super) fn peer_down(&mut self, shared: &mut Shared, peer: u64) -> Result<(), Failure> {
+        self.probes.forget(peer);
+        shared.admission.link_down(peer);
+        self.addresses.lost_peer(peer);
+        self.follow_admission(shared)
+    }
+
+    /// Handles the refusal of a peer. A peer of an older release refuses this node if it has met a
+    /// later start of it.
+    pub(super) fn refused_by(
+        &mut self,
+        shared: &mut Shared,
+        peer: u64,
+        refusal: Refusal,
+    ) -> Result<(), Failure> {
+        match refusal == Refusal::TooManyConnections {
+            true => tracing::warn!(
+                peer,
+                "refused by a peer that has another start of this node"
+            ),
+            false => tracing::warn!(peer, %refusal, "refused by a peer"),
+        }
+        if refusal == Refusal::Removed {
+            shared.driver.handle(Event::Removed { by: NodeId(peer) });
+        }
+        if let Refusal::StaleIncarnation {
+            seen: (counter, id),
+        } = refusal
+        {
+            match (Incarnation { counter, id }) {
+                Incarnation::LEFT_BEHIND => self.questions.note_exclusion(shared, peer),
+                seen => shared.admission.refused_by_older(peer, seen),
+            }
+        }
+        self.questions.ask_around(shared, &self.addresses);
+        self.follow_admission(shared)
+    }
+
+    pub(super) fn handle_question(&mut self, shared: &mut Shared, question: Question) {
+        self.questions.handle_question(shared, question);
+    }
+
+    /// Handles a message of a peer, or returns it if it is for the driver.
+    pub(super) fn receive(
+        &mut self,
+        shared: &mut Shared,
+        recorder: &Recorder,
+        from: u64,
+        message: PeerMessage,
+    ) -> Result<Option<PeerMessage>, Failure> {
+        let is_open = shared.admission.is_open(from);
+        match message {
+            PeerMessage::Lineage(message) => {
+                let last = shared.driver.last_index().0;
+                shared.admission.receive(from, message, last);
+                self.follow_admission(shared)?;
+            }
+            PeerMessage::Addresses(found) => self.addresses.handle_addresses(shared, from, found),
+            PeerMessage::ReportAsk if is_open => {
+                let (_, sources) = self.survey(shared);
+                sources.send_report(from);
+            }
+            PeerMessage::Report(report) => {
+                let (survey, sources) = self.survey(shared);
+                survey.take_report(&sources, from, *report);
+            }
+            PeerMessage::Vitals(vitals) => self.survey.take_vitals(from, *vitals),
+            PeerMessage::Probe { sent_us } => {
+                shared.send(NodeId(from), &PeerMessage::Echo { sent_us });
+            }
+            PeerMessage::Echo { sent_us } => self.probes.take_echo(from, sent_us),
+            PeerMessage::RecordsAsk(ask) if is_open => {
+                self.gathering.send_records(shared, recorder, from, ask);
+            }
+            PeerMessage::Records(answer) if is_open => {
+                self.gathering
+                    .take_records(shared, &self.addresses, from, &answer);
+            }
+            message if is_open => return Ok(Some(message)),
+            _ => tracing::debug!(from, "message from a peer that does not take part dropped"),
+        }
+        Ok(None)
+    }
+
+    /// The survey, and what it reads.
+    pub(super) fn survey<'a>(&'a mut self, shared: &'a Shared) -> (&'a mut Survey, Sources<'a>) {
+        let sources = Sources {
+            shared,
+            addresses: &self.addresses,
+            probes: &self.probes,
+            gathering: &self.gathering,
+            alarm: self.questions.alarm(),
+        };
+        (&mut self.survey, sources)
+    }
+
+    /// Tells the driver which members do not take part, and the line of this node.
+    pub(super) fn note_outsiders(&self, shared: &mut Shared) {
+        self.gate.note_outsiders(shared);
+        shared.driver.note_line(questions::line(shared));
+    }
+
+    /// The work of a tick that may change who takes part. It comes before the driver's tick.
+    pub(super) fn begin_tick(&mut self, shared: &mut Shared) {
+        shared.admission.tick();
+        self.questions.tick(shared, &self.addresses);
+    }
+
+    /// The work of a tick that comes after the driver's tick.
+    pub(super) fn end_tick(&mut self, shared: &mut Shared) {
+        self.addresses.tick(shared);
+        self.probes.tick(shared, &self.addresses);
+        let (survey, sources) = self.survey(shared);
+        survey.follow(&sources);
+        self.gathering.tick(shared, &self.addresses);
+    }
+}

@@ -4,9 +4,11 @@
 use raft_core::LogIndex;
 use raft_log::fs::OsFs;
 
+use super::log_thread::LogThread;
 use crate::config::LogConfig;
-use crate::node::event_loop::Shell;
+use crate::driver::Driver;
 use crate::storage::open::Recovered;
+use crate::storage::snapshots::SnapshotDir;
 
 /// Segments that stay free beside the snapshot: one for the entries that delete keys, and two by
 /// which the state can still grow, because the tail and a spare are allocated when the log is full.
@@ -24,15 +26,10 @@ pub(crate) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogCo
     recovered.wal.keep_free(headroom);
 }
 
-impl Shell {
-    /// Passes on what the last turn has changed.
-    pub(crate) fn follow_room(&mut self) {
-        let snapshot_bytes = self.driver.store().snapshot_bytes();
-        self.tasks
-            .dir
-            .note_state(snapshot_bytes, self.driver.durable_floor());
-        if self.driver.take_reserve_order() {
-            self.log.use_reserve();
-        }
+/// Passes on what the last turn has changed.
+pub(crate) fn follow(driver: &mut Driver, snapshots: &SnapshotDir<OsFs>, log: &LogThread) {
+    snapshots.note_state(driver.store().snapshot_bytes(), driver.durable_floor());
+    if driver.take_reserve_order() {
+        log.use_reserve();
     }
 }

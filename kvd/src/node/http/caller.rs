@@ -14,13 +14,10 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Response;
 use raft_net::CertificateDer;
 
+use super::certified::certified;
 use super::connections::{Bounded, Place};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
-use crate::node::event_loop::principal_of;
-
-/// The refusal of a caller without a certificate.
-pub(super) const NO_CERTIFICATE: &str = "a client certificate is required\n";
 
 /// What a connection tells about its client.
 #[derive(Clone)]
@@ -66,22 +63,6 @@ impl Caller {
 /// The client `http`.
 pub(super) fn http_principal() -> Principal {
     Principal::new(Role::Http, "http")
-}
-
-/// The client that owns a verified chain, or why it is refused.
-pub(super) fn certified(
-    endpoint: &raft_net::Endpoint,
-    chain: &[CertificateDer<'static>],
-) -> Result<Principal, String> {
-    let certificate = chain.first().ok_or(NO_CERTIFICATE)?;
-    if endpoint.is_retired(chain) {
-        return Err("certificate refused: its authority was retired\n".to_owned());
-    }
-    let identity = endpoint.owner(certificate);
-    let identity = identity.map_err(|error| format!("certificate refused: {error}\n"))?;
-    principal_of(&identity).ok_or_else(|| {
-        "certificate refused: it is that of a node; use one of a client\n".to_owned()
-    })
 }
 
 /// Passes requests of known clients on, with their principal.

@@ -9,7 +9,8 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 
-use super::caller::{Caller, NO_CERTIFICATE, check_headers, http_principal, shield};
+use super::caller::{Caller, check_headers, http_principal, shield};
+use super::certified::NO_CERTIFICATE;
 use super::{Endpoint, Site, alive, close, ready};
 
 /// Keeps callers without a certificate from the routes. A layer of the routes themselves would run

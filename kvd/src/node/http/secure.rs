@@ -12,7 +12,7 @@ use raft_net::{Endpoint, SecureStream};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::caller::certified;
+use super::certified::certified;
 use super::connections::{Connection, Places};
 use super::lobby::Lobby;
 use crate::node::known_problems::KnownProblems;

@@ -15,7 +15,7 @@ use raft_net::{Endpoint, Hello, Lane};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::config::Config;
-use crate::node::event_loop::Shell;
+use crate::node::shared::Shared;
 use crate::peers::addresses::{AddressBook, may_replace, means_the_same};
 use crate::peers::wire::addresses::FoundAt;
 use crate::peers::wire::peer;
@@ -129,53 +129,40 @@ impl Addresses {
             }
         });
     }
-}
 
-fn read(file: &Path) -> AddressBook {
-    match std::fs::read_to_string(file) {
-        Ok(text) => AddressBook::from_text(&text),
-        Err(error) if error.kind() == ErrorKind::NotFound => AddressBook::default(),
-        Err(error) => {
-            tracing::warn!(file = %file.display(), %error, "learned addresses of members not read");
-            AddressBook::default()
-        }
-    }
-}
-
-impl Shell {
     /// Handles a new link: remembers where the peer was reached, and tells it where the other
     /// members are.
-    pub(crate) fn found_peer(&mut self, peer: u64, hello: &Hello) {
-        let Some(stats) = self.endpoint.peer_stats(peer) else {
+    pub(crate) fn found_peer(&mut self, shared: &Shared, peer: u64, hello: &Hello) {
+        let Some(stats) = shared.endpoint.peer_stats(peer) else {
             return; // The link is gone already.
         };
         let linked = Linked {
             remote: stats.remote,
             protocol: hello.version,
         };
-        self.addresses.linked.insert(peer, linked);
-        let newest = self.addresses.book.newest();
-        let own = self.driver.node().id().0;
+        self.linked.insert(peer, linked);
+        let newest = self.book.newest();
+        let own = shared.driver.node().id().0;
         let others = newest.filter(|(member, _)| ![peer, own].contains(member));
         let others: Vec<FoundAt> = others
             .map(|(member, address)| found_at(member, address))
             .collect();
-        self.send_addresses(peer, &others);
+        self.send_addresses(shared, peer, &others);
         let address = stats.remote.to_string();
-        if self.listed_address(peer).is_some_and(|it| it != address)
-            && self.learn_address(peer, &address)
+        if listed_address(shared, peer).is_some_and(|it| it != address)
+            && self.learn_address(shared, peer, &address)
         {
-            self.send_to_all(&found_at(peer, &address));
+            self.send_to_all(shared, &found_at(peer, &address));
         }
     }
 
     pub(crate) fn lost_peer(&mut self, peer: u64) {
-        self.addresses.lost.insert(peer, Instant::now());
-        self.addresses.linked.remove(&peer);
+        self.lost.insert(peer, Instant::now());
+        self.linked.remove(&peer);
     }
 
     /// Handles addresses of members that a peer has found.
-    pub(crate) fn handle_addresses(&mut self, from: u64, found: Vec<FoundAt>) {
+    pub(crate) fn handle_addresses(&mut self, shared: &mut Shared, from: u64, found: Vec<FoundAt>) {
         for FoundAt {
             member,
             address,
@@ -187,121 +174,122 @@ impl Shell {
                 continue;
             }
             if let Some(listed) = moved_from {
-                self.handle_move(from, member, &listed, &address);
+                self.handle_move(shared, from, member, &listed, &address);
             }
-            let is_known = self.addresses.book.of(member).contains(&address);
-            let listed = self.listed_address(member);
+            let is_known = self.book.of(member).contains(&address);
+            let listed = listed_address(shared, member);
             if !is_known
-                && member != self.driver.node().id().0
+                && member != shared.driver.node().id().0
                 && listed.is_some_and(|it| it != address)
             {
-                self.learn_address(member, &address);
+                self.learn_address(shared, member, &address);
             }
         }
     }
 
     /// Handles address changes from operators and from this node's own checks. To be called with
     /// each tick.
-    pub(crate) fn follow_addresses(&mut self) {
-        for (member, address) in self.driver.take_suggested_addresses() {
+    pub(crate) fn tick(&mut self, shared: &mut Shared) {
+        for (member, address) in shared.driver.take_suggested_addresses() {
             tracing::info!(%member, address, "another address of a member was given");
-            self.learn_address(member.0, &address);
+            self.learn_address(shared, member.0, &address);
         }
-        while let Ok(moved) = self.addresses.moved.try_recv() {
-            self.send_addresses(moved.member, std::slice::from_ref(&moved));
+        while let Ok(moved) = self.moved.try_recv() {
+            self.send_addresses(shared, moved.member, std::slice::from_ref(&moved));
         }
-        if self.driver.ticks().is_multiple_of(CHECK_TICKS) {
-            self.find_moved_members();
+        if shared.driver.ticks().is_multiple_of(CHECK_TICKS) {
+            self.find_moved_members(shared);
         }
-        if self.driver.ticks().is_multiple_of(OWN_CHECK_TICKS) {
-            self.find_own_move();
+        if shared.driver.ticks().is_multiple_of(OWN_CHECK_TICKS) {
+            self.find_own_move(shared);
         }
     }
 
     /// Forgets removed members, and lets the network try known addresses of new ones: other nodes
     /// may have reported them earlier.
-    pub(crate) fn follow_members_addresses(&mut self, members: &[u64], removed: &BTreeSet<u64>) {
-        self.addresses.book.forget(removed);
-        self.addresses
-            .suggest(&self.endpoint, members.iter().copied());
+    pub(crate) fn follow_members(
+        &mut self,
+        shared: &Shared,
+        members: &[u64],
+        removed: &BTreeSet<u64>,
+    ) {
+        self.book.forget(removed);
+        self.suggest(&shared.endpoint, members.iter().copied());
     }
 
     /// A peer reports that a member no longer answers at its address in the table. That member
     /// decides whether this is true: the peer may only lack a route to it.
-    fn handle_move(&mut self, from: u64, member: u64, listed: &str, address: &str) {
-        if member == self.driver.node().id().0 {
-            if self.is_here(listed) {
+    fn handle_move(
+        &mut self,
+        shared: &mut Shared,
+        from: u64,
+        member: u64,
+        listed: &str,
+        address: &str,
+    ) {
+        if member == shared.driver.node().id().0 {
+            if is_here(shared, listed) {
                 return;
             }
-            self.send_to_all(&FoundAt {
-                moved_from: Some(listed.to_owned()),
-                ..found_at(member, address)
-            });
+            self.send_to_all(
+                shared,
+                &FoundAt {
+                    moved_from: Some(listed.to_owned()),
+                    ..found_at(member, address)
+                },
+            );
         } else if from != member {
             return;
         }
-        self.driver.note_moved(NodeId(member), listed, address);
+        shared.driver.note_moved(NodeId(member), listed, address);
     }
 
     /// Notices the move of the only member, which no peer can report.
     ///
     /// The address book says where this node last listened on its listed address. Without that
     /// note nothing changes: behind address translation a node never listens there.
-    fn find_own_move(&mut self) {
-        let own = self.driver.node().id();
-        let Some(listed) = self.listed_address(own.0) else {
+    fn find_own_move(&mut self, shared: &mut Shared) {
+        let own = shared.driver.node().id();
+        let Some(listed) = listed_address(shared, own.0) else {
             return;
         };
-        if self.is_here(&listed) {
-            if self.addresses.book.learn(own.0, &listed) {
-                self.addresses.save();
+        if is_here(shared, &listed) {
+            if self.book.learn(own.0, &listed) {
+                self.save();
             }
-        } else if self.driver.members().len() == 1
-            && self.addresses.book.of(own.0).first() == Some(&listed)
-            && let Some(address) = self.own_address(&listed)
+        } else if shared.driver.members().len() == 1
+            && self.book.of(own.0).first() == Some(&listed)
+            && let Some(address) = self.own_address(shared, &listed)
             && may_replace(&listed, address)
         {
-            self.driver.note_moved(own, &listed, &address.to_string());
+            shared.driver.note_moved(own, &listed, &address.to_string());
         }
     }
 
     /// Where this node listens instead of `listed`. If it listens on all addresses, only the
     /// configuration can say which one of another machine is meant.
-    fn own_address(&self, listed: &str) -> Option<SocketAddr> {
-        let local = self.endpoint.local_addr();
+    fn own_address(&self, shared: &Shared, listed: &str) -> Option<SocketAddr> {
+        let local = shared.endpoint.local_addr();
         let parse = |address: &str| address.parse::<SocketAddr>().ok();
-        let configured = self.addresses.configured.get(&self.driver.node().id().0);
+        let configured = self.configured.get(&shared.driver.node().id().0);
         let candidates = [
             Some(local).filter(|it| !it.ip().is_unspecified()),
             configured.and_then(|address| parse(address)),
             parse(listed).map(|it| SocketAddr::new(it.ip(), local.port())),
         ];
         let mut candidates = candidates.into_iter().flatten();
-        candidates.find(|address| self.is_here(&address.to_string()))
-    }
-
-    /// Whether this node listens on an address, as far as this machine can tell.
-    fn is_here(&self, address: &str) -> bool {
-        let local = self.endpoint.local_addr();
-        let Ok(address) = address.parse::<SocketAddr>() else {
-            return true; // A name may stand for anything.
-        };
-        match local.ip().is_unspecified() {
-            // Only an address of this machine can be bound.
-            true => address.port() == local.port() && UdpSocket::bind((address.ip(), 0)).is_ok(),
-            false => address == local,
-        }
+        candidates.find(|address| is_here(shared, &address.to_string()))
     }
 
     /// Finds members that are linked from another address than the table has, and that no longer
     /// answer at the one in the table.
-    fn find_moved_members(&self) {
-        for (peer, linked) in &self.addresses.linked {
-            let listed = self.listed_address(*peer);
+    fn find_moved_members(&self, shared: &Shared) {
+        for (peer, linked) in &self.linked {
+            let listed = listed_address(shared, *peer);
             let Some(listed) = listed.filter(|listed| may_replace(listed, linked.remote)) else {
                 continue;
             };
-            let (endpoint, tell) = (self.endpoint.clone(), self.addresses.moved_sender.clone());
+            let (endpoint, tell) = (shared.endpoint.clone(), self.moved_sender.clone());
             let moved = FoundAt {
                 moved_from: Some(listed.clone()),
                 ..found_at(*peer, &linked.remote.to_string())
@@ -317,36 +305,24 @@ impl Shell {
         }
     }
 
-    fn learn_address(&mut self, member: u64, address: &str) -> bool {
-        let is_new = self.addresses.book.learn(member, address);
+    fn learn_address(&mut self, shared: &Shared, member: u64, address: &str) -> bool {
+        let is_new = self.book.learn(member, address);
         if is_new {
-            self.addresses.save();
-            self.addresses.suggest(&self.endpoint, [member]);
+            self.save();
+            self.suggest(&shared.endpoint, [member]);
         }
         is_new
     }
 
-    /// The address of a member in the table.
-    fn listed_address(&self, member: u64) -> Option<String> {
-        let members = self.driver.members().into_iter();
-        let mut listed = members.filter(|listed| listed.id == member);
-        listed.next().map(|listed| listed.address)
-    }
-
-    fn send_to_all(&self, found: &FoundAt) {
-        for peer in self.addresses.linked.keys() {
-            self.send_addresses(*peer, std::slice::from_ref(found));
+    fn send_to_all(&self, shared: &Shared, found: &FoundAt) {
+        for peer in self.linked.keys() {
+            self.send_addresses(shared, *peer, std::slice::from_ref(found));
         }
     }
 
     /// Sends a peer those addresses that mean the same machine from where the peer is.
-    fn send_addresses(&self, to: u64, found: &[FoundAt]) {
-        let Some(linked) = self
-            .addresses
-            .linked
-            .get(&to)
-            .filter(|it| it.knows_addresses())
-        else {
+    fn send_addresses(&self, shared: &Shared, to: u64, found: &[FoundAt]) {
+        let Some(linked) = self.linked.get(&to).filter(|it| it.knows_addresses()) else {
             return;
         };
         let means_the_same = |found: &&FoundAt| {
@@ -357,11 +333,42 @@ impl Shell {
         if found.is_empty() {
             return;
         }
-        let frame = peer::encode(self.cluster, &PeerMessage::Addresses(found));
-        if let Err(error) = self.endpoint.send(to, Lane::Urgent, frame) {
+        let frame = peer::encode(shared.cluster, &PeerMessage::Addresses(found));
+        if let Err(error) = shared.endpoint.send(to, Lane::Urgent, frame) {
             tracing::debug!(to, %error, "addresses not passed on");
         }
     }
+}
+
+fn read(file: &Path) -> AddressBook {
+    match std::fs::read_to_string(file) {
+        Ok(text) => AddressBook::from_text(&text),
+        Err(error) if error.kind() == ErrorKind::NotFound => AddressBook::default(),
+        Err(error) => {
+            tracing::warn!(file = %file.display(), %error, "learned addresses of members not read");
+            AddressBook::default()
+        }
+    }
+}
+
+/// Whether this node listens on an address, as far as this machine can tell.
+fn is_here(shared: &Shared, address: &str) -> bool {
+    let local = shared.endpoint.local_addr();
+    let Ok(address) = address.parse::<SocketAddr>() else {
+        return true; // A name may stand for anything.
+    };
+    match local.ip().is_unspecified() {
+        // Only an address of this machine can be bound.
+        true => address.port() == local.port() && UdpSocket::bind((address.ip(), 0)).is_ok(),
+        false => address == local,
+    }
+}
+
+/// The address of a member in the table.
+fn listed_address(shared: &Shared, member: u64) -> Option<String> {
+    let members = shared.driver.members().into_iter();
+    let mut listed = members.filter(|listed| listed.id == member);
+    listed.next().map(|listed| listed.address)
 }
 
 fn found_at(member: u64, address: &str) -> FoundAt {

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use raft_net::Hello;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::node::event_loop::Shell;
+use crate::node::shared::Shared;
 use crate::peers::admission::Knock;
 use crate::peers::lineage::Incarnation;
 
@@ -43,7 +43,7 @@ impl Knocker {
 /// The side of the loop.
 pub(crate) struct Knocks {
     /// The endpoint bounds the number of handshakes.
-    pub(crate) arrived: mpsc::UnboundedReceiver<Handshake>,
+    arrived: mpsc::UnboundedReceiver<Handshake>,
     waiting: BTreeMap<Knock, oneshot::Sender<bool>>,
     /// Where each peer ran when this process last admitted it.
     last_places: BTreeMap<u64, SocketAddr>,
@@ -59,21 +59,24 @@ impl Knocks {
         };
         (Knocker(knocker), knocks)
     }
-}
 
-impl Shell {
-    pub(crate) fn handle_knock(&mut self, handshake: Handshake) {
-        let is_in_place = self.is_in_place(handshake.peer, handshake.remote);
-        let knock = self
+    /// Waits for the next handshake. Safe to cancel.
+    pub(crate) async fn next(&mut self) -> Option<Handshake> {
+        self.arrived.recv().await
+    }
+
+    pub(crate) fn handle(&mut self, shared: &mut Shared, handshake: Handshake) {
+        let is_in_place = self.is_in_place(shared, handshake.peer, handshake.remote);
+        let knock = shared
             .admission
             .knock(handshake.peer, handshake.start, is_in_place);
-        self.knocks.waiting.insert(knock, handshake.decided);
+        self.waiting.insert(knock, handshake.decided);
     }
 
     /// Lets the decided handshakes go on.
-    pub(crate) fn follow_knocks(&mut self) {
-        for (knock, passes) in self.admission.take_decisions() {
-            if let Some(decided) = self.knocks.waiting.remove(&knock) {
+    pub(crate) fn follow(&mut self, shared: &mut Shared) {
+        for (knock, passes) in shared.admission.take_decisions() {
+            if let Some(decided) = self.waiting.remove(&knock) {
                 // The send fails if the handshake has timed out.
                 let _ = decided.send(passes);
             }
@@ -81,20 +84,20 @@ impl Shell {
     }
 
     /// Remembers the address of a peer that was admitted.
-    pub(crate) fn note_place(&mut self, peer: u64) {
-        if let Some(stats) = self.endpoint.peer_stats(peer) {
-            self.knocks.last_places.insert(peer, stats.remote);
+    pub(crate) fn note_place(&mut self, shared: &Shared, peer: u64) {
+        if let Some(stats) = shared.endpoint.peer_stats(peer) {
+            self.last_places.insert(peer, stats.remote);
         }
     }
 
     /// Whether a peer comes from the address at which it ran last, or from its listed one while it
     /// runs nowhere else.
-    fn is_in_place(&self, peer: u64, remote: SocketAddr) -> bool {
-        if self.knocks.last_places.get(&peer) == Some(&remote) {
+    fn is_in_place(&self, shared: &Shared, peer: u64, remote: SocketAddr) -> bool {
+        if self.last_places.get(&peer) == Some(&remote) {
             return true;
         }
-        let listed = self.driver.members().into_iter().find(|it| it.id == peer);
+        let listed = shared.driver.members().into_iter().find(|it| it.id == peer);
         let listed = listed.and_then(|member| member.address.parse().ok());
-        listed == Some(remote) && !self.admission.is_open(peer)
+        listed == Some(remote) && !shared.admission.is_open(peer)
     }
 }

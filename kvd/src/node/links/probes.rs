@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use raft_core::NodeId;
 use raft_net::PeerStats;
 
-use crate::node::event_loop::Shell;
+use super::addresses::Addresses;
+use crate::node::shared::Shared;
 use crate::peers::wire::peer::{PROBE_VERSION, PeerMessage};
 use crate::tick::TICK_MS;
 
@@ -58,22 +59,20 @@ impl Probes {
     }
 
     /// The best of the recent samples: a busy process only adds to the time.
-    fn round_trip(&self, peer: u64) -> Option<Duration> {
+    fn best_sample(&self, peer: u64) -> Option<Duration> {
         let samples = self.samples.get(&peer)?.iter();
         samples.map(|sample| sample.round_trip).min()
     }
-}
 
-impl Shell {
     /// Probes the peers when it is time. To be called with each tick.
-    pub(crate) fn follow_probes(&self) {
-        if !self.driver.ticks().is_multiple_of(PROBE_TICKS) {
+    pub(crate) fn tick(&self, shared: &Shared, addresses: &Addresses) {
+        if !shared.driver.ticks().is_multiple_of(PROBE_TICKS) {
             return;
         }
-        let sent_us = u64::try_from(self.probes.began.elapsed().as_micros()).unwrap_or(u64::MAX);
-        for peer in self.addresses.linked_peers() {
-            if self.driver.speaks(NodeId(peer), PROBE_VERSION) {
-                self.send(NodeId(peer), &PeerMessage::Probe { sent_us });
+        let sent_us = u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX);
+        for peer in addresses.linked_peers() {
+            if shared.driver.speaks(NodeId(peer), PROBE_VERSION) {
+                shared.send(NodeId(peer), &PeerMessage::Probe { sent_us });
             }
         }
     }
@@ -81,6 +80,6 @@ impl Shell {
     /// The round trip to a peer with a link. It is QUIC's estimate until the first echo comes, and
     /// for a peer of an older release.
     pub(crate) fn round_trip(&self, peer: u64, link: &PeerStats) -> Duration {
-        self.probes.round_trip(peer).unwrap_or(link.rtt)
+        self.best_sample(peer).unwrap_or(link.rtt)
     }
 }

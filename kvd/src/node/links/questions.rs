@@ -10,7 +10,8 @@ use raft_core::NodeId;
 use raft_net::{Answer, Question};
 use tokio::sync::mpsc;
 
-use crate::node::event_loop::Shell;
+use super::addresses::Addresses;
+use crate::node::shared::Shared;
 use crate::peers::admission::meeting::{Meeting, Party, meet};
 use crate::peers::lineage::Line;
 use crate::peers::wire::standing;
@@ -45,7 +46,7 @@ pub(crate) struct Questions {
     /// The last tick at which a halted node of another line was heard.
     other_line_at: Option<u64>,
     /// The alarm about two lines, while this node has halted for another line or hears one.
-    pub(crate) alarm: Option<String>,
+    alarm: Option<String>,
 }
 
 impl Questions {
@@ -62,58 +63,57 @@ impl Questions {
             alarm: None,
         }
     }
-}
 
-impl Shell {
+    /// The alarm about two lines, if there is one.
+    pub(crate) fn alarm(&self) -> Option<&str> {
+        self.alarm.as_deref()
+    }
+
     /// Takes answers, and asks again when it is time. To be called with each tick.
-    pub(crate) fn follow_questions(&mut self) {
-        let now = self.driver.ticks();
-        if self
-            .questions
-            .halted
-            .unwrap_or_else(|| self.driver.has_leader())
-        {
-            self.questions.led_at = Some(now);
+    pub(crate) fn tick(&mut self, shared: &mut Shared, addresses: &Addresses) {
+        let now = shared.driver.ticks();
+        if self.halted.unwrap_or_else(|| shared.driver.has_leader()) {
+            self.led_at = Some(now);
         }
-        while let Ok((address, answer)) = self.questions.answers.try_recv() {
-            self.questions.asked.remove(&address);
+        while let Ok((address, answer)) = self.answers.try_recv() {
+            self.asked.remove(&address);
             if let Some(answer) = answer {
-                self.handle_answer(&address, &answer);
+                self.handle_answer(shared, &address, &answer);
             }
         }
-        if let Some((by, until)) = self.questions.excluded_by
+        if let Some((by, until)) = self.excluded_by
             && until <= now
         {
-            self.obey_exclusion(by);
+            self.obey_exclusion(shared, by);
         }
         let is_over = |at: &mut u64| *at + SEEN_TICKS <= now;
-        if self.questions.other_line_at.take_if(is_over).is_some() {
-            self.driver.note_other_line(None);
-            if self.questions.halted.is_none() {
-                self.questions.alarm = None;
+        if self.other_line_at.take_if(is_over).is_some() {
+            shared.driver.note_other_line(None);
+            if self.halted.is_none() {
+                self.alarm = None;
             }
         }
         if now.is_multiple_of(ROUND_TICKS) {
-            self.ask_around();
+            self.ask_around(shared, addresses);
         }
     }
 
     /// Handles the refusal of a peer that calls this node left behind. The standing of that peer
     /// decides, unless it has none to give.
-    pub(crate) fn note_exclusion(&mut self, by: u64) {
-        let until = self.driver.ticks() + ROUND_TICKS;
-        self.questions.excluded_by.get_or_insert((by, until));
+    pub(crate) fn note_exclusion(&mut self, shared: &Shared, by: u64) {
+        let until = shared.driver.ticks() + ROUND_TICKS;
+        self.excluded_by.get_or_insert((by, until));
     }
 
     /// Asks at all addresses of members without a link, and of those that were left behind.
-    pub(crate) fn ask_around(&mut self) {
-        let question = standing::encode(Some(&self.standing()));
-        for address in self.addresses_to_ask() {
-            if !self.questions.asked.insert(address.clone()) {
+    pub(crate) fn ask_around(&mut self, shared: &Shared, addresses: &Addresses) {
+        let question = standing::encode(Some(&self.standing(shared)));
+        for address in addresses_to_ask(shared, addresses) {
+            if !self.asked.insert(address.clone()) {
                 continue;
             }
-            let (endpoint, question) = (self.endpoint.clone(), question.clone());
-            let answered = self.questions.answered.clone();
+            let (endpoint, question) = (shared.endpoint.clone(), question.clone());
+            let answered = self.answered.clone();
             tokio::spawn(async move {
                 let answer = endpoint.ask(&address, question, PATIENCE).await;
                 let answer = answer.inspect_err(|error| tracing::trace!(address, %error, "asked"));
@@ -123,25 +123,7 @@ impl Shell {
         }
     }
 
-    fn addresses_to_ask(&self) -> BTreeSet<String> {
-        let own = self.driver.node().id().0;
-        let is_here =
-            |member: &MemberAddress| member.id == own || self.admission.is_open(member.id);
-        let (here, away): (Vec<_>, Vec<_>) = self.driver.members().into_iter().partition(is_here);
-        let line = Line::of(&self.admission.lineage().known);
-        let table = self.driver.store().members().iter();
-        let left = table.filter(|(id, _)| line.has_left(*id));
-        let mut addresses: BTreeSet<String> = left.map(|(_, it)| it.address.clone()).collect();
-        // A new member may have taken over the address of a lost one.
-        addresses.retain(|address| here.iter().all(|it| it.address != *address));
-        for member in away {
-            addresses.extend(self.addresses.hints(member.id));
-            addresses.insert(member.address);
-        }
-        addresses
-    }
-
-    pub(crate) fn handle_question(&mut self, question: Question) {
+    pub(crate) fn handle_question(&mut self, shared: &mut Shared, question: Question) {
         let from = question.from;
         let asker = match standing::decode(&question.payload) {
             Ok(asker) => asker,
@@ -149,113 +131,133 @@ impl Shell {
         };
         // Before the answer: a node that halts for the asker must not end it.
         if let Some(asker) = &asker {
-            self.meet(from, asker);
+            self.meet(shared, from, asker);
         }
         let own = Standing {
-            calls_copy: asker.is_some_and(|asker| self.admission.is_copy(from, asker.start)),
-            ..self.standing()
+            calls_copy: asker.is_some_and(|asker| shared.admission.is_copy(from, asker.start)),
+            ..self.standing(shared)
         };
         question.answer(standing::encode(Some(&own)));
     }
 
-    fn handle_answer(&mut self, address: &str, answer: &Answer) {
+    fn handle_answer(&mut self, shared: &mut Shared, address: &str, answer: &Answer) {
         let from = answer.node;
         let Some(payload) = &answer.payload else {
-            if self.questions.excluded_by.is_some_and(|(by, _)| by == from) {
-                self.obey_exclusion(from);
+            if self.excluded_by.is_some_and(|(by, _)| by == from) {
+                self.obey_exclusion(shared, from);
             }
             return;
         };
         match standing::decode(payload) {
             Ok(Some(other)) if other.calls_copy => {
                 let is_listed = |it: &MemberAddress| it.id == from && it.address == address;
-                let is_listed = self.driver.members().iter().any(is_listed);
-                self.admission.called_copy(from, other.start, is_listed);
+                let is_listed = shared.driver.members().iter().any(is_listed);
+                shared.admission.called_copy(from, other.start, is_listed);
             }
-            Ok(Some(other)) => self.meet(from, &other),
+            Ok(Some(other)) => self.meet(shared, from, &other),
             Ok(None) => tracing::warn!(from, "empty answer dropped"),
             Err(error) => tracing::warn!(from, %error, "answer dropped"),
         }
     }
 
-    fn meet(&mut self, from: u64, other: &Standing) {
-        let own = self.standing();
+    fn meet(&mut self, shared: &mut Shared, from: u64, other: &Standing) {
+        let own = self.standing(shared);
         let party = |id, standing| Party { id, standing };
-        let own_party = party(self.driver.node().id().0, &own);
-        let meeting = meet(own_party, party(from, other), self.has_served());
+        let own_party = party(shared.driver.node().id().0, &own);
+        let meeting = meet(own_party, party(from, other), self.has_served(shared));
         if meeting != Meeting::SameLine {
-            self.questions.excluded_by.take_if(|(by, _)| *by == from);
+            self.excluded_by.take_if(|(by, _)| *by == from);
         }
         let alarm = || two_lines([line_beside(&own, other), line_beside(other, &own)]);
         match meeting {
-            Meeting::End => self.admission.leave_behind(from),
-            Meeting::Halt => self.halt(&alarm()),
+            Meeting::End => shared.admission.leave_behind(from),
+            Meeting::Halt => self.halt(shared, &alarm()),
             // A halted node of an earlier line without a leader is about to end.
             Meeting::GoOn if other.is_halted && !own.is_halted && !own.follows(other) => {
-                let now = self.driver.ticks();
-                if self.questions.other_line_at.replace(now).is_none() {
+                let now = shared.driver.ticks();
+                if self.other_line_at.replace(now).is_none() {
                     tracing::error!("{}", alarm());
                 }
-                self.driver.note_other_line(Some(alarm()));
-                self.questions.alarm = Some(alarm());
+                shared.driver.note_other_line(Some(alarm()));
+                self.alarm = Some(alarm());
             }
             Meeting::SameLine | Meeting::GoOn => {}
         }
     }
 
     /// Follows a peer that has recovered without this node and gives no standing, as if it served.
-    fn obey_exclusion(&mut self, by: u64) {
-        self.questions.excluded_by = None;
-        if self.has_served() {
-            let mut own = self.standing();
+    fn obey_exclusion(&mut self, shared: &mut Shared, by: u64) {
+        self.excluded_by = None;
+        if self.has_served(shared) {
+            let mut own = self.standing(shared);
             own.members.retain(|member| member.id != by);
-            let other = ("unknown".to_owned(), vec![self.driver.name_of(NodeId(by))]);
-            self.halt(&two_lines([line_beside(&own, &own), other]));
+            let other = (
+                "unknown".to_owned(),
+                vec![shared.driver.name_of(NodeId(by))],
+            );
+            self.halt(shared, &two_lines([line_beside(&own, &own), other]));
         } else {
-            self.admission.leave_behind(by);
+            shared.admission.leave_behind(by);
         }
     }
 
-    fn halt(&mut self, alarm: &str) {
-        if self.questions.halted.is_none() {
-            self.questions.halted = Some(self.has_leader());
-            self.questions.alarm = Some(alarm.to_owned());
-            self.driver.halt(format!("stopped serving: {alarm}"));
+    fn halt(&mut self, shared: &mut Shared, alarm: &str) {
+        if self.halted.is_none() {
+            self.halted = Some(self.has_leader(shared));
+            self.alarm = Some(alarm.to_owned());
+            shared.driver.halt(format!("stopped serving: {alarm}"));
         }
     }
 
     /// What this node tells others. A node that wakes from a pause still believes in its leader,
     /// and must not halt a line with that: only the recent word of a quorum counts.
-    fn has_leader(&self) -> bool {
-        let is_proven = || self.freshness.had_quorum_within(PROOF_LASTS);
-        self.questions.halted.unwrap_or_else(is_proven)
+    fn has_leader(&self, shared: &Shared) -> bool {
+        let is_proven = || shared.had_quorum_within(PROOF_LASTS);
+        self.halted.unwrap_or_else(is_proven)
     }
 
-    fn has_served(&self) -> bool {
-        let is_recent = |at: u64| self.driver.ticks() < at + SERVED_TICKS;
-        self.has_leader() || self.questions.led_at.is_some_and(is_recent)
+    fn has_served(&self, shared: &Shared) -> bool {
+        let is_recent = |at: u64| shared.driver.ticks() < at + SERVED_TICKS;
+        self.has_leader(shared) || self.led_at.is_some_and(is_recent)
     }
 
-    /// The line of this node, once it belongs to a founded cluster.
-    pub(crate) fn line(&self) -> Option<Line> {
-        let lineage = self.admission.lineage();
-        lineage.founded.then(|| Line::of(&lineage.known))
-    }
-
-    fn standing(&self) -> Standing {
-        let core = self.driver.node();
+    fn standing(&self, shared: &Shared) -> Standing {
+        let core = shared.driver.node();
         let ids = |voters: &BTreeSet<NodeId>| voters.iter().map(|id| id.0).collect();
         Standing {
-            start: self.admission.lineage().starts.newest(),
-            line: self.line(),
-            has_leader: self.has_leader(),
-            is_halted: self.questions.halted.is_some(),
+            start: shared.admission.lineage().starts.newest(),
+            line: line(shared),
+            has_leader: self.has_leader(shared),
+            is_halted: self.halted.is_some(),
             calls_copy: false,
             commit: core.commit_index().0,
             voters: core.configuration().voter_sets().map(ids).collect(),
-            members: self.driver.members(),
+            members: shared.driver.members(),
         }
     }
+}
+
+fn addresses_to_ask(shared: &Shared, known: &Addresses) -> BTreeSet<String> {
+    let own = shared.driver.node().id().0;
+    let is_here = |member: &MemberAddress| member.id == own || shared.admission.is_open(member.id);
+    let (here, away): (Vec<_>, Vec<_>) = shared.driver.members().into_iter().partition(is_here);
+    let line = Line::of(&shared.admission.lineage().known);
+    let table = shared.driver.store().members().iter();
+    let left = table.filter(|(id, _)| line.has_left(*id));
+    let mut addresses: BTreeSet<String> = left.map(|(_, it)| it.address.clone()).collect();
+    // A new member may have taken over the address of a lost one.
+    addresses.retain(|address| here.iter().all(|it| it.address != *address));
+    for member in away {
+        addresses.extend(known.hints(member.id));
+        addresses.insert(member.address);
+    }
+    addresses
+}
+
+/// The line of this node, once it belongs to a founded cluster.
+pub(crate) fn line(shared: &Shared) -> Option<Line> {
+    let lineage = shared.admission.lineage();
+    lineage.founded.then(|| Line::of(&lineage.known))
 }
 
 /// The name of a line, and the names of its nodes. If `other` was recovered from this line, both

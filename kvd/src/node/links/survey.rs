@@ -12,10 +12,13 @@ use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use raft_core::NodeId;
 use tokio::sync::oneshot;
 
+use super::addresses::Addresses;
+use super::gathering::Gathering;
 use super::overview::Overview;
+use super::probes::Probes;
 use crate::driver::refuse_rights;
 use crate::node::clients::Reply;
-use crate::node::event_loop::Shell;
+use crate::node::shared::Shared;
 use crate::peers::wire::peer::{PeerMessage, VITALS_VERSION};
 use crate::peers::wire::report::MemberReport;
 use crate::tick::TICK_MS;
@@ -44,32 +47,33 @@ pub(crate) fn is_asked(frame: &RequestFrame) -> bool {
     matches!(frame.body, Request::Vitals | Request::Survey)
 }
 
-impl Shell {
-    /// Answers a request for which [`is_asked`] holds.
-    pub(crate) fn answer_survey(&mut self, principal: &Principal, request: &Request, reply: Reply) {
-        if let Some(refusal) = refuse_rights(principal, request) {
-            return reply.send(Response::Refused(refusal));
+/// What a survey reads of this node and its links.
+pub(crate) struct Sources<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) addresses: &'a Addresses,
+    pub(crate) probes: &'a Probes,
+    pub(crate) gathering: &'a Gathering,
+    /// The alarm about two lines, if there is one.
+    pub(crate) alarm: Option<&'a str>,
+}
+
+impl Sources<'_> {
+    pub(crate) fn send_report(&self, to: u64) {
+        if self.shared.driver.speaks(NodeId(to), VITALS_VERSION) {
+            self.shared
+                .send(NodeId(to), &PeerMessage::Vitals(Box::new(self.vitals())));
         }
-        if *request == Request::Vitals {
-            return reply.send(Response::Vitals(Box::new(self.vitals())));
-        }
-        let (answer, answered) = oneshot::channel();
-        self.begin_survey(answer);
-        tokio::spawn(async move {
-            reply.send(match answered.await {
-                Ok(overview) => Response::Survey(Box::new(overview.survey())),
-                Err(_) => Response::Refused(Refusal::Stopping),
-            });
-        });
+        let report = PeerMessage::Report(Box::new(self.shared.driver.report()));
+        self.shared.send(NodeId(to), &report);
     }
 
     fn vitals(&self) -> Vitals {
-        let mut vitals = self.driver.vitals();
-        for member in self.driver.members() {
-            let Some(stats) = self.endpoint.peer_stats(member.id) else {
+        let mut vitals = self.shared.driver.vitals();
+        for member in self.shared.driver.members() {
+            let Some(stats) = self.shared.endpoint.peer_stats(member.id) else {
                 continue;
             };
-            let us = self.round_trip(member.id, &stats).as_micros();
+            let us = self.probes.round_trip(member.id, &stats).as_micros();
             let us = u64::try_from(us).unwrap_or(u64::MAX);
             vitals.round_trips_us.insert(member.name.clone(), us);
             let packets = vitals.packets.entry(member.name).or_default();
@@ -79,56 +83,76 @@ impl Shell {
     }
 
     /// Ticks that the reports of the awaited members may take.
-    fn patience_ticks(&self) -> u64 {
-        let round_trip = |id: &u64| Some(self.round_trip(*id, &self.endpoint.peer_stats(*id)?));
-        let longest = self.survey.awaited.iter().filter_map(round_trip).max();
+    fn patience_ticks(&self, awaited: &BTreeSet<u64>) -> u64 {
+        let endpoint = &self.shared.endpoint;
+        let round_trip = |id: &u64| Some(self.probes.round_trip(*id, &endpoint.peer_stats(*id)?));
+        let longest = awaited.iter().filter_map(round_trip).max();
         let longest = longest.unwrap_or_default().min(ROUND_TRIP_MAX);
         PATIENCE_TICKS + longest.as_millis() as u64 / TICK_MS
     }
+}
 
-    pub(crate) fn begin_survey(&mut self, answer: oneshot::Sender<Overview>) {
-        let is_first = self.survey.asked_by.is_empty();
-        self.survey.asked_by.push(answer);
-        if is_first {
-            self.gather();
-            self.survey.awaited = self.addresses.current_peers();
-            let admission = &self.admission;
-            self.survey.awaited.retain(|peer| admission.is_open(*peer));
-            self.survey.ends_at = self.driver.ticks() + self.patience_ticks();
-            for peer in &self.survey.awaited {
-                self.send(NodeId(*peer), &PeerMessage::ReportAsk);
-            }
+impl Survey {
+    /// Answers a request for which [`is_asked`] holds.
+    pub(crate) fn answer(
+        &mut self,
+        sources: &Sources<'_>,
+        principal: &Principal,
+        request: &Request,
+        reply: Reply,
+    ) {
+        if let Some(refusal) = refuse_rights(principal, request) {
+            return reply.send(Response::Refused(refusal));
         }
-        self.follow_survey();
+        if *request == Request::Vitals {
+            return reply.send(Response::Vitals(Box::new(sources.vitals())));
+        }
+        let (answer, answered) = oneshot::channel();
+        self.begin(sources, answer);
+        tokio::spawn(async move {
+            reply.send(match answered.await {
+                Ok(overview) => Response::Survey(Box::new(overview.survey())),
+                Err(_) => Response::Refused(Refusal::Stopping),
+            });
+        });
     }
 
-    pub(crate) fn send_report(&self, to: u64) {
-        if self.driver.speaks(NodeId(to), VITALS_VERSION) {
-            self.send(NodeId(to), &PeerMessage::Vitals(Box::new(self.vitals())));
+    pub(crate) fn begin(&mut self, sources: &Sources<'_>, answer: oneshot::Sender<Overview>) {
+        let shared = sources.shared;
+        let is_first = self.asked_by.is_empty();
+        self.asked_by.push(answer);
+        if is_first {
+            sources.gathering.gather(shared, sources.addresses);
+            self.awaited = sources.addresses.current_peers();
+            let admission = &shared.admission;
+            self.awaited.retain(|peer| admission.is_open(*peer));
+            self.ends_at = shared.driver.ticks() + sources.patience_ticks(&self.awaited);
+            for peer in &self.awaited {
+                shared.send(NodeId(*peer), &PeerMessage::ReportAsk);
+            }
         }
-        let report = PeerMessage::Report(Box::new(self.driver.report()));
-        self.send(NodeId(to), &report);
+        self.follow(sources);
     }
 
     pub(crate) fn take_vitals(&mut self, from: u64, vitals: Vitals) {
-        if self.survey.awaited.contains(&from) {
-            self.survey.vitals.insert(from, vitals);
+        if self.awaited.contains(&from) {
+            self.vitals.insert(from, vitals);
         }
     }
 
-    pub(crate) fn take_report(&mut self, from: u64, report: MemberReport) {
-        if self.survey.awaited.remove(&from) {
-            self.survey.reports.insert(from, report);
-            self.follow_survey();
+    pub(crate) fn take_report(&mut self, sources: &Sources<'_>, from: u64, report: MemberReport) {
+        if self.awaited.remove(&from) {
+            self.reports.insert(from, report);
+            self.follow(sources);
         }
     }
 
     /// Ends the survey if everybody has answered or has had the time to. To be called with each
     /// tick.
-    pub(crate) fn follow_survey(&mut self) {
-        let survey = &mut self.survey;
-        let is_over = survey.awaited.is_empty() || survey.ends_at <= self.driver.ticks();
-        if survey.asked_by.is_empty() || !is_over {
+    pub(crate) fn follow(&mut self, sources: &Sources<'_>) {
+        let shared = sources.shared;
+        let is_over = self.awaited.is_empty() || self.ends_at <= shared.driver.ticks();
+        if self.asked_by.is_empty() || !is_over {
             return;
         }
         let Survey {
@@ -137,22 +161,22 @@ impl Shell {
             mut reports,
             mut vitals,
             ..
-        } = std::mem::take(survey);
-        let own = self.driver.node().id().0;
-        reports.insert(own, self.driver.report());
-        vitals.insert(own, self.vitals());
-        let linked = self.addresses.linked_peers();
-        let is_shut_out = |peer: &&u64| !self.admission.is_open(**peer);
+        } = std::mem::take(self);
+        let own = shared.driver.node().id().0;
+        reports.insert(own, shared.driver.report());
+        vitals.insert(own, sources.vitals());
+        let linked = sources.addresses.linked_peers();
+        let is_shut_out = |peer: &&u64| !shared.admission.is_open(**peer);
         let overview = Overview {
             own,
-            members: self.driver.members(),
+            members: shared.driver.members(),
             reports,
             vitals,
             overdue: &awaited & &linked,
             shut_out: linked.iter().filter(is_shut_out).copied().collect(),
-            just_lost: self.addresses.lost_within(LOSS_PATIENCE),
+            just_lost: sources.addresses.lost_within(LOSS_PATIENCE),
             linked,
-            two_lines: self.questions.alarm.clone(),
+            two_lines: sources.alarm.map(str::to_owned),
         };
         for answer in asked_by {
             // The send fails if the client has disconnected.

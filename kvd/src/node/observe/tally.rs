@@ -8,7 +8,6 @@ use kvd_api::protocol::{Outcome, Request, RequestFrame, Response, ResponseFrame}
 use raft_log::record::HEADER_BYTES;
 
 use crate::driver::{ClientId, Durations};
-use crate::node::event_loop::Shell;
 use crate::storage::log_worker::LogJob;
 
 /// What a request is about.
@@ -106,18 +105,8 @@ impl Tally {
         }
     }
 
-    fn take(&mut self) -> Sums {
+    pub(crate) fn take(&mut self) -> Sums {
         std::mem::take(&mut self.sums)
-    }
-}
-
-impl Shell {
-    /// Passes the counts of about a second to the metrics.
-    pub(crate) fn note_counts(&mut self) {
-        let sums = self.tally.take();
-        let proposals = self.driver.proposed_count() as u64;
-        let segments = self.reader.segment_count() as u64;
-        self.metrics.note_counts(&sums, proposals, segments);
     }
 }
 

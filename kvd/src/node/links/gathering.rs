@@ -3,10 +3,14 @@
 //! A node with an HTTP endpoint does so even while no page is open: people open the page after a
 //! node has died, and then want to see what it did. Nothing waits for an answer.
 
+use std::sync::Arc;
+
 use raft_core::NodeId;
 
-use super::recorder::now_us;
-use crate::node::event_loop::Shell;
+use super::addresses::Addresses;
+use crate::node::observe::recent::Recent;
+use crate::node::observe::recorder::{Recorder, now_us};
+use crate::node::shared::Shared;
 use crate::peers::wire::peer::{PeerMessage, RECORDS_PROTOCOL};
 use crate::peers::wire::records::{RecentRecords, RecordsAsk};
 use crate::tick::TICK_MS;
@@ -17,44 +21,62 @@ const LEADER_TICKS: u64 = 1_000 / TICK_MS;
 /// Ticks between two questions to the other members.
 const OTHERS_TICKS: u64 = 5 * LEADER_TICKS;
 
-impl Shell {
+pub(crate) struct Gathering {
+    recent: Arc<Recent>,
+    serves_http: bool,
+}
+
+impl Gathering {
+    pub(crate) fn new(recent: Arc<Recent>, serves_http: bool) -> Gathering {
+        Gathering {
+            recent,
+            serves_http,
+        }
+    }
+
     /// To be called with each tick.
-    pub(crate) fn follow_gathering(&mut self) {
-        let ticks = self.driver.ticks();
+    pub(crate) fn tick(&self, shared: &Shared, addresses: &Addresses) {
+        let ticks = shared.driver.ticks();
         if !self.serves_http || !ticks.is_multiple_of(LEADER_TICKS) {
             return;
         }
         if ticks.is_multiple_of(OTHERS_TICKS) {
-            self.gather();
-        } else if let Some(leader) = self.driver.leader() {
-            self.ask_records(leader.0);
+            self.gather(shared, addresses);
+        } else if let Some(leader) = shared.driver.leader() {
+            self.ask_records(shared, addresses, leader.0);
         }
     }
 
     /// Asks all members. A link keeps the order, so their records arrive before the answers to any
     /// later question.
-    pub(crate) fn gather(&self) {
+    pub(crate) fn gather(&self, shared: &Shared, addresses: &Addresses) {
         if !self.serves_http {
             return;
         }
-        self.recent.keep_only(&self.driver.members());
-        for peer in self.addresses.linked_peers() {
-            self.ask_records(peer);
+        self.recent.keep_only(&shared.driver.members());
+        for peer in addresses.linked_peers() {
+            self.ask_records(shared, addresses, peer);
         }
     }
 
-    fn ask_records(&self, peer: u64) {
-        if self.addresses.protocol_of(peer) >= Some(RECORDS_PROTOCOL) {
+    fn ask_records(&self, shared: &Shared, addresses: &Addresses, peer: u64) {
+        if addresses.protocol_of(peer) >= Some(RECORDS_PROTOCOL) {
             let ask = RecordsAsk {
                 after: self.recent.last_of(peer),
                 clock_us: now_us(),
             };
-            self.send(NodeId(peer), &PeerMessage::RecordsAsk(ask));
+            shared.send(NodeId(peer), &PeerMessage::RecordsAsk(ask));
         }
     }
 
-    pub(crate) fn send_records(&self, to: u64, ask: RecordsAsk) {
-        if self.recorder.is_off() {
+    pub(crate) fn send_records(
+        &self,
+        shared: &Shared,
+        recorder: &Recorder,
+        to: u64,
+        ask: RecordsAsk,
+    ) {
+        if recorder.is_off() {
             // An empty answer would say that nothing has happened.
             return;
         }
@@ -65,14 +87,20 @@ impl Shell {
             lines: lines.into(),
             more,
         };
-        self.send(NodeId(to), &PeerMessage::Records(answer));
+        shared.send(NodeId(to), &PeerMessage::Records(answer));
     }
 
-    pub(crate) fn take_records(&self, from: u64, answer: &RecentRecords) {
+    pub(crate) fn take_records(
+        &self,
+        shared: &Shared,
+        addresses: &Addresses,
+        from: u64,
+        answer: &RecentRecords,
+    ) {
         let before = self.recent.last_of(from);
         self.recent.take(from, answer, now_us());
         if answer.more && self.recent.last_of(from) > before {
-            self.ask_records(from);
+            self.ask_records(shared, addresses, from);
         }
     }
 }

@@ -1,0 +1,74 @@
+//! Carries out the commands of the node's owner.
+
+use std::time::Duration;
+
+use raft_net::Impairment;
+
+use super::EventLoop;
+use crate::config::Config;
+use crate::driver::Event;
+use crate::node::boot;
+use crate::node::control::{Control, Crash};
+use crate::node::orders::Owner;
+
+/// How long an orderly stop may take, including the transfer of leadership. After that the node
+/// stops anyway.
+const STOP_PATIENCE: Duration = Duration::from_secs(5);
+
+impl EventLoop {
+    /// Carries out a command of the node's owner; true for a crash.
+    pub(super) fn handle_control(&mut self, control: Option<Control>) -> bool {
+        match control {
+            None | Some(Control::Crash) => return true,
+            Some(Control::Reload) => self.certificates.load(),
+            Some(Control::LoadFrom(dir, done)) => self.certificates.load_from(dir, done),
+            Some(Control::Reconfigure(config, done)) => {
+                self.reconfigure(&config);
+                // The caller may have stopped waiting.
+                let _ = done.send(());
+            }
+            Some(Control::PassOrders(owner)) => self.owner = Owner::new(owner),
+            Some(Control::Shutdown) => {
+                self.observer.recorder.record(kvd_timeline::Event::Stopping);
+                self.stopping
+                    .get_or_insert(tokio::time::Instant::now() + STOP_PATIENCE);
+                self.shared.driver.handle(Event::Shutdown);
+            }
+            Some(Control::Ping(answer)) => {
+                // The caller may have stopped waiting.
+                let _ = answer.send(());
+            }
+            Some(Control::Survey(answer)) => {
+                let (survey, sources) = self.links.survey(&self.shared);
+                survey.begin(&sources, answer);
+            }
+            Some(Control::Impair(addresses)) => self.shared.endpoint.impair(&Impairment {
+                addresses,
+                ..Impairment::default()
+            }),
+            Some(Control::Pause { paused, resume }) => {
+                // If the caller is gone, its end of `resume` is closed too, and the wait below ends
+                // at once.
+                let _ = paused.send(());
+                // Blocks the thread on purpose: network, consensus and answers all run on it.
+                return matches!(resume.recv(), Ok(Crash));
+            }
+            Some(Control::SlowDisk(delay)) => self.disk.log.slow_down(delay),
+        }
+        false
+    }
+
+    /// Takes the values that can change while the node runs.
+    fn reconfigure(&mut self, config: &Config) {
+        let (driver, limits) = (&mut self.shared.driver, &config.limits);
+        driver.reconfigure(
+            boot::command_limits(config),
+            boot::snapshot_every_bytes(config),
+        );
+        driver.limit_coordination(config.watchers, config.leases);
+        self.shared
+            .endpoint
+            .limit_clients(limits.clients, limits.clients_per_identity);
+        self.backups.reconfigure(driver, config);
+    }
+}

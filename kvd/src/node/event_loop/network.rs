@@ -1,0 +1,77 @@
+//! Dispatches the events of the network.
+
+use bytes::Bytes;
+use raft_core::NodeId;
+use raft_net::{ClientStream, NetEvent};
+
+use super::EventLoop;
+use crate::driver::Event;
+use crate::exit::Failure;
+use crate::node::clients::{NewClient, principal_of};
+use crate::node::known_problems;
+use crate::peers::wire::peer;
+
+impl EventLoop {
+    pub(super) fn handle_network(&mut self, event: NetEvent) -> Result<(), Failure> {
+        let shared = &mut self.shared;
+        match event {
+            NetEvent::Message { from, payload, .. } => self.handle_message(from, payload)?,
+            NetEvent::PeerUp { id, hello } => {
+                self.observer.record_link(shared, id, true);
+                self.links.peer_up(shared, id, &hello)?;
+            }
+            NetEvent::PeerDown { id, reason } => {
+                tracing::info!(peer = id, reason, "link down");
+                self.observer.record_farewell(shared, id, &reason);
+                self.observer.record_link(shared, id, false);
+                self.links.peer_down(shared, id)?;
+            }
+            NetEvent::Client(stream) => self.serve_stream(stream),
+            NetEvent::Snapshot(incoming) if !shared.admission.is_open(incoming.from()) => {
+                tracing::debug!("snapshot from a peer that does not take part dropped");
+            }
+            NetEvent::Snapshot(incoming) => self.disk.receive_snapshot(incoming),
+            NetEvent::RefusedBy { id, refusal } => self.links.refused_by(shared, id, refusal)?,
+            NetEvent::Question(question) => self.links.handle_question(shared, question),
+            NetEvent::Refused { remote, reason } => {
+                // A refused peer or client tries again and again; clients use another port each
+                // time.
+                let problem = format!("{} {}", remote.ip(), known_problems::words(&reason));
+                if shared.problems.is_new(&problem, "") {
+                    // The demo hides this line by its module and its field `reason`.
+                    tracing::warn!(%remote, reason, "connection refused");
+                }
+            }
+            other => tracing::debug!(?other, "network event of an unknown kind"),
+        }
+        Ok(())
+    }
+
+    fn handle_message(&mut self, from: u64, payload: Bytes) -> Result<(), Failure> {
+        let (shared, recorder) = (&mut self.shared, &self.observer.recorder);
+        match peer::decode(shared.cluster, payload) {
+            Ok(message) => {
+                if let Some(message) = self.links.receive(shared, recorder, from, message)? {
+                    let from = NodeId(from);
+                    self.observer.note_message(from, &message);
+                    shared.driver.handle(Event::Peer { from, message });
+                }
+            }
+            Err(error) => tracing::warn!(from, %error, "message from a peer dropped"),
+        }
+        Ok(())
+    }
+
+    fn serve_stream(&mut self, stream: ClientStream) {
+        let Some(principal) = principal_of(&stream.identity) else {
+            return tracing::warn!(remote = %stream.remote, "client stream of a node refused");
+        };
+        let client = NewClient {
+            principal,
+            receiver: stream.receiver,
+            sender: stream.sender,
+            place: None,
+        };
+        self.clients.serve(client, self.inbox.clone());
+    }
+}

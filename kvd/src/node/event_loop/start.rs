@@ -1,0 +1,176 @@
+//! Starts the parts of the loop: sockets, threads and tasks.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use kvd_store::machine::Machines;
+use raft_net::Endpoint;
+use rustix::process::{Resource, getrlimit};
+use tokio::sync::mpsc;
+
+use super::{Bound, EventLoop, Queues};
+use crate::config::Config;
+use crate::exit::Failure;
+use crate::node::asker::Asker;
+use crate::node::backup::Backups;
+use crate::node::boot;
+use crate::node::clients::{Clients, unix_socket};
+use crate::node::control::Control;
+use crate::node::disk::{Disk, SnapshotTasks};
+use crate::node::http::{self, LiveCache, Site, WatcherPlaces, share_descriptors};
+use crate::node::inbox::Inbox;
+use crate::node::known_problems::KnownProblems;
+use crate::node::links::Links;
+use crate::node::observe::metrics::Metrics;
+use crate::node::observe::observer::Observer;
+use crate::node::observe::recent::Recent;
+use crate::node::orders::Owner;
+use crate::node::shared::Shared;
+use crate::node::tls::certificates::Certificates;
+use crate::storage::identity::FIRST_EPOCH;
+
+/// Events of tasks that may wait for the loop. A full channel slows down these tasks, and with them
+/// their clients.
+const INBOX_MAX: usize = 4096;
+
+/// Connections on the admin socket that may wait for the loop.
+const SOCKET_BACKLOG: usize = 16;
+
+impl EventLoop {
+    /// Opens the data directory, binds the sockets, and then starts the threads. Sends to `ready`
+    /// when nothing can fail any more.
+    pub(super) async fn start(
+        config: &Config,
+        machines: Machines,
+        controls: mpsc::WeakSender<Control>,
+        ready: &std::sync::mpsc::Sender<Bound>,
+    ) -> Result<EventLoop, Failure> {
+        let booted = boot::boot(config, machines)?;
+        let (hello, cluster) = (booted.hello, booted.cluster);
+        let boot_counter = hello.boot_counter;
+        // A recovery raises the epoch, and counts the starts of the directory anew.
+        let follows_recovery = hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
+        let (inbox, queued) = Inbox::new(INBOX_MAX);
+        let mut clients = Clients::default();
+        let connector = clients.connector(inbox.clone());
+        let asker = Asker {
+            connector: connector.clone(),
+            controls,
+        };
+        let (tell_reports, reports) = mpsc::unbounded_channel();
+        let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
+        let problems = KnownProblems::default();
+
+        let (links, admission) = Links::open(
+            config,
+            hello.node,
+            booted.identity,
+            &booted.peers,
+            tell_reports.clone(),
+            recent.clone(),
+        );
+        let (options, judge) = (booted.endpoint_options, links.handshake_judge());
+        let frame_bytes_max = options.client_frame_bytes_max;
+        let (endpoint, network) = Endpoint::bind(options, booted.credentials, hello, judge)?;
+        links.connect(&endpoint, booted.peers);
+        let endpoint = Arc::new(endpoint);
+        let (http, http_watchers) =
+            serve_http(config, &asker, &endpoint, &metrics, &recent).await?;
+        let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
+        if let Some(path) = &config.node.socket {
+            unix_socket::listen(path, socket_clients, frame_bytes_max)?;
+        }
+
+        let snapshots = SnapshotTasks {
+            dir: booted.snapshots,
+            inbox: inbox.clone(),
+            failures: tell_reports,
+            cluster,
+            problems: problems.clone(),
+        };
+        let data = &config.node.data;
+        let disk = Disk::start(data, clients.add(), booted.worker, booted.reader, snapshots);
+        let disk = disk.map_err(no_thread)?;
+        let (dir, loaded) = (config.tls.dir.clone(), booted.certificate_files);
+        let certificates = Certificates::keep(dir, config.access, loaded, endpoint.clone());
+        let backups = Backups::start(config, inbox.clone(), connector).map_err(no_thread)?;
+        let mut observer =
+            Observer::start(config, boot_counter, metrics, recent).map_err(no_thread)?;
+
+        let address = endpoint.local_addr();
+        // The receiver is `Node::start`, which waits for this.
+        let _ = ready.send(Bound {
+            address,
+            http,
+            asker,
+        });
+        let shared = Shared {
+            driver: booted.driver,
+            endpoint,
+            admission,
+            cluster,
+            problems,
+            started: Instant::now(),
+            clock_us: 0,
+            confirmed_ms: None,
+        };
+        observer.record_start(&shared, follows_recovery);
+        Ok(EventLoop {
+            shared,
+            queues: Queues {
+                reports,
+                network,
+                inbox: queued,
+                on_socket,
+            },
+            inbox,
+            disk,
+            clients,
+            http_watchers,
+            backups,
+            links,
+            observer,
+            certificates,
+            owner: Owner::absent(),
+            stopping: None,
+            removed_at: None,
+        })
+    }
+}
+
+/// Opens the HTTP endpoint, if one is configured. Returns its address and the places of its
+/// watchers.
+async fn serve_http(
+    config: &Config,
+    asker: &Asker,
+    endpoint: &Arc<Endpoint>,
+    metrics: &Arc<Metrics>,
+    recent: &Arc<Recent>,
+) -> Result<(Option<SocketAddr>, WatcherPlaces), Failure> {
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let (connections, watchers) =
+        share_descriptors(descriptors, config.http_clients, config.http_watchers);
+    let watchers = WatcherPlaces::new(watchers);
+    let Some(listen) = config.http.listen else {
+        return Ok((None, watchers));
+    };
+    let site = Site {
+        asker: asker.clone(),
+        metrics: metrics.clone(),
+        recent: recent.clone(),
+        live: LiveCache::default(),
+        cluster: config.cluster.clone(),
+        node: config.node.name.clone(),
+        endpoint: endpoint.clone(),
+        watchers: watchers.clone(),
+        request_bytes: config.limits.request_bytes,
+    };
+    let address = http::serve(listen, connections, site).await?;
+    Ok((Some(address), watchers))
+}
+
+fn no_thread(error: io::Error) -> Failure {
+    Failure::start("a thread", &error)
+}

@@ -1,0 +1,56 @@
+//! What the parts of the loop do with each tick of the clock, and in which order.
+
+use super::EventLoop;
+use crate::driver::Event;
+use crate::node::links;
+
+/// Ticks between two measurements of the machine and checks of the certificate.
+const FACTS_TICKS: u64 = 100;
+
+/// Ticks between two checks of the members that do not take part.
+const OUTSIDERS_TICKS: u64 = 10;
+
+impl EventLoop {
+    pub(super) fn tick(&mut self) {
+        let ticks = self.shared.driver.ticks();
+        if ticks.is_multiple_of(FACTS_TICKS) {
+            self.measure();
+        }
+        self.observer.record_writes(&mut self.shared);
+        self.links.begin_tick(&mut self.shared);
+        if ticks.is_multiple_of(OUTSIDERS_TICKS) {
+            self.pass_on_changes();
+        }
+        self.observer.record_tick(&self.shared);
+        self.shared.driver.handle(Event::Tick);
+        self.links.end_tick(&mut self.shared);
+    }
+
+    /// Measures the machine, the certificates and the freshness of the data, and counts.
+    fn measure(&mut self) {
+        let shared = &mut self.shared;
+        let certificate_ends = shared.endpoint.credentials().expires();
+        let facts = self.disk.facts.find(certificate_ends);
+        shared.driver.handle(Event::Facts(facts));
+        shared
+            .driver
+            .note_certificates(self.certificates.warnings());
+        links::note_held(shared);
+        if self.stopping.is_none() {
+            self.disk.freshness.ask(shared);
+        }
+        self.observer.note_counts(shared, self.disk.segment_count());
+    }
+
+    /// Writes out what the parts have gathered, and tells the driver how they are doing.
+    fn pass_on_changes(&mut self) {
+        let shared = &mut self.shared;
+        self.disk.freshness.follow(shared);
+        self.observer.recorder.flush();
+        self.links.note_outsiders(shared);
+        if let Some(state) = self.backups.changed_state() {
+            shared.driver.note_backup_failure(state.failure.clone());
+            self.observer.metrics.note_backups(state);
+        }
+    }
+}

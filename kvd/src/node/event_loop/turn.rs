@@ -1,0 +1,137 @@
+//! One turn of the loop: all that has arrived goes to the driver, which then makes one batch of it.
+
+use super::{End, EventLoop, Woken};
+use crate::driver::Event;
+use crate::exit::Failure;
+use crate::node::disk::log_thread::FromLog;
+use crate::node::inbox::Queued;
+use crate::node::links::survey;
+use crate::node::observe::events;
+use crate::node::orders;
+
+/// Events of one kind that are taken in one turn before the effects are carried out.
+const TURN_MAX: usize = 2048;
+
+impl EventLoop {
+    /// Handles what woke the loop and everything else that has arrived, and carries out the
+    /// effects.
+    pub(super) fn run_turn(&mut self, woken: Woken) -> Result<Option<End>, Failure> {
+        match woken {
+            Woken::Report(report) => self.handle_report(report)?,
+            Woken::Tick => self.tick(),
+            Woken::Network(event) => self.handle_network(event)?,
+            Woken::Knock(handshake) => self.links.knocks.handle(&mut self.shared, handshake),
+            Woken::Event(event) => self.handle_event(event),
+            Woken::Socket(client) => self.clients.serve(client, self.inbox.clone()),
+            Woken::Control(control) => {
+                if self.handle_control(control) {
+                    return Ok(Some(End::Crashed));
+                }
+            }
+            Woken::More => {}
+        }
+        for client in self.clients.take_caught_up() {
+            self.shared.driver.note_slow(client, false);
+        }
+        // A pause may begin at any point of a turn. Its record belongs before its effects.
+        self.observer.record_pause(&self.shared);
+        self.drain()?;
+        self.links.follow_admission(&mut self.shared)?;
+        let effects = self.shared.driver.turn();
+        let done = self.carry_out(effects)?;
+        self.disk.follow_room(&mut self.shared.driver);
+        for order in self.shared.driver.take_backup_orders() {
+            if let Err((client, refusal)) = self.backups.streams.follow(order) {
+                self.answer(client, refusal);
+            }
+        }
+        let is_over = |limit: tokio::time::Instant| limit <= tokio::time::Instant::now();
+        Ok((done || self.stopping.is_some_and(is_over)).then_some(End::Stopped))
+    }
+
+    /// Takes everything else that has arrived, so that it shares one batch, one sync and one write
+    /// per stream.
+    fn drain(&mut self) -> Result<(), Failure> {
+        while let Ok(report) = self.queues.reports.try_recv() {
+            self.handle_report(report)?;
+        }
+        for _ in 0..TURN_MAX {
+            let Ok(event) = self.queues.network.try_recv() else {
+                break;
+            };
+            self.handle_network(event)?;
+        }
+        for _ in 0..TURN_MAX {
+            let Ok(event) = self.queues.inbox.try_recv() else {
+                break;
+            };
+            self.handle_event(event);
+        }
+        Ok(())
+    }
+
+    fn handle_event(&mut self, queued: Queued) {
+        let waited = queued.waited();
+        let event = queued.event;
+        if let Event::ClientGone(id) = &event {
+            self.clients.forget(*id);
+            self.observer.tally.forget(*id);
+            self.backups.streams.forget(*id);
+        }
+        if let Event::SnapshotWritten(Some(written)) = &event {
+            self.observer.record_snapshot(written.meta.id.index.0);
+        }
+        if let Event::Request {
+            client,
+            principal,
+            frame,
+        } = &event
+        {
+            if let Some(outlet) = queued.outlet {
+                self.clients.attach(*client, outlet);
+            }
+            let reply = || self.clients.reply(*client, frame.id);
+            if self.certificates.handles(frame) {
+                return self.certificates.handle(principal, &frame.body, reply());
+            }
+            if events::is_asked(frame) {
+                return events::answer(self.observer.data.clone(), principal, frame, reply());
+            }
+            if survey::is_asked(frame) {
+                let reply = reply();
+                let (survey, sources) = self.links.survey(&self.shared);
+                return survey.answer(&sources, principal, &frame.body, reply);
+            }
+            if let Some(order) = orders::for_owner(frame) {
+                let is_stopping = self.stopping.is_some();
+                return self
+                    .owner
+                    .pass(principal, order.clone(), is_stopping, reply());
+            }
+            self.observer
+                .tally
+                .begin(*client, frame, self.shared.clock_us);
+        }
+        self.shared.driver.handle_queued(event, waited);
+    }
+
+    fn handle_report(&mut self, report: FromLog) -> Result<(), Failure> {
+        match report {
+            FromLog::Report(report) => {
+                self.disk.facts.note(&report);
+                self.observer.record_sync(report.sync_us);
+                self.shared.driver.handle(Event::Log(report));
+                Ok(())
+            }
+            FromLog::IdleSync(us) => {
+                self.observer.record_slow_sync(us);
+                Ok(())
+            }
+            FromLog::IdentityStored(number) => {
+                self.shared.admission.stored(number);
+                self.links.follow_admission(&mut self.shared)
+            }
+            FromLog::Failed(failure) => Err(failure),
+        }
+    }
+}

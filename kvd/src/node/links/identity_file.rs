@@ -1,0 +1,154 @@
+//! The identity file of a running node, which also decides whose handshakes are accepted.
+
+use std::collections::BTreeSet;
+use std::future::Future;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, MutexGuard, PoisonError};
+
+use kvd_api::protocol::MemberAddress;
+use raft_log::fs::OsFs;
+use raft_net::{Hello, Refusal};
+use tokio::sync::{Mutex, mpsc};
+
+use super::knocks::Knocker;
+use crate::exit::Failure;
+use crate::node::disk::log_thread::FromLog;
+use crate::peers::lineage::{Incarnation, Lineage};
+use crate::storage::identity::{IdentityError, NodeIdentity};
+
+/// The identity file. It is synced, so each write runs on another thread; writes happen in order.
+pub(crate) struct IdentityFile {
+    identity: Arc<Mutex<NodeIdentity<OsFs>>>,
+    /// Former members. Updated at once, while the write to the file may still wait for a disk.
+    removed: std::sync::Mutex<BTreeSet<u64>>,
+    /// Former members that a forced recovery has left behind. They are told that they must never
+    /// start again.
+    left_behind: std::sync::Mutex<BTreeSet<u64>>,
+    /// Receives what is durable. A failure ends the process, because the state of the disk is
+    /// unknown then.
+    reports: mpsc::UnboundedSender<FromLog>,
+    knocker: Knocker,
+}
+
+impl IdentityFile {
+    pub(crate) fn new(
+        identity: NodeIdentity<OsFs>,
+        reports: mpsc::UnboundedSender<FromLog>,
+        knocker: Knocker,
+    ) -> IdentityFile {
+        IdentityFile {
+            removed: std::sync::Mutex::new(identity.removed_members()),
+            left_behind: std::sync::Mutex::new(identity.lineage().known.left_behind()),
+            identity: Arc::new(Mutex::new(identity)),
+            reports,
+            knocker,
+        }
+    }
+
+    fn removed(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        lock(&self.removed)
+    }
+
+    /// Stores the present members and the former ones.
+    pub(crate) fn record_members(&self, members: Vec<MemberAddress>, removed: BTreeSet<u64>) {
+        self.removed().extend(&removed);
+        self.write(None, move |identity| {
+            identity.record_members(members, removed)
+        });
+    }
+
+    /// Stores what is known of starts; `number` is reported when it is durable.
+    pub(crate) fn record_lineage(&self, number: u64, lineage: Lineage) {
+        *lock(&self.left_behind) = lineage.known.left_behind();
+        self.write(Some(number), move |identity| {
+            identity.record_lineage(lineage)
+        });
+    }
+
+    /// Stores the lineage before an orderly stop.
+    pub(crate) async fn close(&self, lineage: Lineage) -> Result<(), Failure> {
+        let mut identity = self.identity.clone().lock_owned().await;
+        let recorded = tokio::task::spawn_blocking(move || match *identity.lineage() == lineage {
+            true => Ok(()),
+            false => identity.record_lineage(lineage),
+        });
+        Ok(recorded.await.expect("recording starts does not panic")?)
+    }
+
+    fn write(
+        &self,
+        number: Option<u64>,
+        change: impl FnOnce(&mut NodeIdentity<OsFs>) -> Result<(), IdentityError> + Send + 'static,
+    ) {
+        let (identity, reports) = (self.identity.clone(), self.reports.clone());
+        tokio::spawn(async move {
+            let mut identity = identity.lock_owned().await;
+            let written = tokio::task::spawn_blocking(move || change(&mut identity));
+            let report = match written.await.expect("writing the identity does not panic") {
+                Ok(()) => number.map(FromLog::IdentityStored),
+                Err(error) => Some(FromLog::Failed(Failure::from(error))),
+            };
+            if let Some(report) = report {
+                // The send fails if the loop has ended.
+                let _ = reports.send(report);
+            }
+        });
+    }
+}
+
+fn lock(set: &std::sync::Mutex<BTreeSet<u64>>) -> MutexGuard<'_, BTreeSet<u64>> {
+    // A panic elsewhere leaves the set whole: each change is a single step.
+    set.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A member is accepted by its certificate, unless it runs with another directory already. Whether
+/// it takes part is decided afterwards, by messages on the new link.
+impl raft_net::Admission for IdentityFile {
+    fn compares_incarnations(&self) -> bool {
+        false
+    }
+
+    fn refuse_stranger(&self, node: u64) -> Refusal {
+        if lock(&self.left_behind).contains(&node) {
+            let Incarnation { counter, id } = Incarnation::LEFT_BEHIND;
+            // Every release knows this refusal.
+            return Refusal::StaleIncarnation {
+                seen: (counter, id),
+            };
+        }
+        match self.removed().contains(&node) {
+            true => Refusal::Removed,
+            false => Refusal::UnknownMember,
+        }
+    }
+
+    fn admit<'a>(
+        &'a self,
+        hello: &'a Hello,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
+        let removed = self.removed().contains(&hello.node);
+        let admitted = if removed {
+            Err(Refusal::Removed)
+        } else {
+            Ok(())
+        };
+        Box::pin(std::future::ready(admitted))
+    }
+
+    fn admit_from<'a>(
+        &'a self,
+        hello: &'a Hello,
+        remote: SocketAddr,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
+        Box::pin(async move {
+            self.admit(hello).await?;
+            match self.knocker.passes(hello, remote).await {
+                true => Ok(()),
+                // No release ends for this refusal. This node may be a copy that refuses an
+                // original, so the other side must find out by asking.
+                false => Err(Refusal::TooManyConnections),
+            }
+        })
+    }
+}

@@ -1,0 +1,79 @@
+//! What all parts of the event loop use: the driver, the way to the peers, and the clock.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use raft_core::NodeId;
+use raft_net::{Endpoint, Lane, SendError};
+
+use super::known_problems::KnownProblems;
+use crate::driver::Driver;
+use crate::peers::admission::Admission;
+use crate::peers::wire::peer;
+use crate::peers::wire::peer::PeerMessage;
+
+pub(crate) struct Shared {
+    pub(crate) driver: Driver,
+    pub(crate) endpoint: Arc<Endpoint>,
+    /// Decides which peers take part.
+    pub(crate) admission: Admission,
+    /// The id of the cluster, which each message carries.
+    pub(crate) cluster: u32,
+    pub(super) problems: KnownProblems,
+    /// When the loop began.
+    pub(crate) started: Instant,
+    /// Microseconds since then, at the start of this turn.
+    pub(crate) clock_us: u64,
+    /// When the last read was asked that a quorum has confirmed, in milliseconds since 1970.
+    pub(crate) confirmed_ms: Option<u64>,
+}
+
+impl Shared {
+    /// Microseconds since the loop began, at this moment.
+    pub(crate) fn read_clock_us(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// Sets the clock for the turn that begins.
+    pub(crate) fn begin_turn(&mut self) {
+        self.clock_us = self.read_clock_us();
+        self.driver.note_clock(self.clock_us);
+    }
+
+    /// Whether a quorum has confirmed a read that was asked within this time. It goes by the wall
+    /// clock, which also runs while the process is paused or its machine is suspended.
+    pub(crate) fn had_quorum_within(&self, time: Duration) -> bool {
+        let age = |at_ms: u64| Duration::from_millis(now_ms().abs_diff(at_ms));
+        self.confirmed_ms.is_some_and(|at_ms| age(at_ms) < time)
+    }
+
+    /// Sends a message or drops it. The protocol makes up for lost messages, and a full queue means
+    /// that the peer is behind anyway.
+    pub(crate) fn send(&self, to: NodeId, message: &PeerMessage) {
+        if !self.admission.is_open(to.0) {
+            return tracing::trace!(%to, "message to a peer that does not take part dropped");
+        }
+        let lane = if message.is_urgent() {
+            Lane::Urgent
+        } else {
+            Lane::Bulk
+        };
+        let frame = peer::encode(self.cluster, message);
+        match self.endpoint.send(to.0, lane, frame) {
+            Ok(()) => {}
+            // A repetition would fail too.
+            Err(error @ SendError::TooLarge { .. })
+                if self.problems.is_new("too large for a link", "") =>
+            {
+                tracing::error!(%to, %error, "message too large for the link");
+            }
+            Err(error) => tracing::trace!(%to, %error, "message not sent"),
+        }
+    }
+}
+
+/// Milliseconds since 1970.
+pub(crate) fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
+}
