@@ -17,7 +17,8 @@ use std::os::unix::ffi::OsStringExt as _;
 
 use bytes::Bytes;
 use kvd_api::command::{CommandResult, OpResult, RangeQuery};
-use kvd_client::client::{Client, Pages, ReadAnswer};
+use kvd_api::lease::LeaseInfo;
+use kvd_client::client::{Client, ClientError, Pages, ReadAnswer};
 
 use crate::cli::{BackupVerb, Cli, Format, MemberCommand, Verb};
 use crate::connect::Session;
@@ -132,6 +133,19 @@ fn argument(text: OsString) -> Bytes {
 /// A key, escaped for a message.
 fn shown(key: &[u8]) -> String {
     crate::escape::escape(key)
+}
+
+/// Reads all pages of the list of leases.
+async fn all_leases(client: &Client) -> Result<Vec<LeaseInfo>, ClientError> {
+    let mut all: Vec<LeaseInfo> = Vec::new();
+    loop {
+        let after = all.last().map_or(0, |lease| lease.id);
+        let (leases, more) = client.leases(after, 0).await?;
+        all.extend(leases);
+        if !more {
+            return Ok(all);
+        }
+    }
 }
 
 /// Reads all pages of a query from one state, up to `limit` keys.

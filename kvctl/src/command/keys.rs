@@ -9,6 +9,7 @@ pub(super) mod get;
 pub(super) mod import;
 pub(super) mod incr;
 pub(super) mod ls;
+mod range;
 pub(super) mod set;
 pub(super) mod txn;
 pub(super) mod watch;

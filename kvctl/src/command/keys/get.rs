@@ -3,11 +3,12 @@
 use std::ffi::OsString;
 
 use bytes::Bytes;
-use kvd_api::command::{KeyRange, KeyValue, RangeQuery, RangeResult};
+use kvd_api::command::{KeyValue, RangeQuery, RangeResult};
 use kvd_client::client::{Client, ReadAnswer};
 use kvd_client::text::documents::{Item, Key};
 use serde_json::Value;
 
+use super::range::range;
 use crate::cli::GetArgs;
 use crate::command::{Answer, argument, read_all, shown, trace_local_read};
 use crate::connect::Session;
@@ -49,23 +50,6 @@ pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Faul
         meta: args.meta,
     };
     Ok(Answer::done(Items { answer, fields }))
-}
-
-pub(crate) fn range(key: &Bytes, prefix: bool, end: Option<OsString>) -> Result<KeyRange, Fault> {
-    let start = key.clone();
-    match end.map(argument) {
-        Some(end) if end <= start => {
-            let (start, end) = (shown(&start), shown(&end));
-            Err(
-                Fault::usage(format!("the range from '{start}' to '{end}' is empty")).with_help(
-                    "--range takes the key after the last one, which must be greater than KEY",
-                ),
-            )
-        }
-        Some(end) => Ok(KeyRange::Between { start, end }),
-        None if prefix => Ok(KeyRange::Prefix(start)),
-        None => Ok(KeyRange::Key(start)),
-    }
 }
 
 /// Reads all pages of a past revision, up to `limit` keys.

@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::unix::pipe::pipe;
 
-use super::get::range;
+use super::range::range;
 use crate::cli::WatchArgs;
 use crate::command::{Answer, argument, read_all, shown};
 use crate::connect::Session;

@@ -10,9 +10,9 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cli::LeaseVerb;
-use crate::command::Answer;
 use crate::command::confirm::name_cluster;
 use crate::command::table::table;
+use crate::command::{Answer, all_leases};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::failure::ErrorKind;
@@ -130,18 +130,6 @@ async fn preview_revoke(client: &Client, id: u64) -> Result<Answer, Fault> {
 
 async fn list(client: &Client) -> Result<Answer, Fault> {
     Ok(Answer::done(Leases(all_leases(client).await?)))
-}
-
-pub(crate) async fn all_leases(client: &Client) -> Result<Vec<LeaseInfo>, ClientError> {
-    let mut all: Vec<LeaseInfo> = Vec::new();
-    loop {
-        let after = all.last().map_or(0, |lease| lease.id);
-        let (leases, more) = client.leases(after, 0).await?;
-        all.extend(leases);
-        if !more {
-            return Ok(all);
-        }
-    }
 }
 
 async fn find(client: &Client, id: u64) -> Result<LeaseInfo, Fault> {

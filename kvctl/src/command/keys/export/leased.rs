@@ -9,7 +9,7 @@ use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::transaction::Condition;
 use kvd_client::client::{Client, ClientError, Lock};
 
-use crate::command::locks::lease::all_leases;
+use crate::command::all_leases;
 use crate::output::Printer;
 
 /// The most checks that may find a data key instead of a lock. Each check costs a write, so later
