@@ -8,9 +8,10 @@
 //! arrived together become one batch of entries, reads one read-index round. The outputs are to be
 //! carried out in order.
 //!
-//! What all parts share is in `replica.rs`. Each part has its own state and methods, which take the
-//! replica: `writes`, `reads`, `watches`, `leases`, `history`, `members`, `snapshots` (with `repair`),
-//! `checkpoints` and `quarantine`, `outbox`. This file and `applying.rs` connect them.
+//! The state that all parts share is in `replica.rs`. Each part has its own state and methods,
+//! which take the replica: `writes`, `reads`, `watches`, `leases`, `history`, `members`,
+//! `snapshots` (with `repair`), `checkpoints` and `quarantine`, `outbox`. This file and
+//! `applying.rs` connect them.
 //!
 //! ```text
 //!   requests --> writes --> core.propose -+                +-> Send      to a peer, now
@@ -81,12 +82,12 @@ pub(crate) use self::writes::{WriteTimes, session_of_key};
 pub use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 pub use crate::tick::TICK_MS;
 
-/// A stream of requests as the shell numbers them: a client connection, or one HTTP request.
+/// The id that the shell gives to a stream of requests: a client connection, or one HTTP request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
 
 /// Entries between two checkpoints, at which replicas compare their state, unless a test sets
-/// another number. All members must use the same, or they have fewer checkpoints in common.
+/// another number. Members that use different numbers have fewer checkpoints in common.
 pub const HASH_EVERY: u64 = 4096;
 
 /// Bounds and identity of one driver.
@@ -98,11 +99,11 @@ pub struct DriverOptions {
     pub cluster_name: String,
     /// Name of this node, for people.
     pub name: String,
-    /// How often this node has started, including this time. Numbers that travel begin anew with
-    /// each start and must not repeat.
+    /// How often this node has started, including this time. It keeps the ids that are sent to
+    /// peers unique across restarts.
     pub boot_counter: u64,
-    /// The members that the cluster was founded with, or those that were known when this node
-    /// joined. Once members have changed the replicated table counts, see [`Driver::members`].
+    /// The founding members, or the members that were known when this node joined. After the first
+    /// change of members the replicated table applies, see [`Driver::members`].
     pub members: Vec<MemberAddress>,
     /// Election timeout in ticks: how long a hand-over or a read-index round may take before it is
     /// tried again.
@@ -120,7 +121,7 @@ pub struct DriverOptions {
     pub hash_every: u64,
 }
 
-/// One node: what all parts share, and the parts.
+/// One node: the shared state, and the parts that work on it.
 pub struct Driver {
     replica: replica::Replica,
     writes: writes::Writes,
@@ -139,13 +140,13 @@ pub struct Driver {
     outbox: outbox::Outbox,
     applying: applying::Applying,
     facts: Facts,
-    /// What is worth knowing of this node though it is well: certificates that end soon, and why
-    /// the last scheduled backup failed.
+    /// Warnings of a healthy node: certificates that expire soon, and why the last scheduled backup
+    /// failed.
     certificate_warnings: Vec<String>,
     backup_failure: Option<String>,
     /// The last entry that the log on the disk has dropped.
     durable_floor: LogIndex,
-    /// [`Output::Halt`] was returned; nothing happens any more.
+    /// [`Output::Halt`] was returned; the driver does nothing more.
     halted: bool,
 }
 
@@ -191,16 +192,16 @@ impl Driver {
         driver
     }
 
-    /// Flips a bit in a value of the store: for tests of what finds it. False if there is no such
-    /// value.
+    /// Flips a bit in a value of the store, to test the detection of divergence. Returns false if
+    /// there is no such value.
     #[doc(hidden)]
     pub fn rot(&mut self, key: &[u8]) -> bool {
         self.replica.store.rot(key)
     }
 
-    /// Takes one input. Call [`Driver::run_turn`] after everything that waits has been taken.
+    /// Handles one input. Call [`Driver::run_turn`] after all waiting inputs.
     pub fn step(&mut self, input: Input) {
-        // A note may come after the turn, and must not hide its rest from `has_more`.
+        // A note may come after the turn, and must not hide the remaining work from `has_more`.
         if !matches!(input, Input::Note(_)) {
             if self.halted {
                 return;
@@ -272,8 +273,7 @@ impl Driver {
         }
     }
 
-    /// Works on what the inputs of this turn brought, and returns what must be done about it, in
-    /// order.
+    /// Processes the inputs of this turn, and returns the outputs in order.
     pub fn run_turn(&mut self) -> Vec<Output> {
         self.work();
         self.add_orders();
@@ -314,9 +314,9 @@ impl Driver {
         }
     }
 
-    /// Whether the log is to take the space that should stay free.
+    /// Whether the log should use the reserved disk space.
     fn wants_reserve(&mut self) -> bool {
-        // A snapshot that is being written needs the free space, and then gives room back.
+        // A snapshot in progress needs the free space, and frees room when it is done.
         let is_ordered = self.replica.reserve.take_order(self.snapshots.is_writing());
         if is_ordered {
             // Without a purge, entries that free nothing could use up the disk.
@@ -325,7 +325,7 @@ impl Driver {
         is_ordered
     }
 
-    /// Does everything that the core wants done now.
+    /// Carries out all pending work of the core.
     fn run_core(&mut self) {
         loop {
             while !self.halted && self.replica.node.has_ready() {
@@ -394,8 +394,8 @@ impl Driver {
         self.replica.is_removed()
     }
 
-    /// The members with their addresses. A node that has just joined also lists those that it was
-    /// given then, until the replicated table knows it.
+    /// The members with their addresses. A node that has just joined also lists the members that it
+    /// was given, until the replicated table includes it.
     pub fn members(&self) -> Vec<MemberAddress> {
         self.replica.members()
     }
@@ -414,13 +414,13 @@ impl Driver {
         }
     }
 
-    /// The least time without a leader after which a follower stands for election.
+    /// The shortest time without a leader after which a follower stands for election.
     pub(crate) fn election_timeout_us(&self) -> u64 {
         self.replica.options.election_timeout_ticks * TICK_MS * 1_000
     }
 
-    /// The held index of each member: up to there the entries are committed and durable in its log.
-    /// Empty unless this node leads.
+    /// The held index of each member: the entries up to it are committed, and durable in that
+    /// member's log. Empty unless this node leads.
     pub fn held_indexes(&self) -> BTreeMap<NodeId, LogIndex> {
         self.replica.held_indexes()
     }
@@ -450,7 +450,7 @@ impl Driver {
         replica.space.tick(replica.now, self.snapshots.is_writing());
         replica.report_room();
         replica.unblock();
-        // A removed node that lacks the entry which says so would stand for election for ever.
+        // A removed node that lacks the entry of its removal would stand for election for ever.
         if !replica.is_removed() && replica.second_history.is_none() {
             replica.node.tick();
         }
@@ -529,7 +529,7 @@ impl Driver {
             return;
         }
         if envelope.message.snapshot().is_some() {
-            // The data of a snapshot comes on a stream of its own; the bare message would install
+            // The data of a snapshot comes on a separate stream; the message alone would install
             // nothing.
             tracing::warn!(%from, "snapshot message without its data dropped");
             return;
@@ -556,7 +556,7 @@ impl Driver {
         }
     }
 
-    /// A peer has said that this node is not a member any more.
+    /// A peer has reported that this node was removed.
     fn handle_removed(&mut self, by: NodeId) {
         if !self.replica.told_removed {
             let by = self.replica.name_of(by);
@@ -596,8 +596,8 @@ impl Driver {
         }
     }
 
-    /// Offers a snapshot of a peer to the core. What the core has no use for may be what a diverged
-    /// replica has asked for.
+    /// Offers a peer's snapshot to the core. If the core declines it, it may be the snapshot that a
+    /// diverged replica requested.
     fn handle_snapshot_staged(&mut self, staged: StagedSnapshot) {
         let ticket = staged.ticket;
         self.snapshots.offer(staged, &mut self.replica);
@@ -612,8 +612,8 @@ impl Driver {
         self.replica.effects.push(taken);
     }
 
-    /// Carries out one `Ready` in the order of its contract. Messages that may leave at once come
-    /// first, so that the followers work while the disk of this node does.
+    /// Carries out one `Ready` in the order of its contract. Messages that need no sync are sent
+    /// first, so that the followers work in parallel with this node's disk.
     fn carry_out(&mut self, ready: Ready) {
         self.handle_core_events(ready.events);
         let replica = &mut self.replica;

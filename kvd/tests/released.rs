@@ -1,4 +1,4 @@
-//! What the releases `ed58980` and `b645346` offered to programs still compiles and runs.
+//! Programs for the releases `ed58980` and `b645346` still compile and run.
 #![allow(
     deprecated,
     reason = "programs of a release use what has a successor since"

@@ -28,7 +28,7 @@ impl Applying {
 }
 
 impl Driver {
-    /// Whether work remains that no event will trigger. If so, call [`Driver::turn`] again soon.
+    /// Whether work remains that no input will trigger. If so, call [`Driver::run_turn`] soon.
     pub fn has_more(&self) -> bool {
         let has_answers =
             self.reads.has_more(&self.replica) || self.watches.has_more(&self.replica);

@@ -1,4 +1,4 @@
-//! Everything that the driver is told.
+//! The inputs of the driver.
 
 use kvd_api::auth::Principal;
 use kvd_api::limits::CommandLimits;
@@ -12,7 +12,7 @@ use crate::peers::lineage::{Line, Outsiders};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogReport;
 
-/// What happened outside.
+/// An input to the driver.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Input {
@@ -22,16 +22,16 @@ pub enum Input {
     Peer {
         /// The authenticated sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: PeerMessage,
     },
-    /// A link to a peer stands.
+    /// A link to a peer is up.
     PeerUp {
         /// The peer.
         peer: NodeId,
         /// How often the peer has started.
         boot_counter: u64,
-        /// The newest protocol version that it speaks, as it said in the handshake.
+        /// The newest protocol version that the peer announced in the handshake.
         protocol: u16,
     },
     /// The link to a peer is gone.
@@ -43,21 +43,21 @@ pub enum Input {
     Request {
         /// Where the answer goes.
         client: ClientId,
-        /// Who asks, by certificate.
+        /// The client's identity, from its certificate.
         principal: Principal,
-        /// What is asked.
+        /// The request.
         frame: RequestFrame,
     },
     /// The client is gone; its requests need no answers.
     ClientGone(ClientId),
     /// Report of the log.
     Log(LogReport),
-    /// An answer to [`Output::Fetch`]; `None`: not in the log any more, or damaged, which
-    /// [`Input::Faulty`] has reported before.
+    /// An answer to [`Output::Fetch`]. It has no entries if they were purged, or are damaged;
+    /// [`Input::Faulty`] reports damage first.
     Fetched {
-        /// What was asked.
+        /// The request.
         fetch: Fetch,
-        /// What was found.
+        /// The entries that were read.
         entries: Option<Vec<Entry>>,
     },
     /// Stored entries turned out to be damaged.
@@ -83,14 +83,14 @@ pub enum Input {
     SnapshotDamaged(EntryId),
     /// An answer to [`Output::Scrub`], or to a [`BackupOrder`].
     Answered(ClientId, ResponseFrame),
-    /// What the shell knows of the machine, for `status`.
+    /// The shell's measurements of the machine, for `status`.
     Facts(Facts),
-    /// A peer does not let this node in, because it was removed from the cluster.
+    /// A peer refuses this node, because this node was removed from the cluster.
     Removed {
         /// The peer.
         by: NodeId,
     },
-    /// Hand leadership over, refuse new work and then say [`Output::Stopped`].
+    /// Hand leadership over, refuse new work, and then return [`Output::Stopped`].
     Shutdown,
     /// A setting, or a fact about the surroundings.
     Note(Note),
@@ -101,17 +101,15 @@ pub enum Input {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Note {
-    /// The time in microseconds, by any clock that never goes back. It only serves to measure
-    /// writes.
+    /// The time in microseconds, from any monotonic clock. It is used only to measure writes.
     Clock(u64),
     /// The client has many answers that it has not read. Its reads and watches wait meanwhile.
     ClientSlow(ClientId),
     /// A slow client has read its answers.
     ClientCaughtUp(ClientId),
-    /// The members that do not take part, as the admission of peers sees them: for `status`,
-    /// `health` and refusals.
+    /// The members that the admission of peers keeps out, for `status`, `health` and refusals.
     Outsiders(Outsiders),
-    /// The data directory of this peer is not that of the member. All promises of its process are
+    /// This peer runs on another data directory than the member. All promises of its process are
     /// discarded.
     PeerRefused(NodeId),
     /// A member answers at another address. A leader changes the table of members if that still has
@@ -126,7 +124,7 @@ pub enum Note {
     },
     /// The line of this node, for clients.
     Line(Option<Line>),
-    /// The alarm about a halted line beside the one of this node, for `status`.
+    /// The alarm about another, halted line, for `status`.
     OtherLine(Option<String>),
     /// The cluster has a second history. This node takes no part until its next start, for this
     /// reason.
@@ -142,7 +140,7 @@ pub enum Note {
     Capacity {
         /// Requests that may wait for changes on this node.
         watchers: usize,
-        /// Leases that the cluster may have when this node takes a new one.
+        /// The number of leases in the cluster at which this node refuses new ones.
         leases: usize,
         /// The longest command that this node takes. It must fit into a segment of the log.
         request_bytes: u64,

@@ -1,4 +1,4 @@
-//! Everything that the driver asks for.
+//! The outputs of the driver.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogJob;
 use crate::storage::snapshots::Divergence;
 
-/// What the shell must do, in order.
+/// An action that the shell must carry out, in order.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Output {
@@ -35,9 +35,9 @@ pub enum Output {
         /// The answer.
         frame: ResponseFrame,
     },
-    /// Write a snapshot of this view, elsewhere than in the loop.
+    /// Write a snapshot of this view, outside the event loop.
     WriteSnapshot(Box<SnapshotOrder>),
-    /// Stream the newest snapshot to a peer; the envelope travels in front of it.
+    /// Stream the newest snapshot to a peer, with the envelope first.
     SendSnapshot {
         /// The receiver.
         to: NodeId,
@@ -54,44 +54,43 @@ pub enum Output {
     /// The state was rebuilt from the snapshot that ends with this entry, which is in the snapshot
     /// directory: remove all older ones, and then the mark.
     EndQuarantine(EntryId),
-    /// Read the log through at once, and report with [`Input::Answered`].
+    /// Check the whole log at once, and report with [`Input::Answered`].
     Scrub {
-        /// For whom.
+        /// The client that asked.
         client: ClientId,
-        /// For which of its requests.
+        /// The id of its request.
         id: u64,
     },
-    /// Something worth a line in the log or a place on a timeline.
+    /// An event of the core for the log or the timeline.
     Observe(raft_core::Event),
-    /// This program cannot apply a committed entry: it is newer, or the user's state machine
-    /// failed. The node must stop at once, before it applies anything else, and without a snapshot:
-    /// going on would make two histories out of one log.
+    /// This program cannot apply a committed entry: the entry is too new, or the user's state
+    /// machine failed. The node must stop at once, without applying anything else or writing a
+    /// snapshot. If it continued, its state would diverge.
     Halt {
         /// The entry.
         index: LogIndex,
-        /// What this program lacks.
+        /// Why the entry cannot be applied.
         refusal: ApplyRefusal,
     },
-    /// The members or their addresses have changed: links to new ones are to be made, and removed
-    /// ones are not let in any more.
+    /// The members or their addresses have changed. The shell dials new members and refuses removed
+    /// ones.
     Members {
         /// All members, this node too unless it was removed.
         members: Vec<MemberAddress>,
-        /// All that were members once.
+        /// The former members.
         removed: BTreeSet<NodeId>,
     },
-    /// All is handed over; the shell may close the log and the endpoint.
+    /// The hand-over is complete; the shell may close the log and the endpoint.
     Stopped,
-    /// Let the log take the space that should stay free. Follows all jobs that this turn has for
-    /// the log.
+    /// Let the log use the reserved disk space. Follows all other jobs of this turn for the log.
     UseReserve,
     /// Write a piece of a backup that a client waits for.
     Backup(BackupOrder),
-    /// Dial a member at an address that an administrator has told this node.
+    /// Dial a member at an address that an administrator has suggested.
     Dial {
         /// The member.
         member: NodeId,
-        /// Where it is said to be.
+        /// The suggested address.
         address: String,
     },
 }

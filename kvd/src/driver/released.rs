@@ -105,7 +105,7 @@ pub enum Effect {
 
 #[doc(hidden)]
 impl Driver {
-    /// A driver without state machines of users, whose state has not diverged.
+    /// A driver without user-defined state machines, whose state has not diverged.
     #[deprecated = "use Driver::start, which takes everything that a driver needs"]
     pub fn new(
         options: DriverOptions,
@@ -116,15 +116,14 @@ impl Driver {
         Driver::start(options, node, store, log, None)
     }
 
-    /// Gives the store these state machines in place of those it has. To be called before the first
-    /// event.
+    /// Replaces the state machines of the store. Call it before the first event.
     #[deprecated = "give Driver::start a store with state machines, see Store::with_machines"]
     pub fn set_machines(&mut self, machines: Machines) {
         // A clone shares everything, and the old store is dropped at once.
         self.replica.store = self.replica.store.clone().with_machines(machines);
     }
 
-    /// Continues the quarantine of an earlier start. To be called before the first event.
+    /// Continues the quarantine of an earlier start. Call it before the first event.
     #[deprecated = "give the mark to Driver::start"]
     pub fn start_suspect(&mut self, suspect: Divergence) {
         self.resume_quarantine(suspect);

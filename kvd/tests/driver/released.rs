@@ -1,4 +1,4 @@
-//! The released methods give beside the effects what `run_turn` gives after its other outputs.
+//! The released methods return the same orders that `run_turn` appends to its other outputs.
 
 use kvd::driver::{Effect, Output};
 use kvd::kv::auth::{Principal, Role};
@@ -7,7 +7,7 @@ use raft_core::NodeId;
 
 use crate::driver::world::World;
 
-/// n1 has been asked for a backup and told an address, and has not had its turn.
+/// n1 has a request for a backup and a suggested address, and has not had its turn yet.
 fn asked() -> World {
     let mut world = World::led_by_n1(3);
     let backup = Request::Backup {
