@@ -2,7 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::imports::Imports;
 use super::{assert_none, root, sources};
+
+/// The list of folders is the architecture, so it must be short enough to read.
+const TOP_LEVEL_MAX: usize = 14;
 
 /// Heading of the table of layers, in the order from the lowest to the highest.
 const HEADING: &str = "## Layers of kvd";
@@ -25,54 +29,120 @@ fn layers() -> BTreeMap<String, usize> {
     layers
 }
 
-/// The modules of this crate that a source text uses: the first names behind `crate::`.
-fn used_modules(text: &str) -> BTreeSet<&str> {
-    let code = text.split("\nmod tests {").next().unwrap_or_default();
-    let lines = code.lines().map(|line| line.split("//").next());
-    let mut used = BTreeSet::new();
-    for line in lines.flatten() {
-        for path in line.split("crate::").skip(1) {
-            let name = path.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
-            used.extend(name.take(1).filter(|name| !name.is_empty()));
+fn imports_of_kvd() -> Imports {
+    let sources = sources(&["rs"]);
+    let files = sources.iter();
+    Imports::read(files.filter_map(|(file, text)| Some((file.strip_prefix("kvd/src/")?, &**text))))
+}
+
+#[test]
+fn kvd_has_few_top_level_modules_and_each_has_a_layer() {
+    let imports = imports_of_kvd();
+    let modules: BTreeSet<&String> = imports.modules().map(|module| &module[0]).collect();
+    assert!(modules.len() <= TOP_LEVEL_MAX, "{modules:?}");
+    assert_eq!(
+        modules,
+        layers().keys().collect(),
+        "in docs/ARCHITECTURE.md"
+    );
+}
+
+/// The imports between top-level modules that do not point down.
+fn upward_imports(imports: &Imports, layers: &BTreeMap<String, usize>) -> Vec<String> {
+    let mut found = Vec::new();
+    for (module, path) in imports.all() {
+        let (own, used) = (layers.get(&module[0]), layers.get(&path[0]));
+        if module[0] != path[0] && (used.is_none() || used >= own) {
+            found.push(format!("{} uses {}", module.join("::"), path.join("::")));
         }
-        assert!(
-            !line.contains("use crate::{"),
-            "one line for each module: {line}"
-        );
     }
-    used
+    found
 }
 
 #[test]
 fn no_module_of_kvd_uses_a_layer_above_its_own() {
-    let layers = layers();
-    let mut found = Vec::new();
-    for (file, text) in sources(&["rs"]) {
-        let Some(path) = file.strip_prefix("kvd/src/") else {
-            continue;
-        };
-        let own = path.split(['/', '.']).next().unwrap_or_default();
-        if own == "lib" {
-            continue;
-        }
-        let Some(layer) = layers.get(own) else {
-            found.push(format!("{own} has no layer in docs/ARCHITECTURE.md"));
-            continue;
-        };
-        for used in used_modules(&text) {
-            if used != own && layers.get(used).is_none_or(|below| below >= layer) {
-                found.push(format!("{file} uses {used}"));
-            }
-        }
-    }
+    let found = upward_imports(&imports_of_kvd(), &layers());
     assert_none("upwards, or to the side", &found);
 }
 
 #[test]
-fn used_modules_are_read_from_code_and_not_from_comments_or_tests() {
-    let text =
-        "use crate::a::B; // crate::c\nfn f(x: crate::d::E) {}\nmod tests {\nuse crate::f;\n}\n";
-    assert_eq!(used_modules(text), BTreeSet::from(["a", "d"]));
+fn imports_upwards_and_to_the_side_are_found() {
+    let layers = [("low", 0), ("side", 0), ("high", 1)].map(|(name, row)| (name.to_owned(), row));
+    let imports = Imports::read([
+        ("high.rs", "use crate::low::A;"),
+        ("low/inner.rs", "use super::{A, super::high::B};"),
+        ("side.rs", "use crate::low::A;"),
+    ]);
+    let found = upward_imports(&imports, &layers.into());
+    assert_eq!(found, ["low::inner uses high::B", "side uses low::A"]);
+}
+
+/// The imports between the children of `parent` that are part of a circle. A child counts with all
+/// modules below it.
+fn circles(imports: &Imports, parent: &[String]) -> Vec<String> {
+    let mut uses = BTreeSet::new();
+    for (module, path) in imports.all() {
+        let children = imports
+            .child_of(parent, module)
+            .zip(imports.child_of(parent, path));
+        uses.extend(children.filter(|(from, to)| from != to));
+    }
+    let parent = parent.join("::");
+    let in_circle = uses.iter().filter(|(from, to)| leads_to(&uses, to, from));
+    in_circle
+        .map(|(from, to)| format!("{parent}: {from} uses {to}"))
+        .collect()
+}
+
+fn leads_to(uses: &BTreeSet<(&String, &String)>, start: &String, goal: &String) -> bool {
+    let (mut seen, mut left) = (BTreeSet::new(), vec![start]);
+    while let Some(module) = left.pop() {
+        if seen.insert(module) {
+            left.extend(
+                uses.iter()
+                    .filter(|(from, _)| *from == module)
+                    .map(|(_, to)| *to),
+            );
+        }
+    }
+    seen.contains(goal)
+}
+
+#[test]
+fn no_modules_of_node_use_each_other_in_a_circle() {
+    let imports = imports_of_kvd();
+    let parents = imports.modules().filter(|module| module[0] == "node");
+    let found: Vec<String> = parents.flat_map(|it| circles(&imports, it)).collect();
+    assert_none("circles", &found);
+}
+
+/// `node.rs` starts all its modules, so an item of it would close a circle.
+#[test]
+fn no_module_of_node_uses_an_item_of_its_root() {
+    let imports = imports_of_kvd();
+    let modules: BTreeSet<&[String]> = imports.modules().map(Vec::as_slice).collect();
+    let is_below = |path: &[String]| path.len() > 1 && path[0] == "node";
+    let mut found = Vec::new();
+    for (module, path) in imports.all() {
+        if is_below(module) && is_below(path) && !modules.contains(&path[..2]) {
+            found.push(format!("{} uses {}", module.join("::"), path.join("::")));
+        }
+    }
+    assert_none("items of node.rs", &found);
+}
+
+#[test]
+fn a_circle_is_found_through_folders_and_through_imports_of_the_parent() {
+    let imports = Imports::read([
+        ("p.rs", "use self::a::A;"),
+        ("p/a.rs", "use super::b::inner::B;"),
+        ("p/b.rs", "use super::d::D;"),
+        ("p/b/inner.rs", "use crate::p::c::C;"),
+        ("p/c.rs", "use super::A;"),
+        ("p/d.rs", ""),
+    ]);
+    let found = circles(&imports, &["p".to_owned()]);
+    assert_eq!(found, ["p: a uses b", "p: b uses c", "p: c uses a"]);
 }
 
 /// Everything that a package of this workspace is built from, without what only its tests need.

@@ -1,5 +1,6 @@
 //! House rules that a compiler cannot know.
 
+mod imports;
 mod layers;
 mod mutants;
 mod operating;
@@ -84,7 +85,8 @@ fn collect(dir: &Path, found: &mut Vec<PathBuf>) {
         let entry = entry.expect("the checkout can be read");
         let name = entry.file_name().to_string_lossy().into_owned();
         let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
-        if is_dir && !name.starts_with('.') && !name.starts_with("target") && name != "peers" {
+        let is_foreign = entry.path().ends_with("tests/peers");
+        if is_dir && !name.starts_with('.') && !name.starts_with("target") && !is_foreign {
             collect(&entry.path(), found);
         } else if !is_dir {
             found.push(entry.path());
