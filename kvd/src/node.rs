@@ -178,8 +178,9 @@ impl Node {
         let _ = self.orders.send(Control::Reload);
     }
 
-    /// Receives the orders of `kvctl node reload`, `log-level` and `stop`, whose rights are checked.
-    /// The node refuses them while there is no receiver, and closes the receiver when it ends.
+    /// Receives the orders of `kvctl node reload`, `log-level` and `stop`, whose rights are
+    /// checked. The node refuses them while there is no receiver, and closes the receiver when it
+    /// ends.
     pub fn orders(&self) -> mpsc::UnboundedReceiver<PendingOrder> {
         let (sender, receiver) = mpsc::unbounded_channel();
         // If the node has ended, the receiver is closed.

@@ -9,7 +9,7 @@ pub(super) type Path = Vec<String>;
 pub(super) struct Imports(BTreeMap<Path, BTreeSet<Path>>);
 
 impl Imports {
-    /// Reads files whose names are relative to `src`. Unit tests may use anything, and are left out.
+    /// Reads files whose names are relative to `src`. Unit tests are left out.
     pub(super) fn read<'a>(files: impl IntoIterator<Item = (&'a str, &'a str)>) -> Imports {
         let mut modules = BTreeMap::new();
         for (file, text) in files {

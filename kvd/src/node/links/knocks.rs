@@ -1,5 +1,5 @@
-//! Lets the handshake of a peer wait until the [`Admission`](crate::peers::admission::Admission) has
-//! decided whether its link may be made.
+//! Lets the handshake of a peer wait until the [`Admission`](crate::peers::admission::Admission)
+//! has decided whether its link may be made.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
