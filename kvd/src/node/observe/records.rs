@@ -81,17 +81,6 @@ pub fn record_of(event: &CoreEvent, term: u64, name: impl Fn(&NodeId) -> String)
         | CoreEvent::PeerStateChanged { .. }
         | CoreEvent::SnapshotAccepted { .. }
         | CoreEvent::OwnTermCommitted { .. } => return None,
-        CoreEvent::AppendRefused { .. }
-        | CoreEvent::Conflict { .. }
-        | CoreEvent::SnapshotUnavailable { .. }
-        | CoreEvent::DamageFound { .. }
-        | CoreEvent::SnapshotWanted { .. }
-        | CoreEvent::Repaired { .. }
-        | CoreEvent::DamagedTailDropped { .. }
-        | CoreEvent::PeerRepairing { .. }
-        | CoreEvent::AcknowledgementLost { .. }
-        | CoreEvent::Unfit { .. }
-        | CoreEvent::SilenceEnded { .. } => note(),
         _ => note(),
     })
 }

@@ -219,7 +219,7 @@ fn trouble_name(trouble: Trouble) -> &'static str {
         Trouble::Cut => "cut",
         Trouble::SlowDisk => "slow_disk",
         Trouble::Removed => "removed",
-        Trouble::Silent | _ => "silent",
+        _ => "silent",
     }
 }
 
