@@ -34,7 +34,7 @@ impl Driver {
     }
 
     /// Stops taking part until the next start, for this reason.
-    pub(crate) fn halt(&mut self, why: String) {
+    pub(super) fn halt(&mut self, why: String) {
         if self.replica.second_history.is_none() {
             tracing::error!("{why}");
             self.give_up(&why);

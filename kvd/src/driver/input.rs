@@ -136,14 +136,14 @@ pub enum Note {
     /// The log can take space from a reserve. Without this note the driver returns no
     /// [`Output::UseReserve`].
     HasReserve,
-    /// The bounds that are fixed at the start of a node.
-    Capacity {
+    /// The longest command that this node takes. It must fit into a segment of the log.
+    RequestBytesMax(u64),
+    /// The bounds for watchers and leases.
+    Coordination {
         /// Requests that may wait for changes on this node.
         watchers: usize,
         /// The number of leases in the cluster at which this node refuses new ones.
         leases: usize,
-        /// The longest command that this node takes. It must fit into a segment of the log.
-        request_bytes: u64,
     },
     /// The options that a running node can change.
     Options {

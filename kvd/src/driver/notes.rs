@@ -20,14 +20,10 @@ impl Driver {
             Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
             Note::BackupFailure(why) => self.backup_failure = why,
             Note::HasReserve => replica.reserve.exists = true,
-            Note::Capacity {
-                watchers,
-                leases,
-                request_bytes,
-            } => {
+            Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,
+            Note::Coordination { watchers, leases } => {
                 replica.watchers_max = watchers;
                 replica.leases_max = leases;
-                replica.request_bytes_max = request_bytes;
             }
             Note::Options {
                 limits,

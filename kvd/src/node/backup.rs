@@ -11,7 +11,7 @@ use self::streams::BackupStreams;
 use super::clients::connection::Connector;
 use super::inbox::Inbox;
 use crate::config::Config;
-use crate::driver::Driver;
+use crate::driver::{Driver, Note};
 
 /// The part of the event loop that makes backups.
 pub(super) struct Backups {
@@ -41,7 +41,9 @@ impl Backups {
             Some(scheduled) => scheduled.configure(config),
             None => {
                 let started = ScheduledBackups::start(config, self.connector.clone());
-                driver.note_backup_failure(started.as_ref().err().map(ToString::to_string));
+                driver.step(
+                    Note::BackupFailure(started.as_ref().err().map(ToString::to_string)).into(),
+                );
                 self.scheduled = started.unwrap_or_default();
             }
         }

@@ -11,7 +11,7 @@ use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 use super::tls::certificates;
 use super::tls::certificates::Stamp;
 use crate::config::Config;
-use crate::driver::{Driver, DriverOptions, HASH_EVERY, TURN_APPLY_BYTES};
+use crate::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum;
 use crate::peers::wire::peer::PEER_VERSION;
@@ -106,8 +106,10 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
         &space,
         recovered.suspect,
     );
-    driver.limit_coordination(config.watchers, config.leases);
-    driver.limit_requests(config.limits.request_bytes);
+    let (watchers, leases) = (config.watchers, config.leases);
+    driver.step(Note::Coordination { watchers, leases }.into());
+    driver.step(Note::RequestBytesMax(config.limits.request_bytes).into());
+    driver.step(Note::HasReserve.into());
     Ok(Booted {
         cluster,
         hello: Hello {

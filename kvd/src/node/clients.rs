@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use self::connection::Connector;
 use super::inbox::Inbox;
 use super::outlet::{Answers, BATCH_BYTES, Outlet};
-use crate::driver::{ClientId, Event};
+use crate::driver::{ClientId, Input};
 
 /// Unanswered requests of one connection. Beyond this limit the connection is not read, and the
 /// stream's window slows the client down.
@@ -114,7 +114,7 @@ impl Clients {
             read_requests(id, principal, receiver, &inbox, &permits).await;
             drop(place);
             // The inbox is closed only when the node stops, and then clients no longer matter.
-            let _ = inbox.send(Event::ClientGone(id)).await;
+            let _ = inbox.send(Input::ClientGone(id)).await;
         });
     }
 
@@ -205,7 +205,7 @@ async fn read_requests<R: AsyncRead + Unpin>(
         };
         permit.forget();
         if inbox
-            .send(Event::Request {
+            .send(Input::Request {
                 client: id,
                 principal: principal.clone(),
                 frame,
@@ -307,7 +307,7 @@ mod tests {
         let mut last = None;
         for _ in 0..IN_FLIGHT_MAX {
             match events.recv().await.map(|queued| queued.event) {
-                Some(Event::Request { client, .. }) => last = Some(client),
+                Some(Input::Request { client, .. }) => last = Some(client),
                 other => panic!("{other:?}"),
             }
         }
@@ -315,7 +315,7 @@ mod tests {
         clients.answer(last.unwrap(), ResponseFrame { id: 0, body });
         let gone = tokio::time::timeout(Duration::from_secs(30), events.recv()).await;
         let gone = gone.map(|queued| queued.map(|queued| queued.event));
-        assert!(matches!(gone, Ok(Some(Event::ClientGone(_)))), "{gone:?}");
+        assert!(matches!(gone, Ok(Some(Input::ClientGone(_)))), "{gone:?}");
     }
 
     #[tokio::test]

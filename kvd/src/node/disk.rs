@@ -94,8 +94,14 @@ impl Disk {
     }
 
     /// Shares the free space between the log and the snapshots anew, after a turn.
-    pub(super) fn follow_room(&self, driver: &mut Driver) {
-        room::follow(driver, &self.snapshots.dir, &self.log);
+    pub(super) fn follow_room(&self, driver: &Driver) {
+        room::follow(driver, &self.snapshots.dir);
+    }
+
+    /// Lets the log take space from the reserve. It first learns what the snapshots need of that.
+    pub(super) fn use_reserve(&self, driver: &Driver) {
+        self.follow_room(driver);
+        self.log.use_reserve();
     }
 
     pub(super) fn segment_count(&self) -> u64 {

@@ -7,19 +7,19 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::outlet::Outlet;
-use crate::driver::Event;
+use crate::driver::Input;
 
 /// An event in the queue.
 #[derive(Debug)]
 pub(super) struct Queued {
-    pub(super) event: Event,
+    pub(super) event: Input,
     /// Where the answers go, with the first request of a connection inside the process.
     pub(super) outlet: Option<Outlet>,
     since: Instant,
 }
 
 impl Queued {
-    fn new(event: Event) -> Queued {
+    fn new(event: Input) -> Queued {
         Queued {
             event,
             outlet: None,
@@ -49,7 +49,7 @@ impl Inbox {
     }
 
     /// Waits until there is room.
-    pub(super) async fn send(&self, event: Event) -> Result<(), Stopped> {
+    pub(super) async fn send(&self, event: Input) -> Result<(), Stopped> {
         let sent = self.0.send(Queued::new(event)).await;
         sent.map_err(|_| Stopped)
     }
@@ -57,7 +57,7 @@ impl Inbox {
     /// As [`send`](Inbox::send). Takes the outlet along, unless the call fails or is cancelled.
     pub(super) async fn send_with_outlet(
         &self,
-        event: Event,
+        event: Input,
         outlet: &mut Option<Outlet>,
     ) -> Result<(), Stopped> {
         let mut queued = Queued::new(event);
@@ -68,7 +68,7 @@ impl Inbox {
     }
 
     /// Sends without waiting. If the queue is full, a task of `runtime` waits for room.
-    pub(super) fn send_soon(&self, event: Event, runtime: &Handle) {
+    pub(super) fn send_soon(&self, event: Input, runtime: &Handle) {
         if let Err(TrySendError::Full(queued)) = self.0.try_send(Queued::new(event)) {
             let sender = self.0.clone();
             runtime.spawn(async move { sender.send(queued).await.is_ok() });
@@ -86,7 +86,7 @@ impl Inbox {
     }
 
     /// As [`send`](Inbox::send), on a thread that may wait.
-    pub(super) fn blocking_send(&self, event: Event) -> Result<(), Stopped> {
+    pub(super) fn blocking_send(&self, event: Input) -> Result<(), Stopped> {
         let sent = self.0.blocking_send(Queued::new(event));
         sent.map_err(|_| Stopped)
     }

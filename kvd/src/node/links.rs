@@ -35,7 +35,7 @@ use super::observe::recent::Recent;
 use super::observe::recorder::Recorder;
 use super::shared::Shared;
 use crate::config::Config;
-use crate::driver::Event;
+use crate::driver::{Input, Note};
 use crate::exit::Failure;
 use crate::peers::admission::{Admission, AdmissionOptions};
 use crate::peers::lineage::Incarnation;
@@ -172,7 +172,7 @@ impl Links {
             false => tracing::warn!(peer, %refusal, "refused by a peer"),
         }
         if refusal == Refusal::Removed {
-            shared.driver.handle(Event::Removed { by: NodeId(peer) });
+            shared.driver.step(Input::Removed { by: NodeId(peer) });
         }
         if let Refusal::StaleIncarnation {
             seen: (counter, id),
@@ -248,13 +248,20 @@ impl Links {
     /// Tells the driver which members do not take part, and the line of this node.
     pub(super) fn note_outsiders(&self, shared: &mut Shared) {
         self.gate.note_outsiders(shared);
-        shared.driver.note_line(questions::line(shared));
+        shared
+            .driver
+            .step(Note::Line(questions::line(shared)).into());
     }
 
     /// The work of a tick that may change who takes part. It comes before the driver's tick.
     pub(super) fn begin_tick(&mut self, shared: &mut Shared) {
         shared.admission.tick();
         self.questions.tick(shared, &self.addresses);
+    }
+
+    /// Dials a member at an address that an administrator has given.
+    pub(super) fn dial(&mut self, shared: &mut Shared, member: NodeId, address: &str) {
+        self.addresses.take_given(shared, member, address);
     }
 
     /// The work of a tick that comes after the driver's tick.

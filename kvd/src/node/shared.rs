@@ -7,7 +7,7 @@ use raft_core::NodeId;
 use raft_net::{Endpoint, Lane, SendError};
 
 use super::known_problems::KnownProblems;
-use crate::driver::Driver;
+use crate::driver::{Driver, Note};
 use crate::peers::admission::Admission;
 use crate::peers::wire::peer;
 use crate::peers::wire::peer::PeerMessage;
@@ -37,7 +37,7 @@ impl Shared {
     /// Sets the clock for the turn that begins.
     pub(crate) fn begin_turn(&mut self) {
         self.clock_us = self.read_clock_us();
-        self.driver.note_clock(self.clock_us);
+        self.driver.step(Note::Clock(self.clock_us).into());
     }
 
     /// Whether a quorum has confirmed a read that was asked within this time. It goes by the wall

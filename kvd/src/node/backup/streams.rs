@@ -13,7 +13,7 @@ use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_client::backup::BackupHeader;
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 
-use crate::driver::{BackupOrder, ClientId, Event};
+use crate::driver::{BackupOrder, ClientId, Input};
 use crate::node::inbox::Inbox;
 
 /// Concurrent backups. Each keeps old values in memory.
@@ -112,7 +112,7 @@ fn answer(client: ClientId, mut pieces: Pieces, questions: &Receiver<u64>, inbox
     while let Ok(id) = questions.recv_timeout(IDLE) {
         let (piece, more) = pieces.next();
         let body = Response::Backup { piece, more };
-        let answer = Event::Scrubbed(client, ResponseFrame { id, body });
+        let answer = Input::Answered(client, ResponseFrame { id, body });
         if inbox.blocking_send(answer).is_err() || !more {
             return;
         }

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::{ClientIds, IN_FLIGHT_MAX};
-use crate::driver::{ClientId, Event, answer_bytes};
+use crate::driver::{ClientId, Input, answer_bytes};
 use crate::node::inbox::{Inbox, Stopped};
 use crate::node::outlet::{Answers, BATCH_BYTES, Outlet};
 
@@ -100,7 +100,7 @@ impl RequestSender {
     /// nothing was sent.
     pub(super) async fn send(&mut self, frame: RequestFrame) -> Result<(), Stopped> {
         let permit = self.permits.acquire().await.map_err(|_| Stopped)?;
-        let request = Event::Request {
+        let request = Input::Request {
             client: self.client,
             principal: self.principal.clone(),
             frame,
@@ -115,7 +115,7 @@ impl RequestSender {
 impl Drop for RequestSender {
     fn drop(&mut self) {
         if self.outlet.is_none() {
-            let gone = Event::ClientGone(self.client);
+            let gone = Input::ClientGone(self.client);
             self.node.inbox.send_soon(gone, &self.node.runtime);
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_log::fs::OsFs;
 use raft_log::{ReadError, Reader};
 
-use crate::driver::Event;
+use crate::driver::Input;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 
@@ -31,12 +31,12 @@ pub(crate) fn start(
             Ok(Err(error)) => unreadable(&problems, &error.to_string()).await,
             Err(error) => {
                 if let ReadError::Corrupt(_) = &error {
-                    let _ = inbox.send(Event::Faulty(vec![fetch.range.start])).await;
+                    let _ = inbox.send(Input::Faulty(vec![fetch.range.start])).await;
                 }
                 unreadable(&problems, &error.to_string()).await
             }
         };
-        let _ = inbox.send(Event::Fetched { fetch, entries }).await;
+        let _ = inbox.send(Input::Fetched { fetch, entries }).await;
     });
 }
 

@@ -11,7 +11,7 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::protocol::{Consistency, Request, RequestFrame, Response};
 
-use crate::driver::{ClientId, Event};
+use crate::driver::{ClientId, Input};
 use crate::node::outlet::Answers;
 use crate::node::shared::{Shared, now_ms};
 use crate::storage::data_dir::FRESHNESS;
@@ -103,7 +103,7 @@ impl FreshnessKeeper {
             query,
             timeout_ms: TIMEOUT_MS,
         };
-        shared.driver.handle(Event::Request {
+        shared.driver.step(Input::Request {
             client: self.client,
             principal: Principal::new(Role::Internal, "freshness"),
             frame: RequestFrame { id: 0, body },

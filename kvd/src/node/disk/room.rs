@@ -4,7 +4,6 @@
 use raft_core::LogIndex;
 use raft_log::fs::OsFs;
 
-use super::log_thread::LogThread;
 use crate::config::LogConfig;
 use crate::driver::Driver;
 use crate::storage::open::Recovered;
@@ -27,9 +26,6 @@ pub(crate) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogCo
 }
 
 /// Passes on what the last turn has changed.
-pub(crate) fn follow(driver: &mut Driver, snapshots: &SnapshotDir<OsFs>, log: &LogThread) {
+pub(crate) fn follow(driver: &Driver, snapshots: &SnapshotDir<OsFs>) {
     snapshots.note_state(driver.store().snapshot_bytes(), driver.durable_floor());
-    if driver.take_reserve_order() {
-        log.use_reserve();
-    }
 }

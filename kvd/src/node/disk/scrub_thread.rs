@@ -9,7 +9,7 @@ use raft_core::LogIndex;
 use raft_log::fs::Fs;
 use raft_log::{ReadError, Reader, Scrubbed};
 
-use crate::driver::{ClientId, Event};
+use crate::driver::{ClientId, Input};
 use crate::node::inbox::Inbox;
 
 /// Stored bytes that are read in one step.
@@ -70,7 +70,7 @@ fn report(found: &Scrubbed, inbox: &Inbox) -> bool {
         tracing::error!(%corruption, "damage found in the log");
         damaged.extend(corruption.index.map(LogIndex));
     }
-    damaged.is_empty() || inbox.blocking_send(Event::Faulty(damaged)).is_ok()
+    damaged.is_empty() || inbox.blocking_send(Input::Faulty(damaged)).is_ok()
 }
 
 /// Reads the whole log at full speed, reports damaged entries to `inbox`, and answers the client.
@@ -83,7 +83,7 @@ pub(crate) fn scrub_now<F: Fs>(reader: Reader<F>, inbox: Inbox, client: ClientId
             }),
         };
         // The send fails if the loop has ended.
-        let _ = inbox.blocking_send(Event::Scrubbed(client, ResponseFrame { id, body }));
+        let _ = inbox.blocking_send(Input::Answered(client, ResponseFrame { id, body }));
     });
 }
 
@@ -158,7 +158,7 @@ mod tests {
             );
         });
         let found = reports.blocking_recv().map(|queued| queued.event);
-        let Some(Event::Faulty(indexes)) = found else {
+        let Some(Input::Faulty(indexes)) = found else {
             panic!("nothing was reported")
         };
         assert_eq!(indexes, [LogIndex(2)]);

@@ -10,7 +10,7 @@ use raft_net::{Endpoint, IncomingSnapshot};
 use tokio::sync::mpsc;
 
 use super::log_thread::FromLog;
-use crate::driver::{Event, SnapshotOrder, StagedSnapshot};
+use crate::driver::{Input, SnapshotOrder, StagedSnapshot};
 use crate::exit::Failure;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
@@ -58,23 +58,23 @@ impl SnapshotTasks {
                     None
                 }
             };
-            let _ = tasks.inbox.send(Event::SnapshotWritten(written)).await;
+            let _ = tasks.inbox.send(Input::SnapshotWritten(written)).await;
         });
     }
 
     /// Marks the snapshot directory of a diverged replica as quarantined, and reports.
     pub(crate) fn quarantine(&self, divergence: Divergence) {
-        self.change(Event::Distrusted, move |dir| dir.quarantine(&divergence));
+        self.change(Input::Quarantined, move |dir| dir.quarantine(&divergence));
     }
 
     /// Ends the quarantine with this snapshot, which holds the rebuilt state, and reports.
     pub(crate) fn end_quarantine(&self, id: EntryId) {
-        self.change(Event::Trusted, move |dir| dir.end_quarantine(id));
+        self.change(Input::QuarantineEnded, move |dir| dir.end_quarantine(id));
     }
 
     fn change(
         &self,
-        report: fn(bool) -> Event,
+        report: fn(bool) -> Input,
         change: impl FnOnce(&SnapshotDir<OsFs>) -> Result<(), SnapshotDirError> + Send + 'static,
     ) {
         let tasks = self.clone();
@@ -115,12 +115,12 @@ impl SnapshotTasks {
                         tracing::warn!(%to, %error, "snapshot not delivered");
                     }
                     if let Some(id) = id.filter(|_| is_damaged(&error)) {
-                        let _ = tasks.inbox.send(Event::SnapshotRotten(id)).await;
+                        let _ = tasks.inbox.send(Input::SnapshotDamaged(id)).await;
                     }
                     SnapshotOutcome::Failed
                 }
             };
-            let _ = tasks.inbox.send(Event::SnapshotSent { to, outcome }).await;
+            let _ = tasks.inbox.send(Input::SnapshotSent { to, outcome }).await;
         });
     }
 
@@ -171,7 +171,7 @@ impl SnapshotTasks {
                     tasks.problems.end(&problem);
                     let _ = tasks
                         .inbox
-                        .send(Event::SnapshotStaged(Box::new(staged)))
+                        .send(Input::SnapshotStaged(Box::new(staged)))
                         .await;
                     if taken.await.is_ok()
                         && let Err(error) = incoming.accept().await

@@ -6,7 +6,7 @@ use raft_net::Impairment;
 
 use super::EventLoop;
 use crate::config::Config;
-use crate::driver::Event;
+use crate::driver::{Input, Note};
 use crate::node::boot;
 use crate::node::control::{Control, Crash};
 use crate::node::orders::Owner;
@@ -32,7 +32,7 @@ impl EventLoop {
                 self.observer.recorder.record(kvd_timeline::Event::Stopping);
                 self.stopping
                     .get_or_insert(tokio::time::Instant::now() + STOP_PATIENCE);
-                self.shared.driver.handle(Event::Shutdown);
+                self.shared.driver.step(Input::Shutdown);
             }
             Some(Control::Ping(answer)) => {
                 // The caller may have stopped waiting.
@@ -61,11 +61,13 @@ impl EventLoop {
     /// Takes the values that can change while the node runs.
     fn reconfigure(&mut self, config: &Config) {
         let (driver, limits) = (&mut self.shared.driver, &config.limits);
-        driver.reconfigure(
-            boot::command_limits(config),
-            boot::snapshot_every_bytes(config),
-        );
-        driver.limit_coordination(config.watchers, config.leases);
+        let options = Note::Options {
+            limits: boot::command_limits(config),
+            snapshot_every_bytes: boot::snapshot_every_bytes(config),
+        };
+        driver.step(options.into());
+        let (watchers, leases) = (config.watchers, config.leases);
+        driver.step(Note::Coordination { watchers, leases }.into());
         self.shared
             .endpoint
             .limit_clients(limits.clients, limits.clients_per_identity);

@@ -5,43 +5,52 @@ use kvd_store::store::ApplyRefusal;
 use raft_core::LogIndex;
 
 use super::EventLoop;
-use crate::driver::{ClientId, Effect};
+use crate::driver::{ClientId, Note, Output};
 use crate::exit::{ExitCode, Failure};
 use crate::node::observe::names;
 
 impl EventLoop {
     /// Carries out effects in order; true when the driver has nothing left to do.
-    pub(super) fn carry_out(&mut self, effects: Vec<Effect>) -> Result<bool, Failure> {
+    pub(super) fn carry_out(&mut self, effects: Vec<Output>) -> Result<bool, Failure> {
         let mut stopped = false;
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => self.shared.send(to, &message),
-                Effect::Log(job) => {
+                Output::Send { to, message } => self.shared.send(to, &message),
+                Output::Log(job) => {
                     self.observer.tally.note_job(&job);
                     self.disk.log.push(job);
                 }
-                Effect::Fetch(fetch) => self.disk.fetch(fetch),
-                Effect::Answer { client, frame } => self.answer(client, frame),
-                Effect::WriteSnapshot(order) => {
+                Output::Fetch(fetch) => self.disk.fetch(fetch),
+                Output::Answer { client, frame } => self.answer(client, frame),
+                Output::WriteSnapshot(order) => {
                     self.observer.begin_snapshot();
                     self.disk.snapshots.write(*order);
                 }
-                Effect::SendSnapshot { to, envelope } => {
+                Output::SendSnapshot { to, envelope } => {
                     let endpoint = self.shared.endpoint.clone();
                     self.disk.snapshots.send(endpoint, to, envelope);
                 }
-                Effect::SnapshotTaken { ticket } => self.disk.snapshot_taken(ticket),
-                Effect::Scrub { client, id } => self.disk.scrub(client, id),
-                Effect::Distrust(suspect) => self.disk.snapshots.quarantine(suspect),
-                Effect::Trust(id) => self.disk.snapshots.end_quarantine(id),
-                Effect::Observe(event) => self.observer.observe(&self.shared, &event),
-                Effect::Members { members, removed } => {
+                Output::SnapshotTaken { ticket } => self.disk.snapshot_taken(ticket),
+                Output::Scrub { client, id } => self.disk.scrub(client, id),
+                Output::Quarantine(suspect) => self.disk.snapshots.quarantine(suspect),
+                Output::EndQuarantine(id) => self.disk.snapshots.end_quarantine(id),
+                Output::Observe(event) => self.observer.observe(&self.shared, &event),
+                Output::Members { members, removed } => {
                     names::remember(&members);
                     self.links
                         .follow_members(&mut self.shared, &members, &removed);
                 }
-                Effect::Stopped => stopped = true,
-                Effect::Halt { index, refusal } => return Err(not_applicable(index, &refusal)),
+                Output::UseReserve => self.disk.use_reserve(&self.shared.driver),
+                Output::Backup(order) => {
+                    if let Err((client, refusal)) = self.backups.streams.follow(order) {
+                        self.answer(client, refusal);
+                    }
+                }
+                Output::Dial { member, address } => {
+                    self.links.dial(&mut self.shared, member, &address)
+                }
+                Output::Stopped => stopped = true,
+                Output::Halt { index, refusal } => return Err(not_applicable(index, &refusal)),
             }
         }
         Ok(stopped)
@@ -52,7 +61,7 @@ impl EventLoop {
             .tally
             .end(client, &frame, self.shared.clock_us);
         if self.clients.answer(client, frame) {
-            self.shared.driver.note_slow(client, true);
+            self.shared.driver.step(Note::ClientSlow(client).into());
         }
     }
 }

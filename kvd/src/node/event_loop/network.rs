@@ -5,7 +5,7 @@ use raft_core::NodeId;
 use raft_net::{ClientStream, NetEvent};
 
 use super::EventLoop;
-use crate::driver::Event;
+use crate::driver::Input;
 use crate::exit::Failure;
 use crate::node::clients::{NewClient, principal_of};
 use crate::node::known_problems;
@@ -54,7 +54,7 @@ impl EventLoop {
                 if let Some(message) = self.links.receive(shared, recorder, from, message)? {
                     let from = NodeId(from);
                     self.observer.note_message(from, &message);
-                    shared.driver.handle(Event::Peer { from, message });
+                    shared.driver.step(Input::Peer { from, message });
                 }
             }
             Err(error) => tracing::warn!(from, %error, "message from a peer dropped"),

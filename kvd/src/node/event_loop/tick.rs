@@ -1,7 +1,7 @@
 //! What the parts of the loop do with each tick of the clock, and in which order.
 
 use super::EventLoop;
-use crate::driver::Event;
+use crate::driver::{Input, Note};
 use crate::node::links;
 
 /// Ticks between two measurements of the machine and checks of the certificate.
@@ -22,7 +22,7 @@ impl EventLoop {
             self.pass_on_changes();
         }
         self.observer.record_tick(&self.shared);
-        self.shared.driver.handle(Event::Tick);
+        self.shared.driver.step(Input::Tick);
         self.links.end_tick(&mut self.shared);
     }
 
@@ -31,10 +31,10 @@ impl EventLoop {
         let shared = &mut self.shared;
         let certificate_ends = shared.endpoint.credentials().expires();
         let facts = self.disk.facts.find(certificate_ends);
-        shared.driver.handle(Event::Facts(facts));
+        shared.driver.step(Input::Facts(facts));
         shared
             .driver
-            .note_certificates(self.certificates.warnings());
+            .step(Note::CertificateWarnings(self.certificates.warnings()).into());
         links::note_held(shared);
         if self.stopping.is_none() {
             self.disk.freshness.ask(shared);
@@ -49,7 +49,9 @@ impl EventLoop {
         self.observer.recorder.flush();
         self.links.note_outsiders(shared);
         if let Some(state) = self.backups.changed_state() {
-            shared.driver.note_backup_failure(state.failure.clone());
+            shared
+                .driver
+                .step(Note::BackupFailure(state.failure.clone()).into());
             self.observer.metrics.note_backups(state);
         }
     }

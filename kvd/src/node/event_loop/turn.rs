@@ -1,7 +1,7 @@
 //! One turn of the loop: all that has arrived goes to the driver, which then makes one batch of it.
 
 use super::{End, EventLoop, Woken};
-use crate::driver::Event;
+use crate::driver::{Input, Note};
 use crate::exit::Failure;
 use crate::node::disk::log_thread::FromLog;
 use crate::node::inbox::Queued;
@@ -31,20 +31,15 @@ impl EventLoop {
             Woken::More => {}
         }
         for client in self.clients.take_caught_up() {
-            self.shared.driver.note_slow(client, false);
+            self.shared.driver.step(Note::ClientCaughtUp(client).into());
         }
         // A pause may begin at any point of a turn. Its record belongs before its effects.
         self.observer.record_pause(&self.shared);
         self.drain()?;
         self.links.follow_admission(&mut self.shared)?;
-        let effects = self.shared.driver.turn();
+        let effects = self.shared.driver.run_turn();
         let done = self.carry_out(effects)?;
-        self.disk.follow_room(&mut self.shared.driver);
-        for order in self.shared.driver.take_backup_orders() {
-            if let Err((client, refusal)) = self.backups.streams.follow(order) {
-                self.answer(client, refusal);
-            }
-        }
+        self.disk.follow_room(&self.shared.driver);
         let is_over = |limit: tokio::time::Instant| limit <= tokio::time::Instant::now();
         Ok((done || self.stopping.is_some_and(is_over)).then_some(End::Stopped))
     }
@@ -73,15 +68,15 @@ impl EventLoop {
     fn handle_event(&mut self, queued: Queued) {
         let waited = queued.waited();
         let event = queued.event;
-        if let Event::ClientGone(id) = &event {
+        if let Input::ClientGone(id) = &event {
             self.clients.forget(*id);
             self.observer.tally.forget(*id);
             self.backups.streams.forget(*id);
         }
-        if let Event::SnapshotWritten(Some(written)) = &event {
+        if let Input::SnapshotWritten(Some(written)) = &event {
             self.observer.record_snapshot(written.meta.id.index.0);
         }
-        if let Event::Request {
+        if let Input::Request {
             client,
             principal,
             frame,
@@ -112,7 +107,7 @@ impl EventLoop {
                 .tally
                 .begin(*client, frame, self.shared.clock_us);
         }
-        self.shared.driver.handle_queued(event, waited);
+        self.shared.driver.step_queued(event, waited);
     }
 
     fn handle_report(&mut self, report: FromLog) -> Result<(), Failure> {
@@ -120,7 +115,7 @@ impl EventLoop {
             FromLog::Report(report) => {
                 self.disk.facts.note(&report);
                 self.observer.record_sync(report.sync_us);
-                self.shared.driver.handle(Event::Log(report));
+                self.shared.driver.step(Input::Log(report));
                 Ok(())
             }
             FromLog::IdleSync(us) => {

@@ -15,6 +15,7 @@ use raft_net::{Endpoint, Hello, Lane};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::config::Config;
+use crate::driver::Note;
 use crate::node::shared::Shared;
 use crate::peers::addresses::{AddressBook, may_replace, means_the_same};
 use crate::peers::wire::addresses::FoundAt;
@@ -187,13 +188,14 @@ impl Addresses {
         }
     }
 
-    /// Handles address changes from operators and from this node's own checks. To be called with
-    /// each tick.
+    /// Takes an address of a member from an administrator.
+    pub(crate) fn take_given(&mut self, shared: &mut Shared, member: NodeId, address: &str) {
+        tracing::info!(%member, address, "another address of a member was given");
+        self.learn_address(shared, member.0, address);
+    }
+
+    /// Handles address changes from this node's own checks. To be called with each tick.
     pub(crate) fn tick(&mut self, shared: &mut Shared) {
-        for (member, address) in shared.driver.take_suggested_addresses() {
-            tracing::info!(%member, address, "another address of a member was given");
-            self.learn_address(shared, member.0, &address);
-        }
         while let Ok(moved) = self.moved.try_recv() {
             self.send_addresses(shared, moved.member, std::slice::from_ref(&moved));
         }
@@ -241,7 +243,10 @@ impl Addresses {
         } else if from != member {
             return;
         }
-        shared.driver.note_moved(NodeId(member), listed, address);
+        let (member, from, to) = (NodeId(member), listed.to_owned(), address.to_owned());
+        shared
+            .driver
+            .step(Note::MemberMoved { member, from, to }.into());
     }
 
     /// Notices the move of the only member, which no peer can report.
@@ -262,7 +267,10 @@ impl Addresses {
             && let Some(address) = self.own_address(shared, &listed)
             && may_replace(&listed, address)
         {
-            shared.driver.note_moved(own, &listed, &address.to_string());
+            let (member, from, to) = (own, listed, address.to_string());
+            shared
+                .driver
+                .step(Note::MemberMoved { member, from, to }.into());
         }
     }
 

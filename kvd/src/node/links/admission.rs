@@ -10,7 +10,7 @@ use raft_net::Lane;
 use super::identity_file::IdentityFile;
 use super::knocks::Knocks;
 use super::refusals::RefusalsFile;
-use crate::driver::Event;
+use crate::driver::{Input, Note};
 use crate::exit::Failure;
 use crate::node::shared::Shared;
 use crate::peers::admission::Action;
@@ -39,7 +39,7 @@ impl Gate {
     pub(crate) fn note_outsiders(&self, shared: &mut Shared) {
         let outsiders = shared.admission.outsiders();
         self.refusals.note(&outsiders.refused);
-        shared.driver.note_outsiders(outsiders);
+        shared.driver.step(Note::Outsiders(outsiders).into());
     }
 
     /// Carries out the actions that the admission of peers has requested.
@@ -67,16 +67,16 @@ impl Gate {
                     protocol,
                 } => {
                     knocks.note_place(shared, peer);
-                    shared.driver.handle(Event::PeerUp {
+                    shared.driver.step(Input::PeerUp {
                         peer: NodeId(peer),
                         boot_counter,
                         protocol,
                     });
                 }
                 Action::Down { peer } => {
-                    shared.driver.handle(Event::PeerDown { peer: NodeId(peer) });
+                    shared.driver.step(Input::PeerDown { peer: NodeId(peer) });
                 }
-                Action::Void { peer } => shared.driver.void(NodeId(peer)),
+                Action::Void { peer } => shared.driver.step(Note::PeerRefused(NodeId(peer)).into()),
                 Action::Refuse { peer, refusal } => {
                     tracing::warn!(peer, %refusal, "peer refused");
                     shared.endpoint.refuse(peer, refusal);

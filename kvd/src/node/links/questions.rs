@@ -11,6 +11,7 @@ use raft_net::{Answer, Question};
 use tokio::sync::mpsc;
 
 use super::addresses::Addresses;
+use crate::driver::Note;
 use crate::node::shared::Shared;
 use crate::peers::admission::meeting::{Meeting, Party, meet};
 use crate::peers::lineage::Line;
@@ -88,7 +89,7 @@ impl Questions {
         }
         let is_over = |at: &mut u64| *at + SEEN_TICKS <= now;
         if self.other_line_at.take_if(is_over).is_some() {
-            shared.driver.note_other_line(None);
+            shared.driver.step(Note::OtherLine(None).into());
             if self.halted.is_none() {
                 self.alarm = None;
             }
@@ -178,7 +179,7 @@ impl Questions {
                 if self.other_line_at.replace(now).is_none() {
                     tracing::error!("{}", alarm());
                 }
-                shared.driver.note_other_line(Some(alarm()));
+                shared.driver.step(Note::OtherLine(Some(alarm())).into());
                 self.alarm = Some(alarm());
             }
             Meeting::SameLine | Meeting::GoOn => {}
@@ -205,7 +206,9 @@ impl Questions {
         if self.halted.is_none() {
             self.halted = Some(self.has_leader(shared));
             self.alarm = Some(alarm.to_owned());
-            shared.driver.halt(format!("stopped serving: {alarm}"));
+            shared
+                .driver
+                .step(Note::SecondHistory(format!("stopped serving: {alarm}")).into());
         }
     }
 
