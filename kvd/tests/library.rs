@@ -5,6 +5,7 @@
     reason = "each example brings the bank along, as it does when it is built alone"
 )]
 
+mod asker;
 mod examples;
 mod nodes;
 mod restored;

@@ -88,6 +88,56 @@ pub(super) fn exchange(
     parse(&answer)
 }
 
+/// A connection that stays open for many requests.
+#[derive(Debug)]
+pub struct HttpConnection {
+    stream: BufReader<TcpStream>,
+    to: SocketAddr,
+}
+
+impl HttpConnection {
+    /// Connects.
+    ///
+    /// # Errors
+    /// The connection fails.
+    pub fn open(to: SocketAddr) -> io::Result<HttpConnection> {
+        let stream = TcpStream::connect_timeout(&to, TIMEOUT)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        let stream = BufReader::new(stream);
+        Ok(HttpConnection { stream, to })
+    }
+
+    /// Sends a request in one write, without waiting for its answer.
+    ///
+    /// # Errors
+    /// The connection fails.
+    pub fn send(&mut self, method: &str, path: &str, body: &[u8]) -> io::Result<()> {
+        let (host, length) = (self.to, body.len());
+        let head =
+            format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {length}\r\n\r\n");
+        let request = [head.as_bytes(), body].concat();
+        self.stream.get_mut().write_all(&request)
+    }
+
+    /// Reads the next answer, which must have a `Content-Length`.
+    ///
+    /// # Errors
+    /// The connection fails, or the response is not such an answer.
+    pub fn answer(&mut self) -> io::Result<HttpAnswer> {
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            if self.stream.read_until(b'\n', &mut head)? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        let mut answer = parse(&head)?;
+        let length = answer.header("content-length").unwrap_or_default();
+        answer.body = vec![0; length.parse().map_err(io::Error::other)?];
+        self.stream.read_exact(&mut answer.body)?;
+        Ok(answer)
+    }
+}
+
 fn parse(answer: &[u8]) -> io::Result<HttpAnswer> {
     let broken = || io::Error::new(io::ErrorKind::InvalidData, "not an HTTP answer");
     let end = answer

@@ -41,7 +41,7 @@ pub use binaries::{Binaries, binaries, build_tool, run_build, target_dir};
 pub use cluster::{Cluster, ClusterBuilder};
 pub use facts::{bench_arguments, machine_facts};
 pub use flood::Flood;
-pub use http::{HttpAnswer, HttpEvent, http_events, http_request};
+pub use http::{HttpAnswer, HttpConnection, HttpEvent, http_events, http_request};
 pub use kvctl::{Ran, run as run_command};
 pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
 pub use node::NodeProcess;

@@ -52,6 +52,8 @@ struct Waiting {
 pub(super) struct Watches {
     waiting: BTreeMap<WaitId, Waiting>,
     deadlines: BTreeSet<(u64, WaitId)>,
+    /// Each HTTP request is a client that leaves, which must not cost a look at all watchers.
+    by_client: BTreeSet<(ClientId, WaitId)>,
     index: Index,
     /// Requests that are new or concerned by a change, and have not read the history yet.
     due: Paced<Waiting>,
@@ -180,20 +182,22 @@ impl Watches {
         self.last += 1;
         self.index.add(&waiting.query.range, self.last);
         self.deadlines.insert((waiting.deadline, self.last));
+        self.by_client.insert((waiting.client, self.last));
         self.waiting.insert(self.last, waiting);
     }
 
     fn remove(&mut self, wait: WaitId) -> Waiting {
         let waiting = self.waiting.remove(&wait).expect("the request waits");
         self.deadlines.remove(&(waiting.deadline, wait));
+        self.by_client.remove(&(waiting.client, wait));
         self.index.remove(&waiting.query.range, wait);
         waiting
     }
 
     pub(super) fn forget_client(&mut self, client: ClientId) {
         self.due.forget(client);
-        let waits = self.waiting.iter().filter(|(_, it)| it.client == client);
-        let waits: Vec<WaitId> = waits.map(|(wait, _)| *wait).collect();
+        let waits = self.by_client.range((client, 0)..=(client, WaitId::MAX));
+        let waits: Vec<WaitId> = waits.map(|(_, wait)| *wait).collect();
         for wait in waits {
             self.remove(wait);
         }

@@ -1,5 +1,6 @@
 //! Writes over HTTP beyond one plain key: prefixes, leases and `Idempotency-Key`.
 
+mod batches;
 mod idempotency;
 mod leases;
 

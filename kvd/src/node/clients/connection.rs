@@ -157,3 +157,6 @@ impl Drop for ResponseReceiver {
         self.permits.close();
     }
 }
+
+#[cfg(test)]
+mod tests;
