@@ -13,12 +13,11 @@ use std::time::Duration;
 use bank::Bank;
 use kvd::bootstrap::{self, NewNode};
 use kvd::bundle::Bundle;
-use kvd::client::{Client, ClientOptions};
+use kvd::client::{Client, ClientOptions, MemberRequest};
 use kvd::config::Config;
 use kvd::join::join;
 use kvd::kv::members::MemberState;
 use kvd::node::Node;
-use kvd::wire::client::MemberRequest;
 use raft_net::ClusterId;
 
 #[tokio::main(flavor = "current_thread")]

@@ -11,6 +11,7 @@ pub mod envelope {
     pub use kvd_api::envelope::*;
 
     /// The old name of [`CommandEnvelope`].
+    #[doc(hidden)]
     #[deprecated(note = "use `CommandEnvelope`")]
     pub type Envelope<'a> = CommandEnvelope<'a>;
 }

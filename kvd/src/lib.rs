@@ -112,14 +112,12 @@ mod storage;
 #[cfg(feature = "node")]
 mod tick;
 
-#[doc(hidden)]
 pub use compat::*;
 #[doc(inline)]
 pub use kvd_client::{backup, bootstrap, contexts};
 
 /// The secret file with which one node joins a cluster.
 pub mod bundle {
-    #[doc(hidden)]
     pub use crate::compat::inside::bundle::*;
     #[doc(inline)]
     pub use kvd_client::bundle::*;
@@ -127,10 +125,9 @@ pub mod bundle {
 
 /// The client of a cluster. It finds the leader, and repeats a write so that it happens once.
 pub mod client {
-    #[doc(hidden)]
     pub use crate::compat::inside::client::*;
     #[doc(inline)]
-    pub use kvd_api::protocol::Consistency;
+    pub use kvd_api::protocol::{Consistency, MemberRequest};
     #[doc(inline)]
     pub use kvd_client::client::*;
 }
@@ -142,7 +139,6 @@ pub mod client {
 #[cfg(feature = "node")]
 pub mod join {
     #[cfg(feature = "server")]
-    #[doc(hidden)]
     pub use crate::compat::inside::join::*;
     pub use crate::offline::join::*;
 }
@@ -155,7 +151,6 @@ pub mod join {
 #[cfg(feature = "node")]
 pub mod lost_quorum {
     #[cfg(feature = "server")]
-    #[doc(hidden)]
     pub use crate::compat::inside::lost_quorum::*;
     pub use crate::offline::lost_quorum::*;
 }
@@ -167,7 +162,6 @@ pub mod lost_quorum {
 #[cfg(feature = "node")]
 pub mod restore {
     #[cfg(feature = "server")]
-    #[doc(hidden)]
     pub use crate::compat::inside::restore::*;
     pub use crate::offline::restore::*;
 }

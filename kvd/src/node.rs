@@ -1,5 +1,4 @@
-//! Runs the [`Driver`](crate::driver::Driver) on a real machine: threads, sockets, files and the
-//! clock.
+//! A whole node in this process, with its threads, sockets and files. Start with [`Node`].
 //!
 //! Network, consensus and answers share one thread, because a hand-over to another thread costs
 //! more than the protocol itself. The log has a thread of its own, because a sync blocks. Nothing
@@ -39,7 +38,8 @@ use crate::exit::Failure;
 
 pub use asker::Asker;
 pub use control::PendingOrder;
-pub use observe::names::{name_ids, name_ids_in_json};
+#[doc(hidden)]
+pub use observe::names::name_ids;
 
 /// A running node: its threads, and a way to talk to it in the same process.
 ///

@@ -4,6 +4,8 @@
     reason = "programs of a release use what has a successor since"
 )]
 
+mod command_line;
+mod examples;
 mod paths_b645346;
 mod paths_ed58980;
 mod program;

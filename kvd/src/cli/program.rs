@@ -27,9 +27,9 @@ pub(crate) struct Program {
     /// info; in a demo: warn].
     #[arg(long, global = true, env = "KVD_LOG", value_name = "FILTER")]
     pub(crate) log: Option<String>,
-    /// Format of log lines: auto, text or json.
+    /// Format of log lines.
     #[arg(long, global = true, env = "KVD_LOG_FORMAT", value_name = "FORMAT")]
-    #[arg(value_enum, default_value_t = LogFormat::Auto, hide_possible_values = true)]
+    #[arg(value_enum, default_value_t = LogFormat::Auto)]
     pub(crate) log_format: LogFormat,
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod bundle {
     /// The old name of [`MemberAddress`](kvd_api::members::MemberAddress).
     #[deprecated(note = "use `kvd::wire::client::MemberAddress`")]
+    #[doc(hidden)]
     pub type BundleMember = kvd_api::members::MemberAddress;
 }
 
@@ -10,24 +11,29 @@ pub(crate) mod client {
     use kvd_client::client::{ClusterStatus, MemberList};
 
     // An alias with `type` would not let programs import the variants of an enum.
+    #[doc(hidden)]
     pub use kvd_client::client::Reachability as Found;
 
     /// The old name of [`ClusterStatus`].
     #[deprecated(note = "use `ClusterStatus`")]
+    #[doc(hidden)]
     pub type Survey = ClusterStatus;
 
     /// The old name of [`MemberList`].
     #[deprecated(note = "use `MemberList`")]
+    #[doc(hidden)]
     pub type MemberTable = MemberList;
 }
 
 #[cfg(feature = "server")]
 pub(crate) mod join {
+    #[doc(hidden)]
     pub use crate::cli::join::{run, run_with_token};
 }
 
 #[cfg(feature = "server")]
 pub(crate) mod restore {
+    #[doc(hidden)]
     pub use crate::cli::restore::run;
 }
 
@@ -41,6 +47,7 @@ pub(crate) mod lost_quorum {
     ///
     /// # Errors
     /// The failure has the exit code and the text of the last log line.
+    #[doc(hidden)]
     pub fn run(
         args: RecoverArgs,
         print: impl Fn(&str) -> Result<(), Failure>,

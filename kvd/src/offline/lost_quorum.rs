@@ -26,6 +26,7 @@ mod readmit;
 mod switch;
 
 pub use self::plan::{Fault, Loss, Plan, Survivor};
+#[cfg(feature = "server")]
 pub(crate) use self::readmit::readmit;
 pub(crate) use self::switch::{complete, is_interrupted};
 

@@ -139,8 +139,7 @@ impl<F: Fs> LogWorker<F> {
     }
 
     /// As [`work`](LogWorker::work), but takes the space that should stay free: for the parts that
-    /// wait, or for one spare segment if none waits. To be called when
-    /// [`Driver::take_reserve_order`](crate::driver::Driver::take_reserve_order) says so.
+    /// wait, or for one spare segment if none waits. To be called when the driver orders it.
     ///
     /// # Errors
     /// As for [`work`](LogWorker::work).

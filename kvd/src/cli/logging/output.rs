@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::time::SystemTime;
 
-use crate::node::{name_ids, name_ids_in_json};
+use crate::node::observe::names::{name_ids, name_ids_in_json};
 use kvd_api::wording::counted;
 use tracing::Level;
 

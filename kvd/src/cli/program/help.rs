@@ -65,6 +65,11 @@ pub(super) fn arrange(root: Command) -> Command {
     root.max_term_width(COLUMNS_MAX)
         .help_template(template)
         .after_help(section("First steps", FIRST_STEPS))
+        .mut_arg("log_format", |format| {
+            format
+                .help("Format of log lines: auto, text or json")
+                .hide_possible_values(true)
+        })
         .mut_subcommands(|command| with_examples(command.args(&hidden), "kvd"))
 }
 

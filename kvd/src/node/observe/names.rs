@@ -37,7 +37,7 @@ pub fn name_ids(line: &[u8]) -> Cow<'_, [u8]> {
 /// As [`name_ids`], for a line of JSON. An id that is a number becomes a string.
 #[doc(hidden)]
 #[must_use]
-pub fn name_ids_in_json(line: &[u8]) -> Cow<'_, [u8]> {
+pub(crate) fn name_ids_in_json(line: &[u8]) -> Cow<'_, [u8]> {
     replace_known(line, Syntax::Json)
 }
 

@@ -1,0 +1,37 @@
+//! The examples of both releases run against this crate. Their files are copies, and are never
+//! edited. Both releases have the same bank.
+#![allow(
+    dead_code,
+    reason = "each main reads the command line and waits for Ctrl-C"
+)]
+#![allow(clippy::duplicate_mod, reason = "each example has its own `mod bank`")]
+
+macro_rules! run_examples {
+    ($test:ident, $three_nodes:ident, $join:ident) => {
+        #[tokio::test]
+        async fn $test() {
+            let dir = tempfile::tempdir().unwrap();
+            let nodes = $three_nodes::start(dir.path()).unwrap();
+            $three_nodes::run(nodes).await.unwrap();
+
+            let dir = tempfile::tempdir().unwrap();
+            let mut nodes = $three_nodes::start(dir.path()).unwrap();
+            let free = kvd::bootstrap::free_addresses(1).unwrap()[0].to_string();
+            nodes.push($join::run(dir.path(), "n4", &free).await.unwrap());
+            $three_nodes::stop(nodes).unwrap();
+        }
+    };
+}
+
+// With a path, each file finds `bank` beside itself.
+#[path = "examples/join_b645346.rs"]
+mod join_b645346;
+#[path = "examples/join_ed58980.rs"]
+mod join_ed58980;
+#[path = "examples/three_nodes_b645346.rs"]
+mod three_nodes_b645346;
+#[path = "examples/three_nodes_ed58980.rs"]
+mod three_nodes_ed58980;
+
+run_examples!(examples_of_ed58980_run, three_nodes_ed58980, join_ed58980);
+run_examples!(examples_of_b645346_run, three_nodes_b645346, join_b645346);
