@@ -1,5 +1,7 @@
 //! Compares encodings with golden bytes, which were recorded when each format was released.
 
+use crate::protocol::{CLIENT_VERSION, Request, RequestFrame};
+
 /// Compares encodings with a file that has `name: hex` on each line. With `UPDATE=1` in the
 /// environment, the file is rewritten instead; review the diff before you commit it.
 ///
@@ -18,4 +20,21 @@ pub fn check(file: &str, samples: &[(String, Vec<u8>)]) {
         assert_eq!(made, golden, "older programs cannot read this any more");
     }
     assert_eq!(text.lines().count(), golden.lines().count());
+}
+
+/// One request of each kind with its name, in the order of the protocol. All fields are zero or
+/// empty. The decoder finds the kinds, so none can be forgotten.
+pub fn every_request() -> Vec<(String, Request)> {
+    let of_kind = |kind: u8| {
+        (0..64).find_map(|zeros| {
+            let frame = [vec![CLIENT_VERSION, 0, kind], vec![0; zeros]].concat();
+            RequestFrame::decode(&frame).ok()
+        })
+    };
+    let named = |frame: RequestFrame| {
+        let text = format!("{:?}", frame.body);
+        let name = text.chars().take_while(char::is_ascii_alphabetic);
+        (name.collect(), frame.body)
+    };
+    (0..128).filter_map(of_kind).map(named).collect()
 }

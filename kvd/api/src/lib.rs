@@ -5,6 +5,7 @@
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
 //!   [`control`]: what an administrator tells one node.
+//! - [`table`]: the properties of each request. [`access`]: its operation and its keys.
 //! - [`health`]: whether a cluster is healthy, degraded or unavailable.
 //! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses, rights.
 //! - [`limits`]: the largest commands, answers and sessions.
@@ -17,6 +18,7 @@
 #![forbid(unsafe_code)]
 #![warn(clippy::wildcard_enum_match_arm)]
 
+pub mod access;
 pub mod auth;
 pub mod bounded;
 pub mod codec;
@@ -32,6 +34,7 @@ pub mod members;
 pub mod names;
 pub mod protocol;
 pub mod status;
+pub mod table;
 pub mod transaction;
 pub mod wording;
 

@@ -123,7 +123,7 @@ pub enum Consistency {
     Local,
 }
 
-/// The requests of clients.
+/// The requests of clients. [`Request::row`] describes each of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Request {
@@ -335,44 +335,7 @@ pub enum Request {
 impl Request {
     /// Whether the request may have changed something if it was sent and never answered.
     pub fn changes_something(&self) -> bool {
-        match self {
-            Request::Write { .. }
-            | Request::ChangeMembers { dry_run: false, .. }
-            | Request::Deny { .. }
-            | Request::Control(_)
-            | Request::Trust(_)
-            | Request::RenewCertificate { .. } => true,
-            Request::Hello { .. }
-            | Request::OpenSession { .. }
-            | Request::Read { .. }
-            | Request::Status
-            | Request::Members
-            | Request::Health
-            | Request::DiscardLog
-            | Request::Scrub
-            | Request::Concerns
-            | Request::Line
-            | Request::Vitals
-            | Request::Survey
-            | Request::Scan { .. }
-            | Request::ScanOn { .. }
-            | Request::Certificate
-            | Request::DenyList
-            | Request::HasSeen { .. }
-            | Request::HistoryLimits { .. }
-            | Request::Backup { .. }
-            | Request::BackupOn
-            | Request::FindMembers { .. }
-            | Request::Events { .. }
-            | Request::ReadAt { .. }
-            | Request::Watch { .. }
-            | Request::KeepLease { .. }
-            | Request::Leases { .. }
-            | Request::TransferLeader { .. }
-            | Request::MemberTable
-            | Request::Ask { .. }
-            | Request::ChangeMembers { dry_run: true, .. } => false,
-        }
+        self.row().changes_something
     }
 }
 

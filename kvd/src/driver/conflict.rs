@@ -6,7 +6,8 @@
 //! which. So n2 takes no part any more, reports the conflict, and answers only local reads, with
 //! which its data can be exported.
 
-use kvd_api::protocol::{Consistency, Refusal, Request};
+use kvd_api::protocol::Refusal;
+use kvd_api::table::Needs;
 use raft_core::{NodeId, Rejected, Storage as _};
 
 use super::Driver;
@@ -57,66 +58,9 @@ impl Replica {
     }
 
     /// The refusal of a request that this node does not answer while it holds one of two histories.
-    pub(super) fn outside_of_history(&self, request: &Request) -> Option<Refusal> {
+    pub(super) fn outside_of_history(&self, needs: Needs) -> Option<Refusal> {
         let detail = self.second_history.clone()?;
-        let is_answered = match request {
-            Request::Hello { .. }
-            | Request::Status
-            | Request::Members
-            | Request::Health
-            | Request::Concerns
-            | Request::Line
-            | Request::Vitals
-            | Request::Survey
-            | Request::Certificate
-            | Request::Events { .. }
-            | Request::RenewCertificate { .. }
-            | Request::Deny { .. }
-            | Request::DenyList
-            | Request::HasSeen { .. }
-            | Request::Trust(_)
-            | Request::Control(_)
-            | Request::Scrub
-            | Request::ScanOn { .. }
-            | Request::BackupOn
-            | Request::FindMembers { .. }
-            | Request::Read {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::ReadAt {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::Scan {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::Ask {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::Backup {
-                consistency: Consistency::Local,
-                ..
-            } => true,
-            Request::OpenSession { .. }
-            | Request::Write { .. }
-            | Request::Read { .. }
-            | Request::ReadAt { .. }
-            | Request::Watch { .. }
-            | Request::KeepLease { .. }
-            | Request::Leases { .. }
-            | Request::HistoryLimits { .. }
-            | Request::Scan { .. }
-            | Request::Backup { .. }
-            | Request::Ask { .. }
-            | Request::MemberTable
-            | Request::ChangeMembers { .. }
-            | Request::DiscardLog
-            | Request::TransferLeader { .. } => false,
-            _ => false,
-        };
+        let is_answered = matches!(needs, Needs::Nothing | Needs::OwnState);
         (!is_answered).then_some(Refusal::NoLeader { detail })
     }
 }

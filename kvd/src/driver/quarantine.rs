@@ -13,7 +13,8 @@
 //! nor sends snapshots, and leads only if no other node can.
 
 use kvd_api::command::{HashAt, STATE_HASH_VERSION};
-use kvd_api::protocol::{Consistency, Refusal, Request};
+use kvd_api::protocol::Refusal;
+use kvd_api::table::Needs;
 use raft_core::{Entry, EntryId, LogIndex, Message, NodeId, Term};
 
 use super::replica::Replica;
@@ -112,68 +113,14 @@ impl Quarantine {
     }
 
     /// The refusal of a request that needs the state of this node; `None` if it can be answered.
-    pub(super) fn refusal(&self, request: &Request, replica: &Replica) -> Option<Refusal> {
+    pub(super) fn refusal(&self, needs: Needs, replica: &Replica) -> Option<Refusal> {
         let text = self.text(replica)?;
-        match request {
-            Request::Hello { .. }
-            | Request::Status
-            | Request::Members
-            | Request::Health
-            | Request::Concerns
-            | Request::Line
-| Request::Vitals
-| Request::Survey
-            | Request::Certificate
-            | Request::Events { .. }
-            | Request::RenewCertificate { .. }
-            | Request::Deny { .. }
-            | Request::DenyList
-            | Request::HasSeen { .. }
-            | Request::Trust(_)
-            | Request::Control(_)
-            // They read a view from before.
-            | Request::ScanOn { .. }
-            | Request::BackupOn
-            | Request::DiscardLog
-            | Request::Scrub
-            | Request::FindMembers { .. }
-            | Request::TransferLeader { .. } => None,
+        if needs == Needs::OwnState {
             // The client wants this node and no other.
-            Request::Read {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::ReadAt {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::Scan {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::Ask {
-                consistency: Consistency::Local,
-                ..
-            }
-            | Request::Backup {
-                consistency: Consistency::Local,
-                ..
-            } => Some(Refusal::NoLeader { detail: text }),
-            Request::OpenSession { .. }
-            | Request::Write { .. }
-            | Request::Read { .. }
-            | Request::ReadAt { .. }
-            | Request::Watch { .. }
-            | Request::KeepLease { .. }
-            | Request::Leases { .. }
-            | Request::HistoryLimits { .. }
-            | Request::Scan { .. }
-            | Request::Backup { .. }
-            | Request::Ask { .. }
-            | Request::MemberTable
-            | Request::ChangeMembers { .. } => Some(replica.elsewhere(text)),
-            _ => Some(replica.elsewhere(text)),
+            return Some(Refusal::NoLeader { detail: text });
         }
+        let is_answered = matches!(needs, Needs::Nothing | Needs::Cluster);
+        (!is_answered).then(|| replica.elsewhere(text))
     }
 
     /// What is wrong and what happens, for people; `None` outside of a quarantine.

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use kvd_api::command::{Custom, RangeQuery};
+use kvd_api::command::{Custom, KeyRange, RangeQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Consistency, Refusal, Response};
 use kvd_store::history::{NotKept, PastPage};
@@ -17,6 +17,7 @@ use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 use super::backups::BackupOrder;
 use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
+use super::requester::Requester;
 use super::views::Views;
 use super::{ClientId, leases};
 
@@ -44,6 +45,18 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
+    /// The keys that the answer may contain.
+    fn range(&self) -> Option<&KeyRange> {
+        match self {
+            Wanted::Range(query)
+            | Wanted::FirstPage(query)
+            | Wanted::NextPage(query)
+            | Wanted::Past(_, query) => Some(&query.range),
+            Wanted::Everything => Some(&KeyRange::All),
+            Wanted::Reply(_) | Wanted::HistoryLimits | Wanted::Leases { .. } => None,
+        }
+    }
+
     fn check(&self, limits: &CommandLimits) -> Result<(), Refusal> {
         match self {
             Wanted::Range(query) | Wanted::Past(_, query) => {
@@ -69,8 +82,7 @@ impl Wanted {
 
 #[derive(Debug)]
 struct Read {
-    client: ClientId,
-    id: u64,
+    by: Requester,
     wanted: Wanted,
     deadline: u64,
 }
@@ -78,8 +90,7 @@ struct Read {
 /// A read that the store can answer.
 #[derive(Debug)]
 struct Due {
-    client: ClientId,
-    id: u64,
+    by: Requester,
     wanted: Wanted,
     is_local: bool,
 }
@@ -152,7 +163,7 @@ impl Reads {
         let mut gone = 0;
         let mut forget = |reads: &mut Vec<Read>| {
             let before = reads.len();
-            reads.retain(|read| read.client != client);
+            reads.retain(|read| read.by.client != client);
             gone += before - reads.len();
         };
         forget(&mut self.waiting);
@@ -170,54 +181,48 @@ impl Reads {
     /// Takes a read, or refuses it because of a limit.
     pub(super) fn take(
         &mut self,
-        client: ClientId,
-        id: u64,
+        by: Requester,
         consistency: Consistency,
         wanted: Wanted,
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
         if let Err(refusal) = wanted.check(&replica.options.limits) {
-            return replica.refuse(client, id, refusal);
+            return by.refuse(refusal, replica);
         }
         match consistency {
-            Consistency::Local => self.answer_or_queue(client, id, wanted, true, replica),
-            Consistency::Linearizable => {
-                self.take_linearizable(client, id, wanted, timeout_ms, replica)
-            }
+            Consistency::Local => self.answer_or_queue(by, wanted, true, replica),
+            Consistency::Linearizable => self.take_linearizable(by, wanted, timeout_ms, replica),
         }
     }
 
     /// Takes a read that must see every write acknowledged before it began.
     fn take_linearizable(
         &mut self,
-        client: ClientId,
-        id: u64,
+        by: Requester,
         wanted: Wanted,
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
         if replica.stopping.is_some() && !replica.is_leader() {
-            replica.refuse(client, id, Refusal::Stopping);
+            by.refuse(Refusal::Stopping, replica);
             return;
         }
         if self.count >= replica.options.waiting_count {
             let limit = replica.options.waiting_count as u64;
-            replica.refuse(
-                client,
-                id,
+            by.refuse(
                 Refusal::Overloaded {
                     what: "reads waiting".into(),
                     limit,
                 },
+                replica,
             );
             return;
         }
         let deadline = replica.deadline(timeout_ms);
         self.count += 1;
         self.waiting.push(Read {
-            client,
-            id,
+            by,
             wanted,
             deadline,
         });
@@ -225,26 +230,27 @@ impl Reads {
 
     fn answer_or_queue(
         &mut self,
-        client: ClientId,
-        id: u64,
+        by: Requester,
         wanted: Wanted,
         is_local: bool,
         replica: &mut Replica,
     ) {
         let read = Due {
-            client,
-            id,
+            by,
             wanted,
             is_local,
         };
-        if let Some(read) = self.due.admit(client, read, &replica.slow_clients) {
+        if let Some(read) = self.due.admit(read.by.client, read, &replica.slow_clients) {
             self.answer_from_store(&read, replica);
         }
     }
 
     /// Answers from this node's store as it is now.
     fn answer_from_store(&mut self, read: &Due, replica: &mut Replica) {
-        let (client, id, local) = (read.client, read.id, read.is_local);
+        if let Err(refusal) = read.by.authorize(read.wanted.range(), replica) {
+            return read.by.refuse(refusal, replica);
+        }
+        let (client, id, local) = (read.by.client, read.by.id, read.is_local);
         let applied = replica.store.applied_index();
         let response = match &read.wanted {
             Wanted::Range(query) => Response::Range {
@@ -268,7 +274,7 @@ impl Reads {
             Wanted::Leases { after, limit } => leases::list(*after, *limit, replica),
         };
         self.due.spend(answer_bytes(&response));
-        replica.answer(client, id, response);
+        read.by.answer(response, replica);
     }
 
     /// One round of the core for all reads that wait.
@@ -279,7 +285,7 @@ impl Reads {
         if replica.is_outside() {
             for read in std::mem::take(&mut self.waiting) {
                 self.count -= 1;
-                replica.refuse(read.client, read.id, Refusal::NotLeader { leader: None });
+                read.by.refuse(Refusal::NotLeader { leader: None }, replica);
             }
             return;
         }
@@ -315,7 +321,7 @@ impl Reads {
         {
             for read in first.remove() {
                 self.count -= 1;
-                self.answer_or_queue(read.client, read.id, read.wanted, false, replica);
+                self.answer_or_queue(read.by, read.wanted, false, replica);
             }
         }
         self.due.begin_portion();
@@ -333,10 +339,10 @@ impl Reads {
         open.extend(rounds.flat_map(|round| round.reads));
         open.extend(std::mem::take(&mut self.confirmed).into_values().flatten());
         self.count -= open.len();
-        let due = self.due.take_all().map(|read| (read.client, read.id));
-        for (client, id) in open.iter().map(|read| (read.client, read.id)).chain(due) {
+        let due = self.due.take_all().map(|read| read.by);
+        for by in open.into_iter().map(|read| read.by).chain(due) {
             let refusal = replica.elsewhere(why.to_owned());
-            replica.refuse(client, id, refusal);
+            by.refuse(refusal, replica);
         }
     }
 
@@ -351,7 +357,7 @@ impl Reads {
         for read in stuck.into_values().flatten() {
             self.count -= 1;
             let refusal = replica.elsewhere("the log of this node has no room".into());
-            replica.refuse(read.client, read.id, refusal);
+            read.by.refuse(refusal, replica);
         }
     }
 
@@ -382,7 +388,7 @@ impl Reads {
         for read in late {
             self.count -= 1;
             let refusal = replica.no_leader();
-            replica.refuse(read.client, read.id, refusal);
+            read.by.refuse(refusal, replica);
         }
     }
 }
@@ -403,6 +409,8 @@ fn past(revision: u64, query: &RangeQuery, replica: &Replica) -> Response {
 
 #[cfg(test)]
 mod tests {
+    use kvd_api::auth::Operation;
+
     use super::*;
     use crate::driver::Output;
 
@@ -423,7 +431,13 @@ mod tests {
         let (mut reads, mut replica) = (Reads::default(), Replica::alone());
         let wanted = || Wanted::Range(RangeQuery::key("color"));
         let take = |reads: &mut Reads, consistency, replica: &mut Replica| {
-            reads.take(ClientId(1), 1, consistency, wanted(), 1_000, replica);
+            reads.take(
+                Requester::client(Operation::Read),
+                consistency,
+                wanted(),
+                1_000,
+                replica,
+            );
         };
         take(&mut reads, Consistency::Local, &mut replica);
         assert_eq!(answers(&mut replica), [true]);
@@ -436,5 +450,18 @@ mod tests {
         reads.answer_confirmed(&mut replica);
         assert_eq!(answers(&mut replica), [true]);
         assert!(reads.is_idle());
+    }
+
+    #[test]
+    fn waiting_read_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
+        let (mut reads, mut replica) = (Reads::default(), Replica::alone());
+        let (by, wanted) = (Requester::client(Operation::BackUp), Wanted::Everything);
+        reads.take(by, Consistency::Linearizable, wanted, 1_000, &mut replica);
+        let asked = std::mem::take(&mut reads.waiting);
+        reads.confirmed.insert(LogIndex(0), asked);
+        assert!(replica.effects.is_empty());
+        reads.answer_confirmed(&mut replica);
+        assert!(format!("{:?}", replica.effects).contains("app may not take backups"));
+        assert!(reads.backups.is_empty());
     }
 }

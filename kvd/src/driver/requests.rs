@@ -1,23 +1,43 @@
 //! Dispatches requests: checks rights, and hands each kind to the part that answers it.
 
-use kvd_api::auth::{Operation, Principal, may};
+use kvd_api::access::Access;
+use kvd_api::auth::Principal;
 use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{
     CLIENT_PROTOCOL, CLIENT_VERSION, Consistency, Member, MemberAddress, Refusal, Request,
     RequestFrame, Response,
 };
+use kvd_api::table::Row;
 use raft_core::NodeId;
 
 use super::members::{Asked, member_table};
 use super::reads::Wanted;
 use super::replica::Replica;
+use super::requester::Requester;
 use super::writes::Origin;
 use super::{ClientId, Driver, Output};
 use crate::peers::wire::peer::ForwardedWrite;
 
 impl Driver {
-    /// Takes one request. Rights are checked here for every kind, and for writes again when they
-    /// are applied.
+    /// Decides rights by the present state of the store.
+    pub(crate) fn authorize(
+        &self,
+        principal: &Principal,
+        access: Access<'_>,
+    ) -> Result<(), Refusal> {
+        self.replica.store.authorize(principal.borrowed(), access)
+    }
+
+    /// The refusal of a request for which the principal lacks the right, or this node the state.
+    fn refusal(&self, principal: &Principal, row: Row<'_>) -> Option<Refusal> {
+        self.authorize(principal, row.access)
+            .err()
+            .or_else(|| self.replica.outside_of_history(row.needs))
+            .or_else(|| self.quarantine.refusal(row.needs, &self.replica))
+    }
+
+    /// Takes one request. Rights are checked here for every kind, again when a read or a watch is
+    /// answered, and again when a write is applied.
     pub(super) fn handle_request(
         &mut self,
         client: ClientId,
@@ -25,13 +45,18 @@ impl Driver {
         frame: RequestFrame,
     ) {
         let RequestFrame { id, body } = frame;
-        let replica = &mut self.replica;
-        let refusal = refuse_rights(&principal, &body)
-            .or_else(|| replica.outside_of_history(&body))
-            .or_else(|| self.quarantine.refusal(&body, replica));
-        if let Some(refusal) = refusal {
-            return replica.refuse(client, id, refusal);
+        let row = body.row();
+        if let Some(refusal) = self.refusal(&principal, row) {
+            return self.replica.refuse(client, id, refusal);
         }
+        let operation = row.access.operation;
+        let requester = |principal| Requester {
+            client,
+            id,
+            principal,
+            operation,
+        };
+        let replica = &mut self.replica;
         match body {
             Request::Hello { version, program } => {
                 let response = replica.greet(version, &program);
@@ -65,8 +90,13 @@ impl Driver {
                 timeout_ms,
             } => {
                 let wanted = Wanted::Range(query);
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::Ask {
                 consistency,
@@ -74,8 +104,13 @@ impl Driver {
                 timeout_ms,
             } => {
                 let wanted = Wanted::Reply(question);
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::Scan {
                 consistency,
@@ -83,21 +118,31 @@ impl Driver {
                 timeout_ms,
             } => {
                 let wanted = Wanted::FirstPage(query);
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::ScanOn { query } => {
                 let wanted = Wanted::NextPage(query);
                 self.reads
-                    .take(client, id, Consistency::Local, wanted, 0, replica);
+                    .take(requester(principal), Consistency::Local, wanted, 0, replica);
             }
             Request::Backup {
                 consistency,
                 timeout_ms,
             } => {
                 let wanted = Wanted::Everything;
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::BackupOn => self.reads.continue_backup(client, id),
             Request::ReadAt {
@@ -107,11 +152,17 @@ impl Driver {
                 timeout_ms,
             } => {
                 let wanted = Wanted::Past(revision, query);
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::Watch { query, timeout_ms } => {
-                self.watches.take(client, id, query, timeout_ms, replica);
+                self.watches
+                    .take(requester(principal), query, timeout_ms, replica);
             }
             Request::KeepLease {
                 id: lease,
@@ -135,13 +186,23 @@ impl Driver {
             } => {
                 let (wanted, consistency) =
                     (Wanted::Leases { after, limit }, Consistency::Linearizable);
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::HistoryLimits { timeout_ms } => {
                 let (wanted, consistency) = (Wanted::HistoryLimits, Consistency::Linearizable);
-                self.reads
-                    .take(client, id, consistency, wanted, timeout_ms, replica);
+                self.reads.take(
+                    requester(principal),
+                    consistency,
+                    wanted,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::Status => {
                 let status = Box::new(self.status());
@@ -210,19 +271,7 @@ impl Driver {
                 replica.report_fit();
                 replica.answer(client, id, Response::Done);
             }
-            // Answered by the shell, which has the files and the connections.
-            Request::Certificate
-            | Request::Vitals
-            | Request::Survey
-            | Request::RenewCertificate { .. }
-            | Request::Deny { .. }
-            | Request::DenyList
-            | Request::HasSeen { .. }
-            | Request::Trust(_)
-            | Request::Control(_)
-            | Request::Events { .. } => {
-                replica.refuse(client, id, Refusal::Unsupported);
-            }
+            // Other parts of the node answer these, because they have the files and connections.
             _ => replica.refuse(client, id, Refusal::Unsupported),
         }
     }
@@ -274,60 +323,5 @@ impl Replica {
         target.map(|_| ()).map_err(|error| Refusal::BadRequest {
             why: error.to_string(),
         })
-    }
-}
-
-/// The refusal of a request that this principal may not make.
-pub(crate) fn refuse_rights(principal: &Principal, request: &Request) -> Option<Refusal> {
-    let operation = operation_of(request);
-    if may(principal.borrowed(), operation) {
-        return None;
-    }
-    let why = format!(
-        "{} {} may not {}",
-        principal.role.as_str(),
-        principal.name,
-        operation.as_str()
-    );
-    Some(Refusal::NotAuthorised { why })
-}
-
-fn operation_of(request: &Request) -> Operation {
-    match request {
-        Request::OpenSession { .. } | Request::Write { .. } | Request::KeepLease { .. } => {
-            Operation::Write
-        }
-        Request::Read { .. }
-        | Request::ReadAt { .. }
-        | Request::Watch { .. }
-        | Request::Leases { .. }
-        | Request::HistoryLimits { .. }
-        | Request::Ask { .. }
-        | Request::Scan { .. }
-        | Request::ScanOn { .. } => Operation::Read,
-        Request::Hello { .. }
-        | Request::Status
-        | Request::Members
-        | Request::MemberTable
-        | Request::Concerns
-        | Request::Line
-        | Request::Vitals
-        | Request::Survey
-        | Request::Certificate
-        | Request::Events { .. }
-        | Request::Health => Operation::Status,
-        Request::Backup { .. } | Request::BackupOn => Operation::BackUp,
-        Request::DiscardLog
-        | Request::RenewCertificate { .. }
-        | Request::Deny { .. }
-        | Request::DenyList
-        | Request::HasSeen { .. }
-        | Request::Trust(_)
-        | Request::Control(_)
-        | Request::Scrub
-        | Request::TransferLeader { .. }
-        | Request::FindMembers { .. }
-        | Request::ChangeMembers { .. } => Operation::Operate,
-        _ => Operation::Operate,
     }
 }

@@ -23,6 +23,7 @@ use self::progress::Progress;
 use super::ClientId;
 use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
+use super::requester::Requester;
 
 /// The work of comparing a changed key with a range, as bytes of an answer.
 const VISIT_BYTES: usize = 8;
@@ -39,12 +40,17 @@ type WaitId = u64;
 
 #[derive(Debug)]
 struct Waiting {
-    client: ClientId,
-    id: u64,
+    by: Requester,
     query: WatchQuery,
     /// The revision with which the client would ask another node.
     asked_from: u64,
     deadline: u64,
+}
+
+impl Waiting {
+    fn authorize(&self, replica: &Replica) -> Result<(), Refusal> {
+        self.by.authorize(Some(&self.query.range), replica)
+    }
 }
 
 /// All requests that wait for changes.
@@ -71,35 +77,38 @@ impl Watches {
     /// Answers a request, or keeps it until there are changes.
     pub(super) fn take(
         &mut self,
-        client: ClientId,
-        id: u64,
+        by: Requester,
         query: WatchQuery,
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
         if let Err(refusal) = check(&query.range, &replica.options.limits) {
-            return replica.refuse(client, id, refusal);
+            return by.refuse(refusal, replica);
         }
         if let Some(why) = self.cut_off(replica) {
             let refusal = replica.elsewhere(why.into());
-            return replica.refuse(client, id, refusal);
+            return by.refuse(refusal, replica);
         }
         let request = Waiting {
-            client,
-            id,
+            by,
             asked_from: query.from.revision,
             query,
             deadline: replica.deadline(timeout_ms),
         };
         self.wake(replica);
-        if let Some(request) = self.due.admit(client, request, &replica.slow_clients) {
+        if let Some(request) = self
+            .due
+            .admit(request.by.client, request, &replica.slow_clients)
+        {
             self.look(request, replica);
         }
     }
 
     /// Reads the history for a request. It is answered, or waits for the revisions after `seen`.
     fn look(&mut self, mut request: Waiting, replica: &mut Replica) {
-        let found = changes(&request.query, replica);
+        let found = request
+            .authorize(replica)
+            .and_then(|()| changes(&request.query, replica));
         let visits = found.as_ref().map_or(0, |(_, visits)| *visits);
         self.due.spend((visits + 1) * VISIT_BYTES);
         let response = match found {
@@ -117,7 +126,7 @@ impl Watches {
             }
         };
         self.due.spend(answer_bytes(&response));
-        replica.answer(request.client, request.id, response);
+        request.by.answer(response, replica);
     }
 
     /// Why this node may hear of no more changes.
@@ -174,7 +183,7 @@ impl Watches {
             let mut request = self.remove(wait);
             // Earlier revisions had nothing for this request, and may have been dropped since.
             request.query.from = request.query.from.max(Position::at(seen + 1));
-            self.due.push(request.client, request);
+            self.due.push(request.by.client, request);
         }
     }
 
@@ -182,14 +191,14 @@ impl Watches {
         self.last += 1;
         self.index.add(&waiting.query.range, self.last);
         self.deadlines.insert((waiting.deadline, self.last));
-        self.by_client.insert((waiting.client, self.last));
+        self.by_client.insert((waiting.by.client, self.last));
         self.waiting.insert(self.last, waiting);
     }
 
     fn remove(&mut self, wait: WaitId) -> Waiting {
         let waiting = self.waiting.remove(&wait).expect("the request waits");
         self.deadlines.remove(&(waiting.deadline, wait));
-        self.by_client.remove(&(waiting.client, wait));
+        self.by_client.remove(&(waiting.by.client, wait));
         self.index.remove(&waiting.query.range, wait);
         waiting
     }
@@ -238,24 +247,26 @@ impl Watches {
     }
 
     fn answer_position(&mut self, wait: WaitId, replica: &mut Replica) {
-        let Waiting {
-            client, id, query, ..
-        } = self.remove(wait);
+        let request = self.remove(wait);
+        if let Err(refusal) = request.authorize(replica) {
+            return request.by.refuse(refusal, replica);
+        }
+        let Waiting { by, query, .. } = request;
         let response = Response::Changes(Changes {
             changes: Vec::new(),
             next: query.from.max(Position::at(self.seen + 1)),
             revision: replica.store.revision(),
         });
-        replica.answer(client, id, response);
+        by.answer(response, replica);
     }
 
     /// Refuses all requests, because this node must not answer from its state.
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         let waits: Vec<WaitId> = self.waiting.keys().copied().collect();
         let waiting: Vec<Waiting> = waits.into_iter().map(|wait| self.remove(wait)).collect();
-        for Waiting { client, id, .. } in self.due.take_all().chain(waiting) {
+        for Waiting { by, .. } in self.due.take_all().chain(waiting) {
             let refusal = replica.elsewhere(why.to_owned());
-            replica.refuse(client, id, refusal);
+            by.refuse(refusal, replica);
         }
     }
 }
@@ -288,4 +299,27 @@ fn changes(query: &WatchQuery, replica: &Replica) -> Result<(Changes, usize), Re
             oldest: kept.oldest,
             newest: kept.newest,
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use kvd_api::auth::Operation;
+
+    use super::*;
+
+    #[test]
+    fn waiting_watch_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
+        let (mut watches, mut replica) = (Watches::default(), Replica::alone());
+        let waiting = || Waiting {
+            by: Requester::client(Operation::BackUp),
+            query: WatchQuery::new(KeyRange::All, Position::at(1)),
+            asked_from: 1,
+            deadline: 0,
+        };
+        watches.look(waiting(), &mut replica);
+        watches.add(waiting());
+        watches.answer_position(watches.last, &mut replica);
+        let answers = format!("{:?}", replica.effects);
+        assert_eq!(answers.matches("app may not").count(), 2, "{answers}");
+    }
 }

@@ -92,7 +92,6 @@ pub(super) struct Site {
 /// The node, as the client of one request may use it.
 struct Endpoint {
     site: Arc<Site>,
-    principal: Principal,
     /// Ends with the request, so the node releases what a client that has left waited for.
     connection: tokio::sync::Mutex<Connection>,
 }
@@ -365,12 +364,8 @@ fn passed(status: &NodeStatus) -> impl Iterator<Item = &'static str> {
 
 impl Endpoint {
     fn new(site: Arc<Site>, principal: Principal) -> Endpoint {
-        let connection = site.asker.connector.open(principal.clone()).into();
-        Endpoint {
-            site,
-            principal,
-            connection,
-        }
+        let connection = site.asker.connector.open(principal).into();
+        Endpoint { site, connection }
     }
 
     async fn ask(&self, request: Request) -> Response {

@@ -5,20 +5,11 @@
 
 use kvd_api::auth::Principal;
 use kvd_api::control::NodeOrder;
-use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
+use kvd_api::protocol::{Refusal, Response};
 use tokio::sync::mpsc;
 
 use super::clients::Reply;
 use super::control::PendingOrder;
-use crate::driver::refuse_rights;
-
-/// The order in a request, unless the driver carries it out.
-pub(super) fn for_owner(frame: &RequestFrame) -> Option<&NodeOrder> {
-    let Request::Control(order) = &frame.body else {
-        return None;
-    };
-    (!matches!(order, NodeOrder::Drain | NodeOrder::Undrain)).then_some(order)
-}
 
 /// The program that runs the node.
 pub(super) struct Owner {
@@ -44,9 +35,6 @@ impl Owner {
         is_stopping: bool,
         reply: Reply,
     ) {
-        if let Some(refusal) = refuse_rights(principal, &Request::Control(order.clone())) {
-            return reply.send(Response::Refused(refusal));
-        }
         if is_stopping {
             return reply.send(Response::Refused(Refusal::Stopping));
         }

@@ -1,7 +1,8 @@
 //! The store: a state machine that applies the payloads of committed log entries.
 
 use bytes::Bytes;
-use kvd_api::auth::{self, Operation};
+use kvd_api::access::Access;
+use kvd_api::auth::Operation;
 use kvd_api::codec::DecodeError;
 use kvd_api::command::{
     Command, CommandResult, Custom, HashAt, OpResult, RangeQuery, RangeResult, command_crc,
@@ -25,6 +26,7 @@ use crate::machine::{Context, Machines};
 mod follow;
 mod leases;
 mod refusals;
+mod rights;
 mod size;
 #[cfg(test)]
 mod tests;
@@ -290,9 +292,11 @@ impl Store {
         self.sessions
             .expire(self.log_time_ms, &self.limits.sessions);
 
-        if !auth::may(envelope.principal, Operation::Write) {
-            return Err(ApplyRefusal::NotAuthorised);
-        }
+        let authorize = |access| {
+            self.authorize(envelope.principal, access)
+                .map_err(|_| ApplyRefusal::NotAuthorised)
+        };
+        authorize(Access::new(Operation::Write, None))?;
         let found = command_crc(envelope.command);
         if found != envelope.command_crc {
             return Err(ApplyRefusal::CommandCrc {
@@ -303,22 +307,12 @@ impl Store {
         let command = Command::decode(envelope.command)?;
         limits::check(&self.limits.command, &command).map_err(ApplyRefusal::Limit)?;
         check_sequence(&envelope, &command)?;
+        authorize(command.access())?;
         if let Command::Members(update) = &command {
-            if !auth::may(envelope.principal, Operation::EditMembers) {
-                return Err(ApplyRefusal::NotAuthorised);
-            }
             self.members.apply(index, update)?;
         }
         if let Command::StateHash(agreed) = &command {
-            if !auth::may(envelope.principal, Operation::AgreeOnState) {
-                return Err(ApplyRefusal::NotAuthorised);
-            }
             self.agreed = Some(*agreed);
-        }
-        if let Some(operation) = reserved_operation(&command)
-            && !auth::may(envelope.principal, operation)
-        {
-            return Err(ApplyRefusal::NotAuthorised);
         }
 
         let now_ms = self.log_time_ms;
@@ -537,25 +531,6 @@ impl Store {
     /// The sessions.
     pub fn sessions(&self) -> &SessionTable {
         &self.sessions
-    }
-}
-
-/// The right that a command needs beside that to write, if it needs another one.
-fn reserved_operation(command: &Command) -> Option<Operation> {
-    match command {
-        Command::Lease(LeaseChange::Expire { .. }) => Some(Operation::EndLeases),
-        Command::History(_) => Some(Operation::Operate),
-        Command::Op(_)
-        | Command::Txn(_)
-        | Command::CloseSession
-        | Command::KeepAlive
-        | Command::Members(_)
-        | Command::StateHash(_)
-        | Command::Custom(_)
-        | Command::Transaction(_)
-        | Command::StrictTransaction(_)
-        | Command::Lease(_) => None,
-        _ => None,
     }
 }
 

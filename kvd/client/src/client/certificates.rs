@@ -3,9 +3,7 @@
 
 use bytes::Bytes;
 use kvd_api::control::TrustChange;
-use kvd_api::protocol::{
-    CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, DENY_PROTOCOL, Request, Response, SEEN_PROTOCOL,
-};
+use kvd_api::protocol::{Request, Response};
 
 use super::direct::{NodeError, done, refused};
 use super::{Client, NodeReport};
@@ -16,9 +14,7 @@ impl Client {
     /// # Errors
     /// See [`NodeError`].
     pub async fn certificate(&self, node: &NodeReport) -> Result<Bytes, NodeError> {
-        let answer = self
-            .ask_node(node, CERTIFICATE_PROTOCOL, Request::Certificate)
-            .await?;
+        let answer = self.ask_node(node, Request::Certificate).await?;
         let Response::Certificate { certificate } = answer else {
             return Err(refused(answer));
         };
@@ -41,7 +37,7 @@ impl Client {
             certificate,
             authorities,
         };
-        done(self.ask_node(node, CERTIFICATE_PROTOCOL, request).await?)
+        done(self.ask_node(node, request).await?)
     }
 
     /// Lets a node refuse a client from now on: by its name, or by the serial number of its
@@ -52,10 +48,7 @@ impl Client {
     /// See [`NodeError`].
     pub async fn deny(&self, node: &NodeReport, who: &str) -> Result<(), NodeError> {
         let who = who.to_owned();
-        done(
-            self.ask_node(node, DENY_PROTOCOL, Request::Deny { who })
-                .await?,
-        )
+        done(self.ask_node(node, Request::Deny { who }).await?)
     }
 
     /// Returns the names and serial numbers that a node refuses.
@@ -63,9 +56,7 @@ impl Client {
     /// # Errors
     /// See [`NodeError`].
     pub async fn deny_list(&self, node: &NodeReport) -> Result<Vec<String>, NodeError> {
-        let answer = self
-            .ask_node(node, CONTROL_PROTOCOL, Request::DenyList)
-            .await?;
+        let answer = self.ask_node(node, Request::DenyList).await?;
         let Response::DenyList { lines } = answer else {
             return Err(refused(answer));
         };
@@ -80,7 +71,7 @@ impl Client {
         let request = Request::HasSeen {
             who: who.to_owned(),
         };
-        let answer = self.ask_node(node, SEEN_PROTOCOL, request).await?;
+        let answer = self.ask_node(node, request).await?;
         let Response::Seen { seen } = answer else {
             return Err(refused(answer));
         };
@@ -97,9 +88,6 @@ impl Client {
         node: &NodeReport,
         change: TrustChange,
     ) -> Result<(), NodeError> {
-        done(
-            self.ask_node(node, CONTROL_PROTOCOL, Request::Trust(change))
-                .await?,
-        )
+        done(self.ask_node(node, Request::Trust(change)).await?)
     }
 }

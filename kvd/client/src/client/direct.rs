@@ -1,7 +1,7 @@
 //! Requests for one particular node. Each has a connection of its own, and is not retried.
 
 use kvd_api::control::{NodeOrder, Reloaded};
-use kvd_api::protocol::{CONTROL_PROTOCOL, Refusal, Request, Response};
+use kvd_api::protocol::{Refusal, Request, Response};
 
 use super::dial::{Target, ask, is_socket, reach};
 use super::error::Reachability;
@@ -38,25 +38,22 @@ impl Client {
         node: &NodeReport,
         order: NodeOrder,
     ) -> Result<Reloaded, NodeError> {
-        let answer = self
-            .ask_node(node, CONTROL_PROTOCOL, Request::Control(order))
-            .await?;
+        let answer = self.ask_node(node, Request::Control(order)).await?;
         if let Response::Reloaded(changes) = answer {
             return Ok(changes);
         }
         done(answer).map(|()| Reloaded::default())
     }
 
-    /// Sends a request that nodes know from `protocol` on.
+    /// Sends a request, unless the node is too old to know it.
     pub(super) async fn ask_node(
         &self,
         node: &NodeReport,
-        protocol: u16,
         request: Request,
     ) -> Result<Response, NodeError> {
         let talk = async {
             let mut link = self.link_to(node).await.map_err(NodeError::Unreachable)?;
-            if link.protocol < protocol {
+            if link.protocol < request.row().protocol {
                 link.close().await;
                 return Err(NodeError::Older);
             }

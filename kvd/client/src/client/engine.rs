@@ -8,11 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvd_api::command::HISTORY_VERSION;
-use kvd_api::protocol::{
-    HISTORY_LIMITS_PROTOCOL, HISTORY_PROTOCOL, MemberAddress, Refusal, Request, RequestFrame,
-    Response, ResponseFrame,
-};
+use kvd_api::protocol::{MemberAddress, Refusal, Request, RequestFrame, Response, ResponseFrame};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -292,7 +288,7 @@ impl Engine {
         let mut unknown = Vec::new();
         for frame in frames {
             // An older node would close the stream, or call the request malformed.
-            match knows(connected.link.protocol, &frame.body) {
+            match connected.link.protocol >= frame.body.row().protocol {
                 true => connected.link.send(frame),
                 false => unknown.push(frame.id),
             }
@@ -675,24 +671,6 @@ impl Engine {
         // The caller may have stopped waiting.
         let _ = done.send(());
     }
-}
-
-/// Whether a node with this protocol knows a request.
-fn knows(protocol: u16, request: &Request) -> bool {
-    if let Request::HistoryLimits { .. } = request {
-        return protocol >= HISTORY_LIMITS_PROTOCOL;
-    }
-    let needs_history = matches!(
-        request,
-        Request::ReadAt { .. }
-            | Request::Watch { .. }
-            | Request::KeepLease { .. }
-            | Request::Leases { .. }
-    );
-    // A command begins with its version.
-    let needs_history = needs_history
-        || matches!(request, Request::Write { command, .. } if command.first() >= Some(&HISTORY_VERSION));
-    !needs_history || protocol >= HISTORY_PROTOCOL
 }
 
 /// The next frames of the link. Never completes without a link.

@@ -1,6 +1,6 @@
 //! Reading the event files of nodes.
 
-use kvd_api::protocol::{EVENTS_PROTOCOL, Request, Response};
+use kvd_api::protocol::{Request, Response};
 
 use super::direct::{NodeError, refused};
 use super::{Client, NodeReport};
@@ -19,7 +19,7 @@ impl Client {
         since_us: u64,
     ) -> Result<EventsPage, NodeError> {
         let request = Request::Events { after, since_us };
-        let answer = self.ask_node(node, EVENTS_PROTOCOL, request).await?;
+        let answer = self.ask_node(node, request).await?;
         let Response::Events { lines, more, last } = answer else {
             return Err(refused(answer));
         };

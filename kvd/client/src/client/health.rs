@@ -1,7 +1,7 @@
 //! The health of a cluster, as a client sees it.
 
 use kvd_api::health::{Contact, Health, Survey, assess};
-use kvd_api::protocol::{Request, Response, SURVEY_PROTOCOL};
+use kvd_api::protocol::{Request, Response};
 
 use super::dial::is_socket;
 use super::{Client, ClientError, ClusterStatus, Concerns, NodeReport, Reachability};
@@ -105,7 +105,7 @@ impl Client {
     /// The survey of a node that answered. Nodes of older releases make none.
     async fn relayed_survey(&self, status: &ClusterStatus) -> Option<Survey> {
         let node = status.nodes.iter().find(|node| node.status.is_ok())?;
-        let answer = self.ask_node(node, SURVEY_PROTOCOL, Request::Survey).await;
+        let answer = self.ask_node(node, Request::Survey).await;
         let Ok(Response::Survey(survey)) = answer else {
             return None;
         };

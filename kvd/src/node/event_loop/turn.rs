@@ -1,13 +1,16 @@
 //! One turn of the loop: all that has arrived goes to the driver, which then makes one batch of it.
 
+use kvd_api::auth::Principal;
+use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_api::table::Part;
+
 use super::{End, EventLoop, Woken};
 use crate::driver::{Input, Note};
 use crate::exit::Failure;
+use crate::node::clients::Reply;
 use crate::node::disk::log_thread::FromLog;
 use crate::node::inbox::Queued;
-use crate::node::links::survey;
 use crate::node::observe::events;
-use crate::node::orders;
 
 /// Events of one kind that are taken in one turn before the effects are carried out.
 const TURN_MAX: usize = 2048;
@@ -85,29 +88,37 @@ impl EventLoop {
             if let Some(outlet) = queued.outlet {
                 self.clients.attach(*client, outlet);
             }
-            let reply = || self.clients.reply(*client, frame.id);
-            if self.certificates.handles(frame) {
-                return self.certificates.handle(principal, &frame.body, reply());
-            }
-            if events::is_asked(frame) {
-                return events::answer(self.observer.data.clone(), principal, frame, reply());
-            }
-            if survey::is_asked(frame) {
-                let reply = reply();
-                let (survey, sources) = self.links.survey(&self.shared);
-                return survey.answer(&sources, principal, &frame.body, reply);
-            }
-            if let Some(order) = orders::for_owner(frame) {
-                let is_stopping = self.stopping.is_some();
-                return self
-                    .owner
-                    .pass(principal, order.clone(), is_stopping, reply());
+            if frame.body.row().part != Part::Driver {
+                let reply = self.clients.reply(*client, frame.id);
+                return self.answer_beside_driver(principal, &frame.body, reply);
             }
             self.observer
                 .tally
                 .begin(*client, frame, self.shared.clock_us);
         }
         self.shared.driver.step_queued(event, waited);
+    }
+
+    /// Checks the rights for a request that the driver does not answer, and passes it to its part.
+    fn answer_beside_driver(&mut self, principal: &Principal, request: &Request, reply: Reply) {
+        let row = request.row();
+        if let Err(refusal) = self.shared.driver.authorize(principal, row.access) {
+            return reply.send(Response::Refused(refusal));
+        }
+        match (row.part, request) {
+            (Part::Certificates, _) => self.certificates.handle(principal, request, reply),
+            (Part::Events, _) => events::answer(self.observer.data.clone(), request, reply),
+            (Part::Survey, _) => {
+                let (survey, sources) = self.links.survey(&self.shared);
+                survey.answer(&sources, request, reply);
+            }
+            (Part::Owner, Request::Control(order)) => {
+                let is_stopping = self.stopping.is_some();
+                self.owner
+                    .pass(principal, order.clone(), is_stopping, reply);
+            }
+            _ => reply.send(Response::Refused(Refusal::Unsupported)),
+        }
     }
 
     fn handle_report(&mut self, report: FromLog) -> Result<(), Failure> {

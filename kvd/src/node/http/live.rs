@@ -21,7 +21,6 @@ use tokio::time::Instant;
 
 use self::view::View;
 use super::{Endpoint, Site, refused};
-use crate::driver::refuse_rights;
 
 /// How long an answer is used again. Less than the pause of a page, which thus never gets the same
 /// answer twice.
@@ -32,8 +31,10 @@ const FRESH: Duration = Duration::from_millis(700);
 pub(crate) struct LiveCache(Mutex<Option<(Instant, Bytes)>>);
 
 pub(super) async fn live(endpoint: Endpoint) -> HttpResponse {
-    if let Some(refusal) = refuse_rights(&endpoint.principal, &Request::Status) {
-        return refused(Response::Refused(refusal));
+    // Only the loop can decide rights. The vitals need the same right as the shared answer, and
+    // involve no other member.
+    if let refusal @ Response::Refused(_) = endpoint.ask(Request::Vitals).await {
+        return refused(refusal);
     }
     match shared_answer(&endpoint.site).await {
         Some(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),

@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvd_api::auth::Principal;
 use kvd_api::health::Vitals;
-use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
+use kvd_api::protocol::{Refusal, Request, Response};
 use raft_core::NodeId;
 use tokio::sync::oneshot;
 
@@ -16,7 +15,6 @@ use super::addresses::Addresses;
 use super::gathering::Gathering;
 use super::overview::Overview;
 use super::probes::Probes;
-use crate::driver::refuse_rights;
 use crate::node::clients::Reply;
 use crate::node::shared::Shared;
 use crate::peers::wire::peer::{PeerMessage, VITALS_VERSION};
@@ -40,11 +38,6 @@ pub(crate) struct Survey {
     reports: BTreeMap<u64, MemberReport>,
     vitals: BTreeMap<u64, Vitals>,
     ends_at: u64,
-}
-
-/// Whether a request needs the links of the node. The driver does not measure them.
-pub(crate) fn is_asked(frame: &RequestFrame) -> bool {
-    matches!(frame.body, Request::Vitals | Request::Survey)
 }
 
 /// What a survey reads of this node and its links.
@@ -93,17 +86,8 @@ impl Sources<'_> {
 }
 
 impl Survey {
-    /// Answers a request for which [`is_asked`] holds.
-    pub(crate) fn answer(
-        &mut self,
-        sources: &Sources<'_>,
-        principal: &Principal,
-        request: &Request,
-        reply: Reply,
-    ) {
-        if let Some(refusal) = refuse_rights(principal, request) {
-            return reply.send(Response::Refused(refusal));
-        }
+    /// Answers a request for the vitals or for a survey.
+    pub(crate) fn answer(&mut self, sources: &Sources<'_>, request: &Request, reply: Reply) {
         if *request == Request::Vitals {
             return reply.send(Response::Vitals(Box::new(sources.vitals())));
         }

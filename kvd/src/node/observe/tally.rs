@@ -5,6 +5,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use kvd_api::protocol::{Outcome, Request, RequestFrame, Response, ResponseFrame};
+use kvd_api::table::Kind;
 use raft_log::record::HEADER_BYTES;
 
 use crate::driver::{ClientId, Durations};
@@ -110,23 +111,13 @@ impl Tally {
     }
 }
 
-/// `None` for requests that are not answered by the loop, or not at once. A watch waits for
-/// changes.
+/// `None` for requests that are not counted.
 fn op_of(request: &Request) -> Option<Op> {
-    if matches!(request, Request::Write { .. }) {
-        return Some(Op::Write);
-    }
-    let is_read = matches!(
-        request,
-        Request::Read { .. } | Request::Ask { .. } | Request::Scan { .. } | Request::ScanOn { .. }
-    );
-    let is_long = matches!(
-        request,
-        Request::Backup { .. } | Request::BackupOn | Request::Scrub | Request::Watch { .. }
-    );
-    match is_read {
-        true => Some(Op::Read),
-        false => (!is_long).then_some(Op::Other),
+    match request.row().kind {
+        Kind::Read => Some(Op::Read),
+        Kind::Write => Some(Op::Write),
+        Kind::Other => Some(Op::Other),
+        _ => None,
     }
 }
 
@@ -157,6 +148,21 @@ mod tests {
             query: kvd_api::command::RangeQuery::key("k"),
             timeout_ms: 1,
         }
+    }
+
+    #[test]
+    fn read_of_a_past_revision_is_counted_as_a_read() {
+        let (mut tally, client) = (Tally::default(), ClientId(7));
+        let past = Request::ReadAt {
+            revision: 1,
+            consistency: Consistency::Local,
+            query: kvd_api::command::RangeQuery::key("k"),
+            timeout_ms: 1,
+        };
+        tally.begin(client, &asked(1, past), 0);
+        let body = Response::Done;
+        tally.end(client, &ResponseFrame { id: 1, body }, 0);
+        assert_eq!(tally.take().requests, [[1, 0, 0], [0, 0, 0], [0, 0, 0]]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use kvd_api::auth::Principal;
 use kvd_api::control::TrustChange;
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
-use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
+use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::durable_file;
 use raft_net::pki::replace_certificate;
 use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
@@ -22,7 +22,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::expiry;
-use crate::driver::refuse_rights;
 use crate::exit::Failure;
 use crate::node::clients::Reply;
 
@@ -130,24 +129,8 @@ impl Certificates {
         let _ = self.orders.send(order);
     }
 
-    /// Whether a request concerns certificates. The driver does not handle these.
-    pub(crate) fn handles(&self, frame: &RequestFrame) -> bool {
-        matches!(
-            frame.body,
-            Request::Certificate
-                | Request::RenewCertificate { .. }
-                | Request::Deny { .. }
-                | Request::DenyList
-                | Request::HasSeen { .. }
-                | Request::Trust(_)
-        )
-    }
-
     /// Answers a request about certificates.
     pub(crate) fn handle(&self, principal: &Principal, request: &Request, reply: Reply) {
-        if let Some(refusal) = refuse_rights(principal, request) {
-            return reply.send(Response::Refused(refusal));
-        }
         let (by, request) = (principal.name.clone(), Box::new(request.clone()));
         self.order(Order::Answer { by, request, reply });
     }

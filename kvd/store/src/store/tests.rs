@@ -15,6 +15,7 @@ mod leases;
 mod machines;
 mod operations;
 mod replay;
+mod rights;
 mod sessions;
 
 /// Three replicas that apply the same log. They must agree after each entry.

@@ -1,0 +1,52 @@
+//! Who waits for the answer to a read or a watch.
+
+use kvd_api::access::Access;
+use kvd_api::auth::{Operation, Principal};
+use kvd_api::command::KeyRange;
+use kvd_api::protocol::{Refusal, Response};
+
+use super::ClientId;
+use super::replica::Replica;
+
+/// The origin of a request that may wait. It keeps the principal, because an answer must respect
+/// the rights in the state from which it is made.
+#[derive(Debug)]
+pub(super) struct Requester {
+    pub(super) client: ClientId,
+    /// The id of the request.
+    pub(super) id: u64,
+    pub(super) principal: Principal,
+    /// The operation in the row of the request.
+    pub(super) operation: Operation,
+}
+
+impl Requester {
+    /// Checks the right to an answer about this range again, by the present state.
+    pub(super) fn authorize(
+        &self,
+        range: Option<&KeyRange>,
+        replica: &Replica,
+    ) -> Result<(), Refusal> {
+        let access = Access::new(self.operation, range);
+        replica.store.authorize(self.principal.borrowed(), access)
+    }
+
+    pub(super) fn answer(&self, response: Response, replica: &mut Replica) {
+        replica.answer(self.client, self.id, response);
+    }
+
+    pub(super) fn refuse(&self, refusal: Refusal, replica: &mut Replica) {
+        replica.refuse(self.client, self.id, refusal);
+    }
+
+    /// A client without an administrator's rights.
+    #[cfg(test)]
+    pub(super) fn client(operation: Operation) -> Requester {
+        Requester {
+            client: ClientId(1),
+            id: 1,
+            principal: Principal::new(kvd_api::auth::Role::Client, "app"),
+            operation,
+        }
+    }
+}
