@@ -5,6 +5,7 @@ mod layers;
 mod mutants;
 mod operating;
 mod plurals;
+mod wildcards;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
