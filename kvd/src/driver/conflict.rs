@@ -2,9 +2,9 @@
 //! cluster serves.
 //!
 //! n1 and n3 were restored from older disks and have elected a leader without a write that n2
-//! holds; then n2 comes back. One of the two histories must be given up, and only people can decide
-//! which. So n2 takes no part any more, reports the conflict, and answers only local reads, with
-//! which its data can be exported.
+//! holds. Then n2 comes back. One of the two histories must be discarded, and only an operator can
+//! decide which. So n2 stops taking part and reports the conflict. It answers only local reads, so
+//! that its data can be exported.
 
 use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;

@@ -22,10 +22,10 @@ use super::{Output, StagedSnapshot};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
 
-/// Ticks to wait after a mark that could not be written: the disk may be full for a while.
+/// Ticks to wait after a failed write of the mark, because the disk may be full for a while.
 const RETRY_TICKS: u64 = 100;
 
-/// Election timeouts after which the same node is asked again: it may have to write a snapshot
+/// Election timeouts after which the same node is asked again. It may have to write a snapshot
 /// first.
 const ASK_AGAIN_TIMEOUTS: u64 = 2;
 
@@ -97,7 +97,7 @@ impl Quarantine {
         replica.node.storage_mut().forget_snapshot();
     }
 
-    /// Whether there is no state that entries could be applied to.
+    /// Whether the replica has no state to apply entries to.
     pub(super) fn is_frozen(&self) -> bool {
         match self.0.as_ref().map(|rebuild| &rebuild.stage) {
             Some(Stage::Marking { .. } | Stage::Asking { .. }) => true,
@@ -123,7 +123,7 @@ impl Quarantine {
         (!is_answered).then(|| replica.elsewhere(text))
     }
 
-    /// What is wrong and what happens, for people; `None` outside of a quarantine.
+    /// The problem and the progress of the rebuild, for people; `None` outside of a quarantine.
     pub(super) fn text(&self, replica: &Replica) -> Option<String> {
         let Rebuild { suspect, stage, .. } = self.0.as_ref()?;
         let from = match stage {
@@ -174,8 +174,8 @@ impl Quarantine {
         }
     }
 
-    /// Takes over the state of a snapshot that the core has no use for, if it is the one that was
-    /// asked for. Returns the entries that have waited for it.
+    /// Adopts the state of a snapshot that the core declined, if it is the requested one. Returns
+    /// the entries that waited for it.
     pub(super) fn rebuild(
         &mut self,
         staged: StagedSnapshot,
@@ -221,7 +221,7 @@ impl Quarantine {
     }
 }
 
-/// Whom to ask for a snapshot now, and how often that node has been asked in a row then.
+/// The node to ask for a snapshot, and how many times in a row it will then have been asked.
 fn next_ask(
     asked: Option<NodeId>,
     times: u32,

@@ -21,7 +21,7 @@ use super::requester::Requester;
 use super::views::Views;
 use super::{ClientId, leases};
 
-/// What is read.
+/// The subject of a read.
 #[derive(Debug)]
 pub(super) enum Wanted {
     Range(RangeQuery),
@@ -111,9 +111,9 @@ pub(super) struct Reads {
     /// The id of the last round. Id 0 belongs to the watches.
     last: u64,
     count: usize,
-    /// A round was refused; nothing is asked before this tick.
+    /// A round was refused; no new round starts before this tick.
     not_before: u64,
-    /// The states that are kept for readers of many pages.
+    /// The views that are kept for paged reads.
     views: Views,
     /// Pieces of backups that the shell has not taken yet.
     pub(super) backups: Vec<BackupOrder>,
@@ -277,7 +277,7 @@ impl Reads {
         read.by.answer(response, replica);
     }
 
-    /// One round of the core for all reads that wait.
+    /// Starts one read-index round for all waiting reads.
     pub(super) fn route(&mut self, replica: &mut Replica) {
         if self.waiting.is_empty() || replica.now < self.not_before {
             return;
@@ -331,8 +331,8 @@ impl Reads {
         self.due.begin_portion();
     }
 
-    /// Refuses all open reads, because this node must not answer from its state. `why` is for a
-    /// node that knows no other leader.
+    /// Refuses all open reads, because this node must not answer from its state. The refusal gives
+    /// `why` if no other leader is known.
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         let mut open = std::mem::take(&mut self.waiting);
         let rounds = std::mem::take(&mut self.asked).into_values();
@@ -346,8 +346,8 @@ impl Reads {
         }
     }
 
-    /// Sends reads to the leader that need entries which this node may never get: a leader sends
-    /// only so many to a follower that acknowledges none, because its log has no room.
+    /// Refers reads to the leader if they need entries that this node may never get. A follower
+    /// whose log is full acknowledges nothing, so its leader soon stops sending entries.
     fn pass_on_stuck_reads(&mut self, replica: &mut Replica) {
         if !replica.is_blocked() || replica.is_leader() || replica.leader.is_none() {
             return;
@@ -361,7 +361,7 @@ impl Reads {
         }
     }
 
-    /// Refuses the reads whose time is over, and asks again where a round's messages were lost.
+    /// Refuses the reads that have timed out, and repeats the rounds whose messages were lost.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
         self.views.expire(replica.now);
         if self.count == 0 {

@@ -314,7 +314,7 @@ impl Replica {
         }
         let to = to.map(|name| self.member_named(name)).transpose()?;
         if let Some(silent) = to.filter(|to| !self.reaches(*to)) {
-            // No write could be proposed until the core gave up.
+            // Otherwise no write could be proposed until the core aborts the transfer.
             return Err(Refusal::MembersRefused {
                 why: format!("{} does not answer", self.name_of(silent)),
             });

@@ -3,8 +3,8 @@
 //! A node remembers a watcher only while a request of it waits. The position is in the request, so
 //! any node can answer the next one.
 //!
-//! After each turn, the keys that were changed are looked up among the waiting requests. Only those
-//! that they concern read the history, from the first revision of the turn on, and [a portion at a
+//! After each turn, the changed keys are looked up among the waiting requests. Only the matching
+//! requests read the history, from the first revision of the turn on, and [a portion at a
 //! time](super::paced).
 
 mod index;
@@ -28,14 +28,14 @@ use super::requester::Requester;
 /// The work of comparing a changed key with a range, as bytes of an answer.
 const VISIT_BYTES: usize = 8;
 
-/// After this many new revisions all requests are looked at, instead of looking up each key.
+/// With more new revisions than this, all requests are checked instead of looking up each key.
 const REVISIONS_MAX: u64 = 10_000;
 
 /// Election timeouts without a leader after which watchers are sent to other nodes: this one may be
 /// cut off.
 const PATIENCE_TIMEOUTS: u64 = 3;
 
-/// In the order of arrival.
+/// Ids grow in the order of arrival.
 type WaitId = u64;
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ pub(super) struct Watches {
     /// Each HTTP request is a client that leaves, which must not cost a look at all watchers.
     by_client: BTreeSet<(ClientId, WaitId)>,
     index: Index,
-    /// Requests that are new or concerned by a change, and have not read the history yet.
+    /// Requests that are new or match a change, and have not read the history yet.
     due: Paced<Waiting>,
     last: WaitId,
     /// All changes up to this revision were compared with all requests.
@@ -129,7 +129,7 @@ impl Watches {
         request.by.answer(response, replica);
     }
 
-    /// Why this node may hear of no more changes.
+    /// Why this node may receive no more changes.
     fn cut_off(&self, replica: &Replica) -> Option<&'static str> {
         let patience = PATIENCE_TIMEOUTS * replica.options.election_timeout_ticks;
         match () {
@@ -160,7 +160,7 @@ impl Watches {
         self.due.has_more(&replica.slow_clients)
     }
 
-    /// Queues the requests that the new revisions of the store concern.
+    /// Queues the requests that match the new revisions of the store.
     fn wake(&mut self, replica: &Replica) {
         let newest = replica.store.revision();
         let seen = std::mem::replace(&mut self.seen, newest);
@@ -212,8 +212,8 @@ impl Watches {
         }
     }
 
-    /// Answers the requests whose time is over with their position, so that the next one need not
-    /// look at the same revisions again.
+    /// Answers the requests that have timed out with their position, so that the next request need
+    /// not scan the same revisions again.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
         if replica.leader.is_some() {
             self.led_at = replica.now;

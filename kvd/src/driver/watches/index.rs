@@ -1,4 +1,4 @@
-//! Finds the waiting requests that some changed keys concern.
+//! Finds the waiting requests that match a set of changed keys.
 //!
 //! The work grows with the keys and with the requests, but not with their product.
 
@@ -12,7 +12,7 @@ use super::WaitId;
 
 type Waits = BTreeSet<WaitId>;
 
-/// The requests by what they watch.
+/// The requests, indexed by the keys that they watch.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     by_key: HashMap<Bytes, Waits>,
@@ -120,7 +120,8 @@ fn forget<K: Eq + std::hash::Hash>(waits: &mut HashMap<K, Waits>, watched: &K, w
 mod tests {
     use super::*;
 
-    /// All ranges and sets of a few keys, against a comparison of each key with each range.
+    /// Checks all ranges and all sets of a few keys against a comparison of each key with each
+    /// range.
     #[test]
     fn finds_exactly_the_requests_whose_range_has_a_key() {
         let names: [&'static [u8]; 7] = [b"b", b"a", b"ab", b"abc", b"\xff", b"a\xff", b"ba"];

@@ -1,4 +1,4 @@
-//! Tells a quiet cluster from a node that gets no more changes.
+//! Distinguishes a quiet cluster from a node that receives no more changes.
 //!
 //! Knowing a leader is not enough. A learner keeps naming a leader from which it is cut off, and a
 //! follower whose disk is full or hangs gets heartbeats but no entries. So a node that has watchers
