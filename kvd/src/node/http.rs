@@ -369,8 +369,7 @@ impl Endpoint {
     }
 
     async fn ask(&self, request: Request) -> Response {
-        let response = self.connection.lock().await.ask(request).await;
-        response.unwrap_or(Response::Refused(Refusal::Stopping))
+        self.connection.lock().await.ask_or_refuse(request).await
     }
 
     /// As [`ask`](Endpoint::ask), for a request that needs past revisions. A new cluster keeps them

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use kvd_api::auth::Principal;
-use kvd_api::protocol::{Request, RequestFrame, Response, ResponseFrame};
+use kvd_api::protocol::{Refusal, Request, RequestFrame, Response, ResponseFrame};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -65,9 +65,36 @@ pub(in crate::node) struct Connection {
 impl Connection {
     /// Makes a request and waits for its answer. `None` if the node has stopped.
     pub(in crate::node) async fn ask(&mut self, body: Request) -> Option<Response> {
+        let id = self.send(body).await.ok()?;
+        self.answer_to(id).await
+    }
+
+    /// As [`ask`](Connection::ask), with a refusal if the node has stopped. A write that it has
+    /// received by then may be in the log, so its outcome is unknown.
+    pub(in crate::node) async fn ask_or_refuse(&mut self, body: Request) -> Response {
+        let changes_something = body.row().changes_something;
+        let Ok(id) = self.send(body).await else {
+            return Response::Refused(Refusal::Stopping);
+        };
+        let refusal = || match changes_something {
+            true => Refusal::OutcomeUnknown {
+                why: "the node stopped before it could answer".to_owned(),
+            },
+            false => Refusal::Stopping,
+        };
+        let answer = self.answer_to(id).await;
+        answer.unwrap_or_else(|| Response::Refused(refusal()))
+    }
+
+    /// Returns the id of the request.
+    async fn send(&mut self, body: Request) -> Result<u64, Stopped> {
         self.last_id += 1;
         let id = self.last_id;
-        self.requests.send(RequestFrame { id, body }).await.ok()?;
+        self.requests.send(RequestFrame { id, body }).await?;
+        Ok(id)
+    }
+
+    async fn answer_to(&mut self, id: u64) -> Option<Response> {
         loop {
             // Other answers belong to calls that were cancelled.
             let answers = self.responses.recv().await?;

@@ -134,3 +134,24 @@ async fn stop_ends_the_connection_after_its_last_answer() {
     assert_eq!(receiver.recv().now_or_never(), Some(None));
     assert!(!sends_at_once(&mut sender));
 }
+
+#[tokio::test]
+async fn write_that_a_stopping_node_has_received_has_an_unknown_outcome() {
+    let write = Request::Write {
+        session: kvd_api::envelope::SessionRef::None,
+        sequence: 0,
+        done_below: 0,
+        command: kvd_api::command::Command::KeepAlive.encode(),
+        crc: 0,
+        timeout_ms: 1_000,
+    };
+    let (mut node, mut connection) = Node::connected(1);
+    let stop = async move {
+        node.request().await;
+    };
+    let (answer, ()) = tokio::join!(connection.ask_or_refuse(write.clone()), stop);
+    let is_unknown = matches!(answer, Response::Refused(Refusal::OutcomeUnknown { .. }));
+    assert!(is_unknown, "{answer:?}");
+    let not_sent = connection.ask_or_refuse(write).await;
+    assert_eq!(not_sent, Response::Refused(Refusal::Stopping));
+}
