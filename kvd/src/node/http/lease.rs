@@ -96,7 +96,9 @@ pub(super) async fn renew(
 ) -> Result<HttpResponse, WriteError> {
     refuse_extras(&headers, &body)?;
     let id = id_of(&id, query.as_deref())?;
-    Ok(match keep(&writer.endpoint, id).await {
+    // A handler is dropped when its client goes away, which would cancel the renewal.
+    let renewal = tokio::spawn(async move { keep(&writer.endpoint, id).await });
+    Ok(match renewal.await.map_err(|_| WriteError::Unexpected)? {
         Ok(ttl_ms) => Json(json!({ "id": id, "ttl_ms": ttl_ms })).into_response(),
         Err(response) => absent_or_refused(response),
     })

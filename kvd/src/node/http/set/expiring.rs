@@ -94,6 +94,6 @@ fn before_the_write(error: WriteError) -> WriteError {
         return error;
     };
     WriteError::Refused(Refusal::NoLeader {
-        detail: "the leader or its quorum was lost before the key was written".to_owned(),
+        detail: "the quorum was lost, or this node stopped, before the key was written".to_owned(),
     })
 }
