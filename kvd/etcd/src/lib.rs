@@ -1,0 +1,1 @@
+//! Serves etcd's v3 API from a kvd node.
