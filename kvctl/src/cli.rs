@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use kvd_client::bootstrap::{EtcdAddress, Extras, FurtherHost};
 
 pub(crate) use cert::{CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
@@ -543,12 +544,31 @@ pub(crate) struct NewNodeArgs {
     /// known to be in use on the same host.
     #[arg(long, value_name = "NODE=ADDR")]
     pub(crate) http: Vec<String>,
+    #[command(flatten)]
+    pub(crate) extras: ExtraArgs,
     /// Validity of the certificate, in days.
     #[arg(long, value_name = "N", default_value_t = raft_net::pki::CERTIFICATE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) days: u32,
     /// Change nothing and write no bundle; print what would change.
     #[arg(long)]
     pub(crate) dry_run: bool,
+}
+
+/// Options of new nodes for clients of other kinds than `kvctl`.
+#[derive(Debug, Args)]
+pub(crate) struct ExtraArgs {
+    /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; by default it does not.
+    #[arg(long, value_name = "NODE=ADDR")]
+    etcd: Vec<EtcdAddress>,
+    /// A further DNS name or IP address for the certificate of a node, or of every node.
+    #[arg(long, value_name = "[NODE=]HOST")]
+    host: Vec<FurtherHost>,
+}
+
+impl ExtraArgs {
+    pub(crate) fn to_extras(&self) -> Extras {
+        Extras::new(self.etcd.clone(), self.host.clone())
+    }
 }
 
 /// `init`
@@ -566,6 +586,8 @@ pub(crate) struct InitArgs {
     /// nodes of the same host.
     #[arg(long, value_name = "NODE=ADDR")]
     pub(crate) http: Vec<String>,
+    #[command(flatten)]
+    pub(crate) extras: ExtraArgs,
     /// Validity of the certificates, in days.
     #[arg(long, value_name = "N", default_value_t = raft_net::pki::CERTIFICATE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) days: u32,

@@ -21,6 +21,7 @@ use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use crate::config::{Config, ConfigError, Loaded, Origin, Problem, Sources};
 use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd_api::wording::counted;
+use kvd_client::bootstrap::Extras;
 use kvd_client::node_dir::config_file;
 use tracing::Level;
 
@@ -98,7 +99,9 @@ fn run(command: Command, logging: &Logging) -> Result<Ended, Failure> {
         Command::Config(command) => config(&command, logging)?,
         Command::Wal(command) => wal::run(command)?,
         Command::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
-        Command::Restore(args) => print(&restore::run(&args)?)?,
+        Command::Restore { args, etcd, host } => {
+            print(&restore::run_with(&args, Extras::new(etcd, host))?)?;
+        }
         Command::Recover(command) => recover::run(command, print)?,
         Command::Install => print(&install::run()?)?,
         Command::Completions { shell } => print(&manual::completions(shell))?,

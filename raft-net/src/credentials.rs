@@ -150,7 +150,7 @@ impl fmt::Debug for Credentials {
 
 impl Credentials {
     /// Reads credentials from PEM texts, without a deny list. `ca` may hold several certificates
-    /// while a CA is being replaced.
+    /// while a CA is being replaced, and `key` several keys while the key is being replaced.
     ///
     /// # Errors
     ///
@@ -162,7 +162,7 @@ impl Credentials {
     ) -> Result<Credentials, CredentialError> {
         let authorities = parse_certificates("CA", ca)?;
         let chain = parse_certificates("certificate", certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| malformed("key", error))?;
+        let key = key_for(&chain, key)?;
         Credentials::of(authorities, chain, key)
     }
 
@@ -364,7 +364,20 @@ pub(crate) fn roots_of(
     Ok(roots)
 }
 
-fn check_key(
+/// The key in a PEM text that belongs to a certificate, or else the first one.
+pub(crate) fn key_for(
+    chain: &[CertificateDer<'static>],
+    pem: &[u8],
+) -> Result<PrivateKeyDer<'static>, CredentialError> {
+    let first = PrivateKeyDer::from_pem_slice(pem).map_err(|error| malformed("key", error))?;
+    let mut further = PrivateKeyDer::pem_slice_iter(pem)
+        .map_while(Result::ok)
+        .skip(1);
+    let fitting = further.find(|key| check_key(chain, key).is_ok());
+    Ok(fitting.unwrap_or(first))
+}
+
+pub(crate) fn check_key(
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
 ) -> Result<(), CredentialError> {

@@ -19,6 +19,13 @@ pub fn node_dns_name(name: &str) -> String {
     format!("{name}.{ANY_NODE_NAME}")
 }
 
+/// Whether a DNS name is one of those by which kvd recognises nodes.
+pub(crate) fn is_node_dns_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let before = name.strip_suffix(ANY_NODE_NAME);
+    before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
+}
+
 /// The id of a cluster; eight hexadecimal digits in text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u32);
@@ -46,7 +53,7 @@ pub struct IdentityError {
 }
 
 impl IdentityError {
-    fn new(text: &str, expected: &'static str) -> IdentityError {
+    pub(crate) fn new(text: &str, expected: &'static str) -> IdentityError {
         IdentityError {
             text: text.chars().take(200).collect(),
             expected,

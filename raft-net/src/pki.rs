@@ -1,6 +1,8 @@
-//! Makes the certificates of a cluster: an Ed25519 authority and the certificates that it signs.
+//! Makes the certificates of a cluster: an Ed25519 authority, and the certificates that it signs
+//! for the P-256 keys of nodes and clients.
 
 mod facts;
+mod hosts;
 mod key;
 mod pem;
 mod renew;
@@ -22,9 +24,10 @@ use crate::identity::{
 };
 
 pub use facts::CertificateFacts;
-pub use key::plain_key;
-pub use pem::{replace_certificate, replace_key};
-pub use renew::read_certificate;
+pub use hosts::host_name;
+pub use key::{NewKey, is_key_of, plain_key};
+pub use pem::{add_key, keep_key, replace_certificate, replace_key};
+pub use renew::{Changes, read_certificate};
 
 /// Certificates are valid from this long before they are made, because clocks differ.
 const CLOCK_SKEW: Duration = Duration::from_secs(3600);
@@ -132,7 +135,7 @@ impl Authority {
     /// If the library refuses, for example because no certificate can hold the name.
     pub fn create(cluster: ClusterId, name: &str, days: u32) -> Result<Authority, PkiError> {
         let params = authority_params(&format!("kvd {name} {cluster}"), Validity::days(days));
-        let key = key::new_key()?;
+        let key = key::authority_key()?;
         let key_pem = key.serialize_pem();
         let ca_pem = CertifiedIssuer::self_signed(params, key)?.pem();
         Authority::from_pem(cluster, &ca_pem, &key_pem)
@@ -176,8 +179,8 @@ impl Authority {
         &self.key_pem
     }
 
-    /// Makes a certificate for a node. `extra_names` are further DNS names or IP addresses for
-    /// other tools; kvd itself ignores them.
+    /// Makes a certificate for a node. `extra_names` are its hosts for other tools, as
+    /// [`host_name`] accepts them; kvd itself ignores them.
     ///
     /// # Errors
     ///
@@ -235,10 +238,11 @@ impl Authority {
         validity: Validity,
         extra_names: &[String],
     ) -> Result<IssuedCertificate, PkiError> {
-        let mut names = CertificateParams::new(extra_names.to_vec())?.subject_alt_names;
+        let names = extra_names.iter().map(|name| hosts::host_entry(name));
+        let mut names = names.collect::<Result<Vec<_>, _>>()?;
         names.extend(own_names(identity)?);
         let params = certificate_params(identity, names, validity);
-        let key = key::new_key()?;
+        let key = key::owner_key()?;
         let certificate = params.signed_by(&key, &self.issuer)?;
         let issued = IssuedCertificate {
             cert_pem: certificate.pem(),

@@ -1,12 +1,12 @@
-//! Replacing a certificate by a renewed one for the same private key.
+//! Replacing a certificate by a renewed one of the same owner.
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use rustls_pki_types::CertificateDer;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::credentials::{CredentialError, Credentials, parse_certificates};
-use crate::identity::Identity;
+use crate::credentials::{CredentialError, Credentials, key_for, parse_certificates};
+use crate::identity::{Identity, is_node_dns_name};
 
 /// Why a renewed certificate is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,7 +23,7 @@ pub enum RenewalError {
         /// The owner of the present one.
         expected: Identity,
     },
-    /// Its names differ from those of the present one.
+    /// Its names below `node.kvd` differ from those of the present one. Hosts may differ.
     #[error("its names are not those of the present certificate")]
     OtherNames,
     /// It expires before the present one.
@@ -49,12 +49,37 @@ impl Credentials {
         certificate: &[u8],
         authorities: Option<&[u8]>,
     ) -> Result<Credentials, RenewalError> {
+        let chain = parse_certificates("certificate", certificate)?;
+        self.successor(chain, authorities, self.key())
+    }
+
+    /// As [`Credentials::renewed`], for a certificate with another private key, which is PEM too.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Credentials::renewed`].
+    pub fn renewed_with_key(
+        &self,
+        certificate: &[u8],
+        authorities: Option<&[u8]>,
+        key: &[u8],
+    ) -> Result<Credentials, RenewalError> {
+        let chain = parse_certificates("certificate", certificate)?;
+        let key = key_for(&chain, key)?;
+        self.successor(chain, authorities, key)
+    }
+
+    fn successor(
+        &self,
+        chain: Vec<CertificateDer<'static>>,
+        authorities: Option<&[u8]>,
+        key: PrivateKeyDer<'static>,
+    ) -> Result<Credentials, RenewalError> {
         let authorities = match authorities {
             Some(pem) => parse_certificates("CA", pem)?,
             None => self.authorities().to_vec(),
         };
-        let chain = parse_certificates("certificate", certificate)?;
-        let renewed = Credentials::of(authorities, chain, self.key())?;
+        let renewed = Credentials::of(authorities, chain, key)?;
         self.check_successor(&renewed)?;
         Ok(renewed.with_deny_list(self.deny_list().clone()))
     }
@@ -84,12 +109,13 @@ impl Credentials {
     }
 }
 
-/// The DNS names under which the owner is dialled.
+/// The DNS names under which kvd dials the owner.
 fn names<'a>(certificate: &'a CertificateDer<'_>) -> BTreeSet<&'a str> {
     let parsed = webpki::EndEntityCert::try_from(certificate);
     // `Credentials::of` has parsed it before.
-    parsed.map_or_else(
-        |_| BTreeSet::new(),
-        |parsed| parsed.valid_dns_names().collect(),
-    )
+    let Ok(parsed) = parsed else {
+        return BTreeSet::new();
+    };
+    let names = parsed.valid_dns_names();
+    names.filter(|name| is_node_dns_name(name)).collect()
 }

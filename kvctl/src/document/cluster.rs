@@ -43,6 +43,8 @@ pub(crate) struct FoundingNode {
     pub(crate) listen: String,
     /// Where it serves HTTP, if it does.
     pub(crate) http: Option<String>,
+    /// Where it serves the etcd API, if it does.
+    pub(crate) etcd: Option<String>,
     /// The path of its bundle.
     pub(crate) bundle: String,
 }

@@ -16,6 +16,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::bounded::vec_at_most;
+use super::names::{NAME_BYTES_MAX, check_address};
 
 /// The most members in one message.
 pub const MEMBERS_CEILING: usize = 256;
@@ -61,6 +62,46 @@ pub struct MemberAddress {
     pub id: u64,
     /// Host and port. Only a hint: the certificate proves the identity.
     pub address: String,
+}
+
+impl MemberAddress {
+    /// A new member of which only the address is known, as in etcd's `MemberAdd`. It is named after
+    /// the address. `random` is 64 random bits, which become its id.
+    ///
+    /// ```
+    /// use kvd_api::members::MemberAddress;
+    ///
+    /// let member = MemberAddress::named_after("10.0.0.4:2380", 7).unwrap();
+    /// assert_eq!(member.name, "10-0-0-4-2380");
+    /// ```
+    ///
+    /// # Errors
+    /// What is wrong with the address, as [`check_address`] says it.
+    pub fn named_after(address: &str, random: u64) -> Result<MemberAddress, String> {
+        check_address(address)?;
+        if address.len() > TEXT_BYTES_MAX {
+            return Err(format!("is longer than {TEXT_BYTES_MAX} bytes"));
+        }
+        Ok(MemberAddress {
+            name: name_after(address),
+            id: random.max(1),
+            address: address.to_owned(),
+        })
+    }
+}
+
+/// The letters and digits of a valid address, with dashes between them. A name that must be cut
+/// ends in a checksum, so that long addresses with the same beginning get different names.
+fn name_after(address: &str) -> String {
+    let words = address.split(|c: char| !c.is_ascii_alphanumeric());
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    let mut name = words.join("-").to_ascii_lowercase();
+    if name.len() > NAME_BYTES_MAX {
+        let end = format!("-{:08x}", crc32fast::hash(address.as_bytes()));
+        name.truncate(NAME_BYTES_MAX - end.len());
+        name.push_str(&end);
+    }
+    name
 }
 
 /// The record of one member.
@@ -164,4 +205,28 @@ pub enum MemberRefusal {
     /// The cluster has the highest number of members.
     #[error("the cluster has {MEMBERS_CEILING} members, which is the limit")]
     TooMany,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::names::check_name;
+
+    #[test]
+    fn members_that_are_named_after_their_addresses_have_valid_and_distinct_names() {
+        let long = "a".repeat(70);
+        let (first, second) = (format!("{long}:1"), format!("{long}:2"));
+        let addresses = ["[::1]:2380", "_DB.example.org.:80", "-:1", &first, &second];
+        let mut names = BTreeSet::new();
+        for address in addresses {
+            let member = MemberAddress::named_after(address, 0).unwrap();
+            assert_eq!(check_name(&member.name), Ok(()), "{address}");
+            assert!(member.id != 0 && names.insert(member.name), "{address}");
+        }
+        for address in ["host", "http://host:1", &format!("{}:1", long.repeat(4))] {
+            MemberAddress::named_after(address, 1).unwrap_err();
+        }
+    }
 }

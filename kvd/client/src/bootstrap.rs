@@ -29,12 +29,17 @@ use kvd_api::protocol::MemberAddress;
 use raft_net::pki::{AUTHORITY_DAYS, Authority, CERTIFICATE_DAYS, PkiError};
 use raft_net::{ClusterId, CredentialError, Credentials};
 
-use crate::bundle::{Bundle, BundleError};
+use crate::bundle::{Bundle, BundleError, JoinTerms};
 use crate::contexts::Context;
 use crate::durable_file;
 
+mod extras;
+mod hosts;
 #[cfg(test)]
 mod tests;
+
+pub use extras::{EtcdAddress, Extras, FurtherHost};
+pub use hosts::node_hosts;
 
 /// The port for peers and clients if an address names none.
 pub const DEFAULT_PORT: u16 = 7400;
@@ -78,6 +83,14 @@ pub enum BootstrapError {
     Http {
         /// The node.
         node: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// The address of a node's etcd API, or a further host for its certificate, cannot be used.
+    #[error("{given} cannot be used: {why}")]
+    Extra {
+        /// The address or the host, as the user gave it.
+        given: String,
         /// What is wrong with it.
         why: String,
     },
@@ -167,7 +180,8 @@ impl NewNode {
         split(&self.address).map_or(&self.address, |(host, _)| host)
     }
 
-    /// Issues a certificate for `days` and returns the secret bundle of the node.
+    /// Issues a certificate for `days` and returns the secret bundle of the node. The certificate
+    /// names the hosts of the node; see [`node_hosts`].
     ///
     /// `members` are all members, including this node. Set `later` if the cluster exists already:
     /// the node then waits to be added, and never starts a cluster by itself.
@@ -182,7 +196,30 @@ impl NewNode {
         later: bool,
         days: u32,
     ) -> Result<Bundle, PkiError> {
-        let issued = authority.issue_node(&self.name, self.id, days, &[])?;
+        let extras = Extras::default();
+        self.bundle_with(authority, cluster_name, members, later, days, &extras)
+    }
+
+    /// As [`NewNode::bundle`]; the certificate also names the hosts that `extras` has for the node.
+    /// Its etcd address travels in the terms of the bundle: see [`Extras::terms_of`].
+    ///
+    /// # Errors
+    /// The certificate cannot be created.
+    pub fn bundle_with(
+        &self,
+        authority: &Authority,
+        cluster_name: &str,
+        members: impl IntoIterator<Item = MemberAddress>,
+        later: bool,
+        days: u32,
+        extras: &Extras,
+    ) -> Result<Bundle, PkiError> {
+        let members: Vec<MemberAddress> = members.into_iter().collect();
+        let listeners = self.http.into_iter().chain(extras.etcd_of(&self.name));
+        let further = listeners.map(|listen| listen.ip().to_string());
+        let further = further.chain(extras.hosts_of(&self.name));
+        let hosts = node_hosts(&self.address, further, &members);
+        let issued = authority.issue_node(&self.name, self.id, days, &hosts)?;
         Ok(Bundle {
             cluster: authority.cluster(),
             cluster_name: cluster_name.to_owned(),
@@ -190,7 +227,7 @@ impl NewNode {
             node_id: self.id,
             listen: self.listen,
             http: self.http,
-            members: members.into_iter().collect(),
+            members,
             later,
             ca_pem: authority.ca_pem().to_owned(),
             cert_pem: issued.cert_pem,
@@ -204,6 +241,7 @@ impl NewNode {
 pub struct NewCluster {
     name: String,
     nodes: Vec<NewNode>,
+    extras: Extras,
     days: u32,
     authority: Authority,
 }
@@ -255,8 +293,24 @@ impl NewCluster {
             authority: Authority::create(cluster, name, AUTHORITY_DAYS)?,
             name: name.to_owned(),
             nodes,
+            extras: Extras::default(),
             days,
         })
+    }
+
+    /// Gives the nodes addresses for the etcd API, and further hosts for their certificates.
+    ///
+    /// # Errors
+    /// As for [`Extras::check`].
+    pub fn with_extras(self, extras: Extras) -> Result<NewCluster, BootstrapError> {
+        extras.check(&self.nodes, &[])?;
+        Ok(NewCluster { extras, ..self })
+    }
+
+    /// What the nodes have beside their names and addresses.
+    #[must_use]
+    pub fn extras(&self) -> &Extras {
+        &self.extras
     }
 
     /// The id of the cluster.
@@ -285,7 +339,8 @@ impl NewCluster {
     pub fn bundles(&self) -> Result<Vec<Bundle>, BootstrapError> {
         let members = || self.nodes.iter().map(NewNode::member);
         let bundle = |node: &NewNode| {
-            node.bundle(&self.authority, &self.name, members(), false, self.days)
+            let (authority, name) = (&self.authority, &self.name);
+            node.bundle_with(authority, name, members(), false, self.days, &self.extras)
                 .map_err(BootstrapError::from)
         };
         self.nodes.iter().map(bundle).collect()
@@ -305,7 +360,10 @@ impl NewCluster {
     /// # Errors
     /// The directory is not empty, or a certificate or file cannot be created.
     pub fn write(&self, dir: &Path) -> Result<Vec<Bundle>, BootstrapError> {
-        self.write_with(dir, |bundle, file| Ok(bundle.write_file(file)?))
+        self.write_with(dir, |bundle, file| {
+            let terms = self.extras.terms_of(&bundle.node, JoinTerms::default());
+            Ok(bundle.write_file_with(file, &terms)?)
+        })
     }
 
     /// Like [`NewCluster::write`], but `write_bundle` writes the file of each bundle.

@@ -26,8 +26,10 @@ pub use token::TOKEN_PREFIX;
 
 /// First word of the file.
 const MAGIC: &str = "kvd-bundle";
-/// The highest version that this program reads, and the version of bundles with [`JoinTerms`].
-const VERSION: u32 = 3;
+/// The highest version that this program reads, and the version of bundles with an etcd address.
+const VERSION: u32 = 4;
+/// Version of bundles with other [`JoinTerms`].
+const TERMS_VERSION: u32 = 3;
 /// Version of bundles for nodes that join later.
 const LATER_VERSION: u32 = 2;
 /// Version of bundles for founding members.
@@ -72,6 +74,8 @@ pub struct JoinTerms {
     pub denied: Vec<String>,
     /// The time from which `kvd join` refuses the bundle, in seconds since 1970.
     pub expires_s: Option<u64>,
+    /// The address on which the node serves the etcd API.
+    pub etcd: Option<SocketAddr>,
 }
 
 impl JoinTerms {
@@ -174,7 +178,7 @@ struct Body {
     node: BodyNode,
     members: Vec<BodyMember>,
     tls: BodyTls,
-    /// Only present in version 3.
+    /// Present from version 3 on.
     #[serde(default, skip_serializing_if = "JoinTerms::is_empty")]
     terms: JoinTerms,
 }
@@ -223,14 +227,19 @@ impl Bundle {
         self.encode_with(&JoinTerms::default())
     }
 
-    /// Takes the lowest version that has all fields, so that older programs read what they can.
-    fn encode_with(&self, terms: &JoinTerms) -> Result<String, BundleError> {
+    /// As [`Bundle::encode`], with terms. It takes the lowest version that has all fields, so that
+    /// older programs read what they can.
+    ///
+    /// # Errors
+    /// As for [`Bundle::encode`].
+    pub fn encode_with(&self, terms: &JoinTerms) -> Result<String, BundleError> {
         self.check()?;
         let body = toml::to_string(&self.body(terms)).map_err(|error| BundleError::Invalid {
             why: error.to_string(),
         })?;
         let version = match self.later {
-            _ if !terms.is_empty() => VERSION,
+            _ if terms.etcd.is_some() => VERSION,
+            _ if !terms.is_empty() => TERMS_VERSION,
             true => LATER_VERSION,
             false => FOUNDER_VERSION,
         };
@@ -280,7 +289,11 @@ impl Bundle {
         Bundle::decode_with_terms(text).map(|(bundle, _)| bundle)
     }
 
-    fn decode_with_terms(text: &str) -> Result<(Bundle, JoinTerms), BundleError> {
+    /// As [`Bundle::decode`], with the terms in the text.
+    ///
+    /// # Errors
+    /// As for [`Bundle::decode`].
+    pub fn decode_with_terms(text: &str) -> Result<(Bundle, JoinTerms), BundleError> {
         let body = unseal(text, MAGIC, VERSION).map_err(|error| match error {
             SealError::Foreign => BundleError::NotABundle,
             SealError::Newer(found) => BundleError::Newer { found },
@@ -514,6 +527,7 @@ mod tests {
         let terms = JoinTerms {
             denied: vec!["bob".into()],
             expires_s: Some(100),
+            etcd: None,
         };
         assert!(
             bundle()
@@ -538,14 +552,27 @@ mod tests {
     }
 
     #[test]
+    fn only_a_bundle_with_an_etcd_address_is_of_version_4() {
+        let mut terms = JoinTerms {
+            expires_s: Some(100),
+            ..JoinTerms::default()
+        };
+        assert!(!bundle().encode_with(&terms).unwrap().contains("etcd"));
+        terms.etcd = Some("[::]:2379".parse().unwrap());
+        let text = bundle().encode_with(&terms).unwrap();
+        assert!(text.starts_with("kvd-bundle 4\n"), "{text}");
+        assert_eq!(Bundle::decode_with_terms(&text).unwrap(), (bundle(), terms));
+    }
+
+    #[test]
     fn a_newer_bundle_is_named_and_not_called_damaged() {
         let text = bundle()
             .encode()
             .unwrap()
-            .replacen("kvd-bundle 1", "kvd-bundle 4", 1);
+            .replacen("kvd-bundle 1", "kvd-bundle 5", 1);
         assert!(matches!(
             Bundle::decode(&text),
-            Err(BundleError::Newer { found: 4 })
+            Err(BundleError::Newer { found: 5 })
         ));
         assert!(matches!(
             Bundle::decode("hello\n"),

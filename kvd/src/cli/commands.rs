@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use kvd_client::bootstrap::{EtcdAddress, FurtherHost};
 
 use crate::cli::args::{DemoArgs, DevArgs, JoinArgs, PlanFormat, RestoreArgs, RunArgs, WalDir};
 use crate::cli::demo::DemoConditions;
@@ -46,7 +47,17 @@ pub(crate) enum Command {
     /// Print the version.
     Version,
     /// Make a new cluster from a backup.
-    Restore(RestoreArgs),
+    Restore {
+        #[command(flatten)]
+        args: RestoreArgs,
+        /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; default: that of
+        /// the former configuration on its machine, or none.
+        #[arg(long, value_name = "NODE=ADDR")]
+        etcd: Vec<EtcdAddress>,
+        /// A further DNS name or IP address for the certificate of a node, or of every node.
+        #[arg(long, value_name = "[NODE=]HOST")]
+        host: Vec<FurtherHost>,
+    },
     /// Continue after a majority of the nodes was lost for good.
     #[command(subcommand)]
     Recover(RecoverCommand),

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kvd_api::limits::StoreLimits;
 use kvd_api::wording::counted;
 use kvd_client::backup::{BackupError, BackupHeader, Front};
-use kvd_client::bootstrap::{self, BootstrapError, NewCluster, NewNode};
+use kvd_client::bootstrap::{self, BootstrapError, Extras, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
 use kvd_store::{SnapshotReader, Store};
 
@@ -26,6 +26,11 @@ use crate::offline::restore::{FirstState, Longest, PIECE_BYTES};
 /// # Errors
 /// The failure has the exit code and the text of the last log line. Nothing was made then.
 pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
+    run_with(args, Extras::default())
+}
+
+/// As [`run`], with the options that [`RestoreArgs`] lacks.
+pub(crate) fn run_with(args: &RestoreArgs, extras: Extras) -> Result<String, Failure> {
     let mut nodes = plan(&args.members, &args.http)?;
     let is_given = |name: &str| {
         args.http
@@ -40,6 +45,7 @@ pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
     let (header, old) = read(&args.file)?;
     let name = args.name.as_ref().unwrap_or(&header.cluster_name);
     let cluster = NewCluster::of(name, nodes, args.days).map_err(failure_of)?;
+    let cluster = cluster.with_extras(extras).map_err(failure_of)?;
     let (keys, revision) = (old.key_count(), old.revision());
     let first = FirstState::of(old, SystemTime::now());
     first.write(&cluster, &args.dir).map_err(failure_of)?;
@@ -117,6 +123,7 @@ fn failure_of(error: BootstrapError) -> Failure {
         BootstrapError::Name { .. }
         | BootstrapError::Address { .. }
         | BootstrapError::Http { .. }
+        | BootstrapError::Extra { .. }
         | BootstrapError::Repeated { .. } => usage(error),
         BootstrapError::NotEmpty { .. } => usage(error)
             .with_help("the keys of a cluster are never overwritten: choose another --dir"),

@@ -162,7 +162,7 @@ pub(crate) fn join_with(
         text,
         config,
         notes,
-    } = Settings::new(bundle, &places, former.as_deref(), longest)?;
+    } = Settings::new(bundle, terms.etcd, &places, former.as_deref(), longest)?;
     let kept_tls = files::keep_former_key(&places.tls, bundle)?;
     files::write_certificates(&places.tls, bundle, &terms.denied)?;
     let kept = files::write_config(&places.config, &text)?;

@@ -95,7 +95,10 @@ impl FirstState {
     pub fn write(&self, cluster: &NewCluster, dir: &Path) -> Result<Vec<Bundle>, BootstrapError> {
         let longest = Longest::of(&self.0);
         let write_bundle = |bundle: &Bundle, file: &Path| {
-            self.write_bundle(bundle, longest, file)
+            let terms = cluster
+                .extras()
+                .terms_of(&bundle.node, JoinTerms::default());
+            self.write_bundle(bundle, &terms, longest, file)
                 .map_err(|source| BootstrapError::Io {
                     file: file.to_owned(),
                     source,
@@ -104,8 +107,14 @@ impl FirstState {
         draft::fill(dir, |draft| cluster.write_with(draft, write_bundle))
     }
 
-    fn write_bundle(&self, bundle: &Bundle, longest: Longest, file: &Path) -> io::Result<()> {
-        let text = bundle.encode().map_err(io::Error::other)?;
+    fn write_bundle(
+        &self,
+        bundle: &Bundle,
+        terms: &JoinTerms,
+        longest: Longest,
+        file: &Path,
+    ) -> io::Result<()> {
+        let text = bundle.encode_with(terms).map_err(io::Error::other)?;
         let handle = OpenOptions::new()
             .write(true)
             .create_new(true)
@@ -220,14 +229,14 @@ pub(crate) fn open_bundle(
     let mut text = Vec::new();
     let mut body = reader.by_ref().take(bytes);
     body.read_to_end(&mut text).map_err(io_error)?;
-    let bundle = Bundle::decode(&String::from_utf8_lossy(&text))?;
+    let (bundle, terms) = Bundle::decode_with_terms(&String::from_utf8_lossy(&text))?;
     let state = Carried {
         file: file.to_owned(),
         index,
         longest,
         snapshot: reader,
     };
-    Ok((bundle, JoinTerms::default(), Some(state)))
+    Ok((bundle, terms, Some(state)))
 }
 
 /// Length of the bundle's text, and index and longest items of the state, from the first line.

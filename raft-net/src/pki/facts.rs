@@ -1,8 +1,10 @@
 //! What a certificate says, for people.
 
 use rustls_pki_types::CertificateDer;
+use x509_parser::oid_registry::OID_SIG_ED25519;
 
-use super::renew::{parse, unreadable};
+use super::hosts::host_of;
+use super::renew::{names_of, parse, unreadable};
 use super::{PkiError, Validity};
 use crate::credentials::{hex, normal_serial, parse_certificates};
 use crate::identity::Identity;
@@ -21,6 +23,10 @@ pub struct CertificateFacts {
     pub serial: String,
     /// The time in which the certificate is valid.
     pub validity: Validity,
+    /// The DNS names and IP addresses in it, without the names by which kvd recognises nodes.
+    pub hosts: Vec<String>,
+    /// Its key is an Ed25519 key. Some gRPC libraries refuse a node or a client with such a key.
+    pub has_ed25519_key: bool,
 }
 
 impl CertificateFacts {
@@ -33,12 +39,15 @@ impl CertificateFacts {
         let parsed = parse(certificate)?;
         let common = parsed.subject().iter_common_name().next();
         let common = common.and_then(|name| name.as_str().ok());
+        let names = names_of(&parsed).flatten();
         Ok(CertificateFacts {
             name: common.unwrap_or_default().to_owned(),
             identity: Identity::from_certificate(certificate).ok(),
             is_authority: parsed.is_ca(),
             serial: hex(parsed.raw_serial()),
             validity: Validity::of(certificate)?,
+            hosts: names.filter_map(|name| host_of(&name)).collect(),
+            has_ed25519_key: parsed.public_key().algorithm.algorithm == OID_SIG_ED25519,
         })
     }
 

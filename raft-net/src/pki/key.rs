@@ -1,11 +1,14 @@
 //! New private keys, in a format that all tools can read.
 
-use rcgen::{KeyPair, PKCS_ED25519};
+use std::fmt;
+
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519, PublicKeyData as _};
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::PkiError;
+use crate::credentials::check_key;
 
 /// The bytes before the secret of an Ed25519 key in PKCS#8 version 1 (RFC 8410, section 7).
 const HEAD: [u8; 16] = [
@@ -19,11 +22,57 @@ const VERSION_2: [u8; 3] = [0x02, 0x01, 0x01];
 /// Length of the secret in bytes.
 const SECRET_BYTES: usize = 32;
 
-/// Makes a new Ed25519 key.
+/// A new private key for a node or a client, which has no certificate yet.
+#[derive(Clone)]
+pub struct NewKey {
+    pem: String,
+    public: Vec<u8>,
+}
+
+impl NewKey {
+    /// Makes a P-256 key.
+    ///
+    /// # Errors
+    ///
+    /// If the system has no random numbers.
+    pub fn generate() -> Result<NewKey, PkiError> {
+        let key = owner_key()?;
+        Ok(NewKey {
+            pem: key.serialize_pem(),
+            public: key.subject_public_key_info(),
+        })
+    }
+
+    /// The private key in PEM. Secret.
+    #[must_use]
+    pub fn pem(&self) -> &str {
+        &self.pem
+    }
+
+    /// The public key, for [`Changes::key`](super::Changes::key).
+    #[must_use]
+    pub fn public(&self) -> &[u8] {
+        &self.public
+    }
+}
+
+impl fmt::Debug for NewKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NewKey").finish_non_exhaustive()
+    }
+}
+
+/// Makes the P-256 key of a node or a client. These keys sign handshakes, and Python's `grpcio`
+/// refuses Ed25519 there. It accepts an authority with such a key.
+pub(super) fn owner_key() -> Result<KeyPair, PkiError> {
+    Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
+}
+
+/// Makes the Ed25519 key of an authority.
 ///
 /// ring generates PKCS#8 version 2, which contains the public key. OpenSSL 3.0 refuses it, and so
 /// do curl and Python.
-pub(super) fn new_key() -> Result<KeyPair, PkiError> {
+pub(super) fn authority_key() -> Result<KeyPair, PkiError> {
     let mut secret = [0; SECRET_BYTES];
     let random = SystemRandom::new().fill(&mut secret);
     random.map_err(|_| rcgen::Error::RingUnspecified)?;
@@ -34,6 +83,13 @@ fn key_of(secret: &[u8]) -> Result<KeyPair, PkiError> {
     let der = [&HEAD, secret].concat();
     let der = PrivatePkcs8KeyDer::from(der);
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ED25519)?)
+}
+
+/// Whether a private key in PEM belongs to a certificate.
+#[must_use]
+pub fn is_key_of(key_pem: &str, certificate: &CertificateDer<'_>) -> bool {
+    let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes());
+    key.is_ok_and(|key| check_key(&[certificate.clone().into_owned()], &key).is_ok())
 }
 
 /// Converts a private key to the PEM that all tools can read. `None` if it has that format already,

@@ -1,4 +1,4 @@
-//! Replaces one block of a PEM text. A file may hold a key together with its certificate.
+//! Changes single blocks of a PEM text. A file may hold a key together with its certificate.
 
 use std::ops::Range;
 
@@ -12,6 +12,28 @@ pub fn replace_certificate(text: &str, certificate: &str) -> Option<String> {
 #[must_use]
 pub fn replace_key(text: &str, key: &str) -> Option<String> {
     replace(text, "PRIVATE KEY", key)
+}
+
+/// The text with `key` in a further block at its end.
+#[must_use]
+pub fn add_key(text: &str, key: &str) -> String {
+    format!("{}\n{key}", text.trim_end())
+}
+
+/// The text without those keys in PKCS#8 for which `stays` is false.
+#[must_use]
+pub fn keep_key(text: &str, stays: impl Fn(&str) -> bool) -> String {
+    let (mut kept, mut rest) = (String::new(), text);
+    while let Some(Range { start, end }) = first_block(rest, "PRIVATE KEY") {
+        if stays(&rest[start..end]) {
+            kept.push_str(&rest[..end]);
+            rest = &rest[end..];
+        } else {
+            kept.push_str(&rest[..start]);
+            rest = rest[end..].trim_start();
+        }
+    }
+    kept + rest
 }
 
 fn replace(text: &str, label: &str, block: &str) -> Option<String> {
@@ -50,6 +72,14 @@ mod tests {
         let replaced = replace_certificate(&text("old"), &certificate("new"));
         assert_eq!(replaced, Some(text("new")));
         assert_eq!(replace_certificate(KEY, &certificate("new")), None);
+    }
+
+    #[test]
+    fn added_key_takes_the_place_of_the_one_that_is_dropped() {
+        let new = KEY.replace("key", "new");
+        let both = add_key(&format!("# app\n{KEY}{}", certificate("own")), &new);
+        let kept = keep_key(&both, |key| key.contains("new"));
+        assert_eq!(kept, format!("# app\n{}{new}", certificate("own")));
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Renewing certificates: the new one has the same names and the same public key, so no private key
-//! is sent.
+//! Renewing certificates: the new one has the same owner. Only a public key is needed, so no
+//! private key is sent.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -10,6 +10,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 use x509_parser::time::ASN1Time;
 
+use super::hosts::{host_entry, host_of};
 use super::{Authority, CLOCK_SKEW, PkiError, Validity, authority_params, ia5};
 use crate::credentials::{parse_certificates, roots_of, verify_at};
 use crate::identity::Identity;
@@ -17,6 +18,16 @@ use crate::trust::pem_blocks;
 
 /// The validity of a renewed certificate begins at most this part of its length before it is made.
 const SKEW_PART: u32 = 10;
+
+/// What a renewal changes beside the validity.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Changes {
+    /// Another public key, as a `SubjectPublicKeyInfo` in DER.
+    pub key: Option<Vec<u8>>,
+    /// Hosts that take the place of the present ones; see [`host_name`](super::host_name).
+    pub hosts: Option<Vec<String>>,
+}
 
 impl Validity {
     /// Reads the validity of a certificate.
@@ -61,17 +72,36 @@ impl Authority {
         certificate: &CertificateDer<'_>,
         validity: Validity,
     ) -> Result<String, PkiError> {
+        self.renew_with(certificate, validity, &Changes::default())
+    }
+
+    /// As [`Authority::renew`], with another key or other hosts.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Authority::renew`], and if the key or a host is invalid.
+    pub fn renew_with(
+        &self,
+        certificate: &CertificateDer<'_>,
+        validity: Validity,
+        changes: &Changes,
+    ) -> Result<String, PkiError> {
         let identity = Identity::from_certificate(certificate)?;
         self.check_signed(&identity, certificate)?;
         let parsed = parse(certificate)?;
-        let names = parsed.subject_alternative_name().map_err(unreadable)?;
-        let names = names.iter().flat_map(|names| &names.value.general_names);
-        let names = names.map(same_name).collect::<Result<Vec<_>, _>>()?;
+        let mut names = names_of(&parsed).collect::<Result<Vec<_>, _>>()?;
+        if let Some(hosts) = &changes.hosts {
+            names.retain(|name| host_of(name).is_none());
+            for host in hosts {
+                names.push(host_entry(host)?);
+            }
+        }
         let mut params = super::certificate_params(&identity, names, validity);
         // Otherwise the library would derive the number from the public key, and both certificates
         // would have the same.
         params.serial_number = Some(random_serial());
-        let key = SubjectPublicKeyInfo::from_der(parsed.public_key().raw)?;
+        let key = changes.key.as_deref().unwrap_or(parsed.public_key().raw);
+        let key = SubjectPublicKeyInfo::from_der(key)?;
         let renewed = params.signed_by(&key, &self.issuer)?;
         self.check_signed(&identity, renewed.der())?;
         Ok(renewed.pem())
@@ -162,6 +192,18 @@ pub(super) fn unreadable(error: impl std::fmt::Display) -> PkiError {
 fn system_time(time: ASN1Time) -> SystemTime {
     let seconds = u64::try_from(time.timestamp()).unwrap_or_default();
     SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
+}
+
+/// Copies the subject alternative names of a certificate.
+pub(super) fn names_of(
+    parsed: &X509Certificate<'_>,
+) -> impl Iterator<Item = Result<SanType, PkiError>> + use<> {
+    let names = match parsed.subject_alternative_name() {
+        Ok(Some(names)) => names.value.general_names.iter().map(same_name).collect(),
+        Ok(None) => Vec::new(),
+        Err(error) => vec![Err(unreadable(error))],
+    };
+    names.into_iter()
 }
 
 /// Copies a name of the old certificate.

@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use kvd_api::names::{bracketed, check_name};
-use kvd_client::bootstrap::{self, BootstrapError, NewCluster, NewNode};
+use kvd_client::bootstrap::{self, BootstrapError, Extras, NewCluster, NewNode};
 use kvd_client::bundle::BundleError;
 use kvd_client::contexts;
+use kvd_client::text::words::for_shell;
 use raft_net::ClusterId;
 use raft_net::pki::PkiError;
 use serde_json::Value;
@@ -33,6 +34,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         .clone()
         .unwrap_or_else(|| PathBuf::from(&args.name));
     let founding = NewCluster::of(&args.name, nodes, args.days)?;
+    let founding = founding.with_extras(args.extras.to_extras())?;
     founding.write(&dir)?;
     let context = match &context_file {
         Some(file) => Some(add_context(file, &args.name, &dir, founding.nodes())?),
@@ -42,6 +44,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         name: args.name.clone(),
         cluster: founding.cluster(),
         nodes: founding.nodes().to_vec(),
+        extras: founding.extras().clone(),
         dir,
         context,
     })
@@ -53,6 +56,7 @@ impl From<BootstrapError> for Fault {
             BootstrapError::Name { .. }
             | BootstrapError::Address { .. }
             | BootstrapError::Http { .. }
+            | BootstrapError::Extra { .. }
             | BootstrapError::Repeated { .. } => Fault::usage(error.to_string()),
             BootstrapError::NotEmpty { .. } => Fault::usage(error.to_string())
                 .with_known("the keys of a cluster are never overwritten")
@@ -147,6 +151,7 @@ pub(crate) struct Made {
     cluster: ClusterId,
     dir: PathBuf,
     nodes: Vec<NewNode>,
+    extras: Extras,
     context: Option<Added>,
 }
 
@@ -156,6 +161,34 @@ impl Made {
             .iter()
             .map(|node| format!("{}.kvd", node.name))
             .collect()
+    }
+
+    /// How to reach the nodes with `etcdctl`, if any serves the etcd API.
+    fn etcd_lines(&self) -> Vec<String> {
+        let urls = self.extras.etcd_urls(&self.nodes);
+        let Some(first) = urls.first() else {
+            return Vec::new();
+        };
+        let mut words = vec![format!(
+            "etcdctl --endpoints {}",
+            for_shell(&urls.join(","))
+        )];
+        let mut lines = Vec::new();
+        if first.starts_with("https:") {
+            for (flag, file) in [
+                ("cacert", "ca.pem"),
+                ("cert", "admin.pem"),
+                ("key", "admin.key"),
+            ] {
+                let file = self.dir.join(file);
+                words.push(format!("--{flag} {}", for_shell(&file.to_string_lossy())));
+            }
+            lines.push("Certificate and key for an etcd client:  kvctl cert issue NAME".to_owned());
+        }
+        let command = words.join(" ");
+        lines.push("With etcdctl:".to_owned());
+        lines.push(format!("  {command} endpoint health"));
+        lines
     }
 
     fn shown_dir(&self) -> String {
@@ -219,6 +252,7 @@ impl View for Made {
             "Next, on each node with its own bundle:  kvd join {first} --start"
         ));
         lines.push("Then:                                    kvctl health --wait 30s".to_owned());
+        lines.extend(self.etcd_lines());
         lines.push(String::new());
         lines.join("\n").into_bytes()
     }
@@ -234,6 +268,10 @@ impl View for Made {
             address: node.address.clone(),
             listen: node.listen.to_string(),
             http: node.http.map(|listen| listen.to_string()),
+            etcd: self
+                .extras
+                .etcd_of(&node.name)
+                .map(|listen| listen.to_string()),
             bundle: bootstrap::bundle_file(&self.dir, &node.name)
                 .display()
                 .to_string(),

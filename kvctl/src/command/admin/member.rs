@@ -228,7 +228,8 @@ async fn join(
     }
     if identity.id.is_empty() {
         let bundles = new_node::bundles(&new, args, global, client, &table).await?;
-        new_node::write_bundles(&new, &bundles, &new_node::terms(session).await?)?;
+        let terms = new_node::terms(session).await?;
+        new_node::write_bundles(&new, &bundles, &terms, &args.extras.to_extras())?;
     }
     match client.change_members(changes(), false).await {
         Ok((_, after)) => changed.after = after,

@@ -15,6 +15,16 @@ pub fn split(line: &str) -> Result<Vec<String>, String> {
     words.map(|raw| decode(&raw)).collect()
 }
 
+/// A text as one word of a POSIX shell, for a command that the user is to paste.
+#[must_use]
+pub fn for_shell(text: &str) -> String {
+    let is_plain = |it: char| it.is_alphanumeric() || "/._-:,".contains(it);
+    match text.chars().all(is_plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
 fn decode(raw: &RawWord<'_>) -> Result<String, String> {
     // Nothing is lost: the splitter cuts between characters.
     let text = String::from_utf8_lossy(raw.text);

@@ -43,7 +43,7 @@ impl Task {
                     config: config_file(node.path()),
                 }
             }
-            Command::Restore(args) => Task::Restore {
+            Command::Restore { args, .. } => Task::Restore {
                 backup: args.file.clone(),
             },
             Command::Demo { args, .. } => Task::Demo {

@@ -1,6 +1,7 @@
 //! Makes the configuration of a node that joins: from its bundle, from the former configuration of
 //! the machine, and from the state that it starts with.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use kvd_client::bundle::Bundle;
@@ -11,7 +12,9 @@ use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX, Sources,
 use crate::offline::restore::Longest;
 
 /// The sections that suit a machine and its work, whichever node runs there.
-const INHERITED: [&str; 6] = ["raft", "log", "snapshot", "limits", "backup", "recorder"];
+const INHERITED: [&str; 7] = [
+    "raft", "log", "snapshot", "limits", "backup", "recorder", "etcd",
+];
 
 /// A valid configuration.
 pub(super) struct Settings {
@@ -22,9 +25,10 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// `former` is the configuration file that is in the way.
+    /// `etcd` is the address for the etcd API in the bundle. `former` is the configuration file that is in the way.
     pub(super) fn new(
         bundle: &Bundle,
+        etcd: Option<SocketAddr>,
         places: &Places,
         former: Option<&str>,
         longest: Longest,
@@ -34,7 +38,11 @@ impl Settings {
             ..Sources::default()
         };
         let load = |more: &Table| {
-            let text = config_text(bundle, places, more.clone());
+            let more = match etcd {
+                Some(listen) => with_setting(more.clone(), "etcd", "listen", &listen.to_string()),
+                None => more.clone(),
+            };
+            let text = config_text(bundle, places, more);
             let config = Config::load_text(&sources, text.clone())?.config;
             Ok::<_, ConfigError>((text, config))
         };
@@ -56,7 +64,7 @@ impl Settings {
         let limits = &made.1.limits;
         for (key, bytes) in longest.beyond(limits.key_bytes, limits.value_bytes) {
             let size = format_bytes(bytes);
-            let raised = with_limit(more.clone(), key, &size);
+            let raised = with_setting(more.clone(), "limits", key, &size);
             let setting = format!("limits.{key} = \"{size}\"");
             match load(&raised) {
                 Ok(with) => {
@@ -99,10 +107,12 @@ fn describe(section: &str) -> String {
     }
 }
 
-fn with_limit(mut settings: Table, key: &str, size: &str) -> Table {
-    let limits = settings.entry("limits").or_insert(Table::new().into());
-    let limits = limits.as_table_mut().expect("the settings are valid");
-    limits.insert(key.to_owned(), Value::from(size));
+/// Sets one key. A section that is not a table stays as it is, and is refused when it is loaded.
+fn with_setting(mut settings: Table, section: &str, key: &str, value: &str) -> Table {
+    let section = settings.entry(section).or_insert(Table::new().into());
+    if let Some(section) = section.as_table_mut() {
+        section.insert(key.to_owned(), Value::from(value));
+    }
     settings
 }
 

@@ -81,14 +81,7 @@ impl Directory {
 
 /// A path as one word of a shell.
 fn for_shell(path: &Path) -> String {
-    let text = path.display().to_string();
-    match text
-        .chars()
-        .all(|it| it.is_alphanumeric() || "/._-".contains(it))
-    {
-        true => text,
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
+    kvd_client::text::words::for_shell(&path.to_string_lossy())
 }
 
 fn check_complete(data: &Path) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use kvd_api::members::MemberState;
 use kvd_api::names::check_address;
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest};
 use kvd_api::wording::{agreeing, counted};
-use kvd_client::bootstrap;
+use kvd_client::bootstrap::{self, Extras};
 use kvd_client::bundle::{Bundle, JoinTerms};
 use kvd_client::client::{Client, ClientOptions, MemberList, NodeError};
 use raft_net::ClusterId;
@@ -107,6 +107,9 @@ pub(super) async fn plan(
             is_resumed: false,
         });
     }
+    let nodes: Vec<_> = planned.iter().map(|new| new.node.clone()).collect();
+    let members: Vec<_> = table.members.iter().map(|it| it.address.clone()).collect();
+    args.extras.to_extras().check(&nodes, &members)?;
     match given.keys().next() {
         Some(name) => Err(Fault::usage(format!(
             "--http names {name}, which is not a new node"
@@ -207,12 +210,13 @@ pub(super) async fn bundles(
     let greeting = client.connect().await?;
     let (cluster, name) = (ClusterId(greeting.cluster), &greeting.cluster_name);
     let authorities = Authorities::load(cluster, &authority_file(global)?, args.ca_key.as_deref())?;
+    let (authority, extras) = (authorities.oldest(), args.extras.to_extras());
     let bundle = |it: &NewNode| {
         let present = table.members.iter().map(|member| member.address.clone());
         let members = present.chain(new.iter().map(NewNode::member));
         Ok(it
             .node
-            .bundle(authorities.oldest(), name, members, true, args.days)?)
+            .bundle_with(authority, name, members, true, args.days, &extras)?)
     };
     new.iter().map(bundle).collect()
 }
@@ -253,12 +257,14 @@ pub(super) fn write_bundles(
     new: &[NewNode],
     bundles: &[Bundle],
     terms: &JoinTerms,
+    extras: &Extras,
 ) -> Result<(), Fault> {
     for (at, (node, bundle)) in new.iter().zip(bundles).enumerate() {
         let Some(file) = node.new_bundle() else {
             continue;
         };
-        if let Err(error) = bundle.write_file_with(file, terms) {
+        let terms = extras.terms_of(&bundle.node, terms.clone());
+        if let Err(error) = bundle.write_file_with(file, &terms) {
             return Err(remove_bundles(&new[..at], Fault::from(error)));
         }
     }

@@ -109,6 +109,7 @@ pub(super) async fn create(
     client.change_members(changes.clone(), true).await?;
     let bundles = new_node::bundles(&new, args.new, global, client, &table).await?;
     let terms = new_node::terms(session).await?;
+    let terms = args.new.extras.to_extras().terms_of(name, terms);
     let changed = client
         .change_members(changes, false)
         .await
