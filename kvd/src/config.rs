@@ -51,12 +51,16 @@ pub struct Config {
     pub http_clients: usize,
     /// `limits.http_watchers`: connections to the HTTP endpoint that stream changes.
     pub http_watchers: usize,
+    /// `limits.etcd_clients`: connections to the listener of the etcd API.
+    pub etcd_clients: usize,
     /// `limits.watchers`: requests that wait for changes on this node.
     pub watchers: usize,
     /// `limits.leases`: leases of the cluster beyond which this node takes no new one.
     pub leases: usize,
     /// The HTTP endpoint.
     pub http: HttpConfig,
+    /// The listener of the etcd API; `None` turns it off.
+    pub etcd: Option<EtcdConfig>,
     /// Scheduled backups; `None` turns them off.
     pub backup: Option<BackupConfig>,
     /// `recorder.max_bytes`: size of all event files together; 0 turns them off.
@@ -161,6 +165,59 @@ pub struct LimitsConfig {
 pub struct HttpConfig {
     /// Loopback address of the HTTP endpoint; `None` turns it off.
     pub listen: Option<SocketAddr>,
+}
+
+/// `[etcd]`
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EtcdConfig {
+    /// TCP address of the listener.
+    pub listen: SocketAddr,
+    /// The URL that the node publishes for clients; `None` derives it from `listen`.
+    pub advertise: Option<String>,
+    /// What the listener shows instead of the node's certificate.
+    pub certificate: Option<EtcdCertificate>,
+    /// File with further authorities for clients. The common name of such a client is its user.
+    pub client_ca: Option<PathBuf>,
+    /// Whether callers without TLS are administrators.
+    pub anonymous_admin: bool,
+}
+
+impl EtcdConfig {
+    /// The defaults for a listener on this address.
+    #[must_use]
+    pub fn new(listen: SocketAddr) -> EtcdConfig {
+        EtcdConfig {
+            listen,
+            advertise: None,
+            certificate: None,
+            client_ca: None,
+            anonymous_admin: false,
+        }
+    }
+
+    /// Whether connections without TLS are served.
+    pub(crate) fn allows_plain(&self) -> bool {
+        self.listen.ip().is_loopback()
+    }
+}
+
+/// `etcd.cert` and `etcd.key`
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EtcdCertificate {
+    /// PEM file with the certificate and its intermediate authorities.
+    pub cert: PathBuf,
+    /// PEM file with its key.
+    pub key: PathBuf,
+}
+
+impl EtcdCertificate {
+    /// The certificate and the key in these files.
+    #[must_use]
+    pub fn new(cert: PathBuf, key: PathBuf) -> EtcdCertificate {
+        EtcdCertificate { cert, key }
+    }
 }
 
 /// `[backup]`

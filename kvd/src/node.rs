@@ -10,11 +10,13 @@ mod boot;
 mod clients;
 mod control;
 mod disk;
+mod etcd;
 mod event_loop;
 mod http;
 mod inbox;
 mod known_problems;
 mod links;
+mod lobby;
 pub(crate) mod observe;
 mod orders;
 mod outlet;
@@ -56,6 +58,7 @@ pub struct Node {
     thread: JoinHandle<Result<(), Failure>>,
     address: SocketAddr,
     http: Option<SocketAddr>,
+    etcd: Option<SocketAddr>,
     /// Closed when the thread ends.
     ended: mpsc::Receiver<()>,
 }
@@ -123,6 +126,7 @@ impl Node {
                 thread,
                 address: bound.address,
                 http: bound.http,
+                etcd: bound.etcd,
                 ended,
             }),
             Err(_) => match thread.join().expect("a node's thread does not panic") {
@@ -145,6 +149,11 @@ impl Node {
     /// The address of the HTTP endpoint, if it is open.
     pub fn http(&self) -> Option<SocketAddr> {
         self.http
+    }
+
+    /// The address of the listener for the etcd API, if it is open.
+    pub fn etcd(&self) -> Option<SocketAddr> {
+        self.etcd
     }
 
     /// A handle for requests to this node.

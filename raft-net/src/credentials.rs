@@ -281,6 +281,12 @@ impl Credentials {
         self.authorities().iter().any(|it| has_serial(it, text))
     }
 
+    /// Whether a client's chain is valid at this moment under one of the trusted authorities.
+    #[must_use]
+    pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
+        verify_at(&self.inner.roots, chain, UnixTime::now()).is_ok()
+    }
+
     /// The names and certificates that are refused.
     #[must_use]
     pub fn deny_list(&self) -> &DenyList {
@@ -300,7 +306,7 @@ impl Credentials {
     }
 }
 
-fn malformed(what: &'static str, reason: impl ToString) -> CredentialError {
+pub(crate) fn malformed(what: &'static str, reason: impl ToString) -> CredentialError {
     CredentialError::Malformed {
         what,
         reason: reason.to_string(),
@@ -318,12 +324,12 @@ fn file_error(path: &Path, error: &io::Error) -> CredentialError {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, CredentialError> {
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CredentialError> {
     fs::read(path).map_err(|error| file_error(path, &error))
 }
 
 #[cfg(unix)]
-fn check_permissions(key: &Path, access: Access) -> Result<(), CredentialError> {
+pub(crate) fn check_permissions(key: &Path, access: Access) -> Result<(), CredentialError> {
     use std::os::unix::fs::PermissionsExt;
     let metadata = fs::metadata(key).map_err(|error| file_error(key, &error))?;
     match metadata.permissions().mode() & 0o7777 {
@@ -336,7 +342,7 @@ fn check_permissions(key: &Path, access: Access) -> Result<(), CredentialError> 
 }
 
 #[cfg(not(unix))]
-fn check_permissions(_: &Path, _: Access) -> Result<(), CredentialError> {
+pub(crate) fn check_permissions(_: &Path, _: Access) -> Result<(), CredentialError> {
     Ok(())
 }
 

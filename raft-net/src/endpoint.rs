@@ -20,6 +20,7 @@ use crate::credentials::{Credentials, has_serial};
 use crate::dial;
 use crate::error::{BindError, ConnectError, ReloadError, SendError, TransferError};
 use crate::event::{Lane, NetEvent};
+use crate::foreign::Foreign;
 use crate::handshake::{Admission, Hello, Refusal, close_code};
 use crate::identity::Identity;
 use crate::impair::{ImpairedSocket, Impairer, Impairment};
@@ -332,6 +333,13 @@ impl Endpoint {
         Ok(())
     }
 
+    /// Counts the reloads of the credentials. After each one, a client on another kind of stream
+    /// may be refused.
+    #[must_use]
+    pub fn reloads(&self) -> watch::Receiver<u64> {
+        self.shared.reloads.subscribe()
+    }
+
     /// The credentials in use.
     #[must_use]
     pub fn credentials(&self) -> Credentials {
@@ -370,6 +378,24 @@ impl Endpoint {
         alpn: &[&[u8]],
     ) -> io::Result<SecureStream<S>> {
         let config = tls::rustls_server_for_anonymous(&self.credentials());
+        let config = config.map_err(io::Error::other)?;
+        self.secure_with(stream, config, alpn).await
+    }
+
+    /// As [`Endpoint::secure_or_anonymous`], for other people's programs: TLS 1.2 is allowed, and
+    /// `foreign` may replace the node's certificate and add authorities. So ask [`Endpoint::owner`]
+    /// only about a chain that [`Credentials::has_issued`] accepts.
+    ///
+    /// # Errors
+    ///
+    /// If the handshake fails.
+    pub async fn secure_foreign<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        alpn: &[&[u8]],
+        foreign: &Foreign,
+    ) -> io::Result<SecureStream<S>> {
+        let config = foreign.server(&self.credentials());
         let config = config.map_err(io::Error::other)?;
         self.secure_with(stream, config, alpn).await
     }

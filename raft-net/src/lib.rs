@@ -126,6 +126,7 @@ mod dial;
 mod endpoint;
 mod error;
 mod event;
+mod foreign;
 mod handshake;
 mod identity;
 mod impair;
@@ -154,6 +155,7 @@ pub use credentials::{Access, CREDENTIAL_FILES, CredentialError, Credentials, De
 pub use endpoint::Endpoint;
 pub use error::{BindError, CloseReason, ConnectError, ReloadError, SendError, TransferError};
 pub use event::{Lane, NetEvent};
+pub use foreign::Foreign;
 pub use handshake::{Admission, AdmitAll, Hello, HelloError, Refusal};
 pub use identity::{ANY_NODE_NAME, ClusterId, Identity, IdentityError, node_dns_name};
 pub use impair::{Impairment, Path};

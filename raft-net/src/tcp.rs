@@ -15,7 +15,7 @@ use tokio_rustls::server::TlsStream;
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 /// An encrypted stream whose client has proved that it owns its [`chain`](SecureStream::chain), a
-/// certificate of the cluster's authorities.
+/// certificate of a trusted authority.
 #[derive(Debug)]
 pub struct SecureStream<S> {
     stream: TlsStream<S>,
@@ -41,7 +41,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
     }
 
     /// The certificate of the client, followed by the intermediate ones that it sent. It is empty
-    /// only for an anonymous client of [`secure_or_anonymous`](crate::Endpoint::secure_or_anonymous).
+    /// only for an anonymous client, where one is allowed.
     #[must_use]
     pub fn chain(&self) -> &[CertificateDer<'static>] {
         let chain = self.stream.get_ref().1.peer_certificates();

@@ -197,10 +197,14 @@ fn server_with(
     config.alpn_protocols = [QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
         .map(Vec::from)
         .to_vec();
+    Ok(without_resumption(config))
+}
+
+pub(crate) fn without_resumption(mut config: rustls::ServerConfig) -> rustls::ServerConfig {
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
-    Ok(config)
+    config
 }
 
 /// The rustls configuration of a dialler or client: one protocol.

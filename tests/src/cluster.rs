@@ -10,6 +10,7 @@ use raft_net::pki::{Authority, Validity, read_certificate};
 use tempfile::TempDir;
 
 use super::binaries::{Binaries, binaries};
+use super::etcd::EtcdAccess;
 use super::kvctl::{Ran, run};
 use super::node::NodeProcess;
 use super::status::{ClusterStatus, NodeView};
@@ -21,6 +22,7 @@ use super::{free_port, scratch_root};
 pub struct ClusterBuilder {
     nodes: usize,
     settings: Vec<(&'static str, &'static str, toml::Value)>,
+    etcd: Option<EtcdAccess>,
     started: bool,
     programs: Option<Binaries>,
     backup: Option<PathBuf>,
@@ -40,6 +42,7 @@ impl Default for ClusterBuilder {
         ClusterBuilder {
             nodes: 3,
             settings,
+            etcd: None,
             started: true,
             programs: None,
             backup: None,
@@ -72,6 +75,13 @@ impl ClusterBuilder {
         value: impl Into<toml::Value>,
     ) -> ClusterBuilder {
         self.settings.push((section, key, value.into()));
+        self
+    }
+
+    /// Gives every node a listener of the etcd API on loopback.
+    #[must_use]
+    pub fn etcd(mut self, access: EtcdAccess) -> ClusterBuilder {
+        self.etcd = Some(access);
         self
     }
 
@@ -118,13 +128,14 @@ impl ClusterBuilder {
             nodes: Vec::new(),
             id: ClusterId(0),
             programs: self.programs.unwrap_or_else(|| binaries().clone()),
+            etcd: self.etcd,
             settings: self.settings,
             home,
         };
         cluster.init(self.nodes, self.backup.as_deref(), &self.places);
         for node in &cluster.nodes {
             cluster.join(node).ok();
-            node.configure(&cluster.settings);
+            cluster.configure(node);
         }
         if self.started {
             cluster.start_all();
@@ -145,6 +156,7 @@ pub struct Cluster {
     pub id: ClusterId,
     /// The programs for commands and for new nodes.
     pub programs: Binaries,
+    pub(super) etcd: Option<EtcdAccess>,
     settings: Vec<(&'static str, &'static str, toml::Value)>,
     home: TempDir,
 }
@@ -291,7 +303,7 @@ impl Cluster {
         self.kvctl_at(self.nodes.len() - 1, &line).ok();
         for mut node in nodes {
             self.join(&node).ok();
-            node.configure(&self.settings);
+            self.configure(&node);
             node.start();
             self.nodes.push(node);
         }
@@ -314,6 +326,13 @@ impl Cluster {
         let node = &self.nodes[node];
         std::fs::remove_dir_all(&node.dir).expect("the test owns the directory");
         self.join(node).ok();
+        self.configure(node);
+    }
+
+    fn configure(&self, node: &NodeProcess) {
+        if let Some(access) = self.etcd {
+            access.configure(node);
+        }
         node.configure(&self.settings);
     }
 

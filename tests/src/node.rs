@@ -4,11 +4,13 @@ use std::fs::OpenOptions;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::http::{HttpAnswer, http_request};
+use super::ports::free_port;
 use super::wait::{PATIENCE, eventually, wait_for};
 
 /// Number of lines of a node's log that a failed test prints.
@@ -32,6 +34,7 @@ pub struct NodeProcess {
     /// The `kvd` program that it runs. Another one is an upgrade, which takes effect at the next
     /// start.
     pub program: PathBuf,
+    etcd: OnceLock<SocketAddr>,
     variables: Vec<(&'static str, PathBuf)>,
     child: Option<Child>,
 }
@@ -52,9 +55,18 @@ impl NodeProcess {
             address,
             http,
             program,
+            etcd: OnceLock::new(),
             variables: Vec::new(),
             child: None,
         }
+    }
+
+    /// The address for its listener of the etcd API. It is chosen at the first call.
+    #[must_use]
+    pub fn etcd(&self) -> SocketAddr {
+        *self
+            .etcd
+            .get_or_init(|| ([127, 0, 0, 1], free_port()).into())
     }
 
     /// The configuration file.

@@ -1,5 +1,7 @@
 //! Turns the texts of all layers into a typed [`Config`], and checks values against each other.
 
+mod etcd;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -75,9 +77,11 @@ pub(crate) fn understand(
     let limits = reader.limits();
     let http_clients = reader.count("limits.http_clients");
     let http_watchers = reader.count("limits.http_watchers");
+    let etcd_clients = reader.count("limits.etcd_clients");
     let watchers = reader.count("limits.watchers");
     let leases = reader.count("limits.leases");
     let http = reader.http();
+    let etcd = reader.etcd();
     let backup = reader.backup();
     let recorder_bytes = reader.bytes("recorder.max_bytes");
     let mut config = Config {
@@ -91,9 +95,11 @@ pub(crate) fn understand(
         limits: limits?,
         http_clients: http_clients?,
         http_watchers: http_watchers?,
+        etcd_clients: etcd_clients?,
         watchers: watchers?,
         leases: leases?,
         http: http?,
+        etcd: etcd?,
         backup: backup?,
         recorder_bytes: recorder_bytes?,
     };
@@ -328,11 +334,16 @@ impl Reader<'_> {
     }
 
     fn http(&mut self) -> Option<HttpConfig> {
-        let listen = match self.text("http.listen") {
-            Some(text) if text.is_empty() => None,
-            _ => Some(self.listen("http.listen")?),
-        };
+        let listen = self.listen_or_none("http.listen")?;
         Some(HttpConfig { listen })
+    }
+
+    /// An address; `None` if the text is empty.
+    fn listen_or_none(&mut self, path: &str) -> Option<Option<SocketAddr>> {
+        match self.text(path)? {
+            text if text.is_empty() => Some(None),
+            _ => self.listen(path).map(Some),
+        }
     }
 
     /// A path; `None` if the text is empty.
@@ -396,6 +407,9 @@ impl Reader<'_> {
         }
         if config.http_watchers == 0 {
             self.wrong("limits.http_watchers", "must not be 0");
+        }
+        if config.etcd_clients == 0 {
+            self.wrong("limits.etcd_clients", "must not be 0");
         }
         if config.leases > LEASES_MAX {
             let label = format!("a cluster has at most {LEASES_MAX} leases");

@@ -71,6 +71,11 @@ impl Key {
     pub fn variable(&self) -> String {
         format!("KVD_{}_{}", self.section, self.name).to_ascii_uppercase()
     }
+
+    /// Whether the value is `true` or `false`. Its kind is [`Kind::Text`].
+    pub(crate) fn is_switch(&self) -> bool {
+        matches!(self.default, Some("true" | "false"))
+    }
 }
 
 /// Finds a key by its section and name.
@@ -121,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 33] = [
+pub static KEYS: [Key; 40] = [
     required(
         "cluster",
         "id",
@@ -281,6 +286,13 @@ pub static KEYS: [Key; 33] = [
     ),
     key(
         "limits",
+        "etcd_clients",
+        Kind::Count,
+        "8192",
+        "connections to the listener of the etcd API",
+    ),
+    key(
+        "limits",
         "watchers",
         Kind::Count,
         "100000",
@@ -299,6 +311,48 @@ pub static KEYS: [Key; 33] = [
         Kind::Listen,
         "127.0.0.1:7480",
         "HTTP endpoint; plain on loopback, elsewhere TLS with client certificates; \"\" turns it off",
+    ),
+    key(
+        "etcd",
+        "listen",
+        Kind::Listen,
+        "",
+        "etcd API, such as \"0.0.0.0:2379\"; TLS is required beyond loopback; \"\" turns it off",
+    ),
+    key(
+        "etcd",
+        "advertise",
+        Kind::Text,
+        "",
+        "URL that etcd clients dial; \"\" derives it from listen and the member's address",
+    ),
+    key(
+        "etcd",
+        "cert",
+        Kind::Path,
+        "",
+        "certificate to show instead of node.pem; reloaded when changed",
+    ),
+    key(
+        "etcd",
+        "key",
+        Kind::Path,
+        "",
+        "private key of that certificate",
+    ),
+    key(
+        "etcd",
+        "client_ca",
+        Kind::Path,
+        "",
+        "further authorities for clients, whose common name is the user; reloaded when changed",
+    ),
+    key(
+        "etcd",
+        "anonymous_admin",
+        Kind::Text,
+        "false",
+        "true makes callers without TLS administrators, as in etcd; only on loopback",
     ),
     key(
         "backup",

@@ -114,6 +114,11 @@ fn add_section(
 /// Reads a TOML value if its type fits the key.
 fn read_value(key: &Key, value: &DeValue<'_>, text: &str) -> Result<Value, String> {
     match (key.kind, value) {
+        (_, DeValue::Boolean(is_on)) if key.is_switch() => Ok(Value::Text(is_on.to_string())),
+        (_, other) if key.is_switch() => Err(format!(
+            "expected true or false, found {}",
+            other.type_str()
+        )),
         (Kind::Members, DeValue::Table(members)) => read_members(members, text),
         (
             Kind::Text | Kind::Path | Kind::Listen | Kind::Duration | Kind::Bytes,

@@ -88,6 +88,7 @@ pub(super) fn value_text(setting: &Setting) -> String {
 
 fn toml_of(key: &Key, text: &str) -> String {
     match key.kind {
+        Kind::Text if key.is_switch() => text.to_owned(),
         Kind::Count => text.to_owned(),
         Kind::Members => {
             let pairs: Vec<String> = text

@@ -27,6 +27,7 @@ use super::clients::unix_socket::SocketClient;
 use super::control::Control;
 use super::disk::Disk;
 use super::disk::log_thread::FromLog;
+use super::etcd;
 use super::http::WatcherPlaces;
 use super::inbox::{Inbox, Queued};
 use super::links::Links;
@@ -52,6 +53,7 @@ const REMOVED_TICKS: u64 = 10_000 / TICK_MS;
 pub(super) struct Bound {
     pub(super) address: SocketAddr,
     pub(super) http: Option<SocketAddr>,
+    pub(super) etcd: Option<SocketAddr>,
     pub(super) asker: Asker,
 }
 
@@ -93,6 +95,7 @@ struct EventLoop {
     disk: Disk,
     clients: Clients,
     http_watchers: WatcherPlaces,
+    etcd: Option<etcd::Listener>,
     backups: Backups,
     links: Links,
     observer: Observer,
@@ -135,6 +138,8 @@ enum End {
 impl EventLoop {
     async fn run(mut self, mut inputs: Inputs) -> Result<(), Failure> {
         let end = self.serve(&mut inputs).await;
+        // Without an orderly stop, the listener ends here.
+        let etcd = self.etcd.filter(|_| matches!(end, Ok(End::Stopped)));
         self.backups.stop().await;
         if let Err(failure) = &end
             && failure.code == ExitCode::NoIdentity
@@ -149,7 +154,13 @@ impl EventLoop {
             drop(inputs);
             drop(self.queues.inbox);
             let watchers = tokio::time::timeout(DRAIN_PATIENCE, self.http_watchers.all_free());
-            if let ((), Err(_)) = tokio::join!(self.clients.drain(DRAIN_PATIENCE), watchers) {
+            let calls = async move {
+                if let Some(listener) = etcd {
+                    listener.drain().await;
+                }
+            };
+            let clients = self.clients.drain(DRAIN_PATIENCE);
+            if let ((), (), Err(_)) = tokio::join!(clients, calls, watchers) {
                 tracing::debug!("HTTP watchers left without their last event");
             }
             self.shared.endpoint.close(STOPPING).await;

@@ -8,7 +8,6 @@
 
 mod body;
 mod caller;
-mod certified;
 mod cluster;
 mod conditions;
 mod connections;
@@ -18,7 +17,6 @@ mod idempotency;
 mod lease;
 mod list;
 mod live;
-mod lobby;
 mod openapi;
 mod page;
 mod probe;

@@ -20,6 +20,7 @@ mod deny;
 mod descriptors;
 mod discard;
 mod diverge;
+mod etcd;
 mod event_source;
 mod examples;
 mod first_steps;

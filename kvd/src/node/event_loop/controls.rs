@@ -47,6 +47,7 @@ impl EventLoop {
                 ..Impairment::default()
             }),
             Some(Control::Pause { paused, resume }) => {
+                let _pause = self.etcd.as_ref().map(|listener| listener.pause());
                 // If the caller is gone, its end of `resume` is closed too, and the wait below ends
                 // at once.
                 let _ = paused.send(());

@@ -19,6 +19,7 @@ use crate::node::boot;
 use crate::node::clients::{Clients, unix_socket};
 use crate::node::control::Control;
 use crate::node::disk::{Disk, SnapshotTasks};
+use crate::node::etcd::{self, Backend, Service};
 use crate::node::http::{self, LiveCache, Site, WatcherPlaces, share_descriptors};
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
@@ -63,6 +64,9 @@ impl EventLoop {
         let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
         let problems = KnownProblems::default();
 
+        let mut members = booted.identity.known_members().iter();
+        let own = members.find(|member| member.id == hello.node);
+        let member_address = own.map(|member| member.address.clone());
         let (links, admission) = Links::open(
             config,
             hello.node,
@@ -76,8 +80,10 @@ impl EventLoop {
         let (endpoint, network) = Endpoint::bind(options, booted.credentials, hello, judge)?;
         links.connect(&endpoint, booted.peers);
         let endpoint = Arc::new(endpoint);
+        let (etcd_places, descriptors) = share_with_etcd(config);
         let (http, http_watchers) =
-            serve_http(config, &asker, &endpoint, &metrics, &recent).await?;
+            serve_http(config, descriptors, &asker, &endpoint, &metrics, &recent).await?;
+        let etcd = serve_etcd(config, etcd_places, &asker, &endpoint, member_address).await?;
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
             unix_socket::listen(path, socket_clients, frame_bytes_max)?;
@@ -104,6 +110,7 @@ impl EventLoop {
         let _ = ready.send(Bound {
             address,
             http,
+            etcd: etcd.as_ref().map(|listener| listener.address),
             asker,
         });
         let shared = Shared {
@@ -129,6 +136,7 @@ impl EventLoop {
             disk,
             clients,
             http_watchers,
+            etcd,
             backups,
             links,
             observer,
@@ -140,16 +148,60 @@ impl EventLoop {
     }
 }
 
+/// Shares the file descriptors of the process. Returns the number of connections for the etcd
+/// listener, and the descriptors that are left.
+fn share_with_etcd(config: &Config) -> (usize, u64) {
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    if config.etcd.is_none() {
+        return (0, descriptors);
+    }
+    let http = config.http_clients.saturating_add(config.http_watchers);
+    let http = config.http.listen.map_or(0, |_| http);
+    let (places, _) = share_descriptors(descriptors, config.etcd_clients, http);
+    if places < config.etcd_clients {
+        tracing::info!(
+            descriptors,
+            places,
+            "too few file descriptors for limits.etcd_clients"
+        );
+    }
+    (places, descriptors.saturating_sub(places as u64))
+}
+
+/// Opens the listener of the etcd API, if one is configured.
+async fn serve_etcd(
+    config: &Config,
+    connections_max: usize,
+    asker: &Asker,
+    endpoint: &Arc<Endpoint>,
+    member_address: Option<String>,
+) -> Result<Option<etcd::Listener>, Failure> {
+    let Some(settings) = &config.etcd else {
+        return Ok(None);
+    };
+    let configured = || config.cluster.members.get(&config.node.name).cloned();
+    let service = Service {
+        config: settings.clone(),
+        backend: Backend::new(asker.clone(), config),
+        endpoint: endpoint.clone(),
+        access: config.access,
+        member_address: member_address.or_else(configured),
+        connections_max,
+    };
+    let listener = etcd::Listener::start(&config.node.name, service).await?;
+    Ok(Some(listener))
+}
+
 /// Opens the HTTP endpoint, if one is configured. Returns its address and the places of its
 /// watchers.
 async fn serve_http(
     config: &Config,
+    descriptors: u64,
     asker: &Asker,
     endpoint: &Arc<Endpoint>,
     metrics: &Arc<Metrics>,
     recent: &Arc<Recent>,
 ) -> Result<(Option<SocketAddr>, WatcherPlaces), Failure> {
-    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let (connections, watchers) =
         share_descriptors(descriptors, config.http_clients, config.http_watchers);
     let watchers = WatcherPlaces::new(watchers);

@@ -14,10 +14,10 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Response;
 use raft_net::CertificateDer;
 
-use super::certified::certified;
 use super::connections::{Bounded, Place};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
+use crate::node::tls::certified::certified;
 
 /// What a connection tells about its client.
 #[derive(Clone)]

@@ -8,9 +8,10 @@
 //! A watch may last for months. Its connection changes to a place among the watchers, so that
 //! watches never take what other requests need.
 //!
-//! With TLS, a connection has a seat in the [lobby](super::lobby) until it has shown a certificate.
+//! With TLS, a connection has a seat in the [lobby](crate::node::lobby) until it has shown a
+//! certificate.
 
-use std::future::{Future as _, poll_fn};
+use std::future::{Future as _, pending};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -25,7 +26,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::lobby::Seat;
+use crate::node::lobby::Seat;
 
 /// How long a connection may be idle.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -248,11 +249,10 @@ impl Connection {
 
     /// Waits until the connection loses its seat.
     pub(super) async fn seat_lost(&mut self) {
-        poll_fn(|context| match self.check_seat(context) {
-            Ok(()) => Poll::Pending,
-            Err(_) => Poll::Ready(()),
-        })
-        .await;
+        match &mut self.seat {
+            Some(seat) => seat.lost().await,
+            None => pending().await,
+        }
     }
 
     /// Takes a place after the handshake, which does not count as a request.

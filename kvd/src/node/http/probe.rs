@@ -10,8 +10,8 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 
 use super::caller::{Caller, check_headers, http_principal, shield};
-use super::certified::NO_CERTIFICATE;
 use super::{Endpoint, Site, alive, close, ready};
+use crate::node::tls::certified::NO_CERTIFICATE;
 
 /// Keeps callers without a certificate from the routes. A layer of the routes themselves would run
 /// after the routing, whose header `Allow` tells which paths exist.

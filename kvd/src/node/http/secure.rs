@@ -1,7 +1,7 @@
 //! Accepts connections from other machines, with TLS.
 //!
-//! Each connection begins in the [lobby](super::lobby). Only a valid certificate of a client gets
-//! it one of the places that `limits.http_clients` counts.
+//! Each connection begins in the [lobby](crate::node::lobby). Only a valid certificate of a client
+//! gets it one of the places that `limits.http_clients` counts.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,10 +12,10 @@ use raft_net::{Endpoint, SecureStream};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::certified::certified;
 use super::connections::{Connection, Places};
-use super::lobby::Lobby;
 use crate::node::known_problems::KnownProblems;
+use crate::node::lobby::Lobby;
+use crate::node::tls::certified::certified;
 
 /// Health checkers often speak HTTP/1.0.
 const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];

@@ -36,8 +36,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp([Option<FileStamp>; CREDENTIAL_FILES.len()]);
 
+/// The same for one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct FileStamp {
+pub(crate) struct FileStamp {
     device: u64,
     inode: u64,
     bytes: u64,
@@ -47,15 +48,19 @@ struct FileStamp {
 
 impl Stamp {
     pub(crate) fn of(dir: &Path) -> Stamp {
-        Stamp(CREDENTIAL_FILES.map(|name| {
-            let found = std::fs::metadata(dir.join(name)).ok()?;
-            Some(FileStamp {
-                device: found.dev(),
-                inode: found.ino(),
-                bytes: found.size(),
-                changed: (found.ctime(), found.ctime_nsec()),
-            })
-        }))
+        Stamp(CREDENTIAL_FILES.map(|name| FileStamp::of(&dir.join(name))))
+    }
+}
+
+impl FileStamp {
+    pub(crate) fn of(file: &Path) -> Option<FileStamp> {
+        let found = std::fs::metadata(file).ok()?;
+        Some(FileStamp {
+            device: found.dev(),
+            inode: found.ino(),
+            bytes: found.size(),
+            changed: (found.ctime(), found.ctime_nsec()),
+        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Seats for the TLS connections that have no place among the clients: those in their handshake,
+//! Seats for the connections that have no place among the clients: those in their handshake,
 //! and those without a valid certificate.
 //!
 //! Anybody can open such a connection, so a seat is never kept for long. If all are taken, a new
@@ -6,11 +6,11 @@
 
 mod guests;
 
-use std::future::Future as _;
+use std::future::{Future as _, poll_fn};
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Context;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -83,6 +83,15 @@ impl Seat {
     /// Frees the seat of a connection that has shown a valid certificate.
     pub(super) fn leave_as_client(mut self) {
         self.is_client = true;
+    }
+
+    /// Waits until the connection must end.
+    pub(super) async fn lost(&mut self) {
+        poll_fn(|context| match self.is_lost(context) {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        })
+        .await;
     }
 
     /// Whether the connection must end. If not, the task is woken when it must.

@@ -6,10 +6,10 @@ use raft_net::CertificateDer;
 use crate::node::clients::principal_of;
 
 /// The refusal of a caller without a certificate.
-pub(super) const NO_CERTIFICATE: &str = "a client certificate is required\n";
+pub(crate) const NO_CERTIFICATE: &str = "a client certificate is required\n";
 
 /// The client that owns a verified chain, or why it is refused.
-pub(super) fn certified(
+pub(crate) fn certified(
     endpoint: &raft_net::Endpoint,
     chain: &[CertificateDer<'static>],
 ) -> Result<Principal, String> {

@@ -1,0 +1,89 @@
+//! Reads and checks `[etcd]`.
+
+use std::net::SocketAddr;
+
+use kvd_api::names::check_address;
+
+use super::Reader;
+use crate::config::{EtcdCertificate, EtcdConfig};
+
+impl Reader<'_> {
+    /// The listener; the inner `None` if it is off.
+    pub(super) fn etcd(&mut self) -> Option<Option<EtcdConfig>> {
+        let listen = self.listen_or_none("etcd.listen");
+        let advertise = self.parse("etcd.advertise", parse_url);
+        let certificate = self.etcd_certificate();
+        let client_ca = self.path_or_none("etcd.client_ca");
+        let anonymous_admin = self.parse("etcd.anonymous_admin", |text| {
+            text.parse()
+                .map_err(|_| "is neither true nor false".to_owned())
+        });
+        let (advertise, certificate, client_ca) = (advertise?, certificate?, client_ca?);
+        let anonymous_admin = anonymous_admin?;
+        let config = listen?.map(|listen| EtcdConfig {
+            listen,
+            advertise,
+            certificate,
+            client_ca,
+            anonymous_admin,
+        });
+        match &config {
+            Some(config) if !config.allows_plain() => self.check_beyond_loopback(config),
+            None if anonymous_admin => self.wrong(
+                "etcd.anonymous_admin",
+                "has no effect: etcd.listen is empty, so the listener is off",
+            ),
+            Some(_) | None => {}
+        }
+        Some(config)
+    }
+
+    fn etcd_certificate(&mut self) -> Option<Option<EtcdCertificate>> {
+        let (cert, key) = (
+            self.path_or_none("etcd.cert"),
+            self.path_or_none("etcd.key"),
+        );
+        match (cert?, key?) {
+            (Some(cert), Some(key)) => return Some(Some(EtcdCertificate { cert, key })),
+            (None, None) => return Some(None),
+            (Some(_), None) => self.wrong("etcd.cert", "needs etcd.key"),
+            (None, Some(_)) => self.wrong("etcd.key", "needs etcd.cert"),
+        }
+        None
+    }
+
+    fn check_beyond_loopback(&mut self, config: &EtcdConfig) {
+        let why = format!("etcd.listen ({}) is not on loopback", config.listen);
+        if config.anonymous_admin {
+            self.problem(
+                "etcd.anonymous_admin",
+                "etcd.anonymous_admin cannot be used".to_owned(),
+                format!("{why}, so every caller needs a certificate"),
+                Some("remove it, and use the certificate of an administrator".to_owned()),
+            );
+        }
+        if config
+            .advertise
+            .as_ref()
+            .is_some_and(|url| url.starts_with("http://"))
+        {
+            self.wrong("etcd.advertise", format!("must begin with https://: {why}"));
+        }
+    }
+}
+
+/// A URL for clients; `None` if the text is empty.
+fn parse_url(text: &str) -> Result<Option<String>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let url = text.strip_suffix('/').unwrap_or(text);
+    let address = url.strip_prefix("https://").or(url.strip_prefix("http://"));
+    let address = address.filter(|it| !it.contains(['/', '?', '#', '@', ',']));
+    let address = address.ok_or("is not a URL like \"https://db1.example.com:2379\"")?;
+    check_address(address)?;
+    match address.parse::<SocketAddr>() {
+        Ok(it) if it.ip().is_unspecified() => Err("names no host that clients can dial".to_owned()),
+        _ => Ok(Some(url.to_owned())),
+    }
+}

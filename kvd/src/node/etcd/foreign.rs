@@ -1,0 +1,128 @@
+//! Loads the files of `etcd.cert`, `etcd.key` and `etcd.client_ca`, and again when they change.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use raft_net::{Access, CredentialError, Foreign};
+use tokio::sync::watch;
+
+use crate::config::{EtcdCertificate, EtcdConfig};
+use crate::exit::Failure;
+use crate::node::known_problems::KnownProblems;
+use crate::node::tls::certificates::FileStamp;
+
+/// How often the files are checked. Changed files are loaded once two checks in a row find the same
+/// state, because a certificate and its key are replaced one after the other.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+type Stamps = Vec<Option<FileStamp>>;
+
+/// The files, and what is in use of them.
+pub(super) struct ForeignFiles {
+    paths: Paths,
+    loaded: Stamps,
+    in_use: watch::Sender<Foreign>,
+}
+
+#[derive(Clone)]
+struct Paths {
+    certificate: Option<EtcdCertificate>,
+    client_ca: Option<PathBuf>,
+    access: Access,
+}
+
+impl ForeignFiles {
+    /// # Errors
+    /// A file cannot be used.
+    pub(super) fn load(config: &EtcdConfig, access: Access) -> Result<ForeignFiles, Failure> {
+        let paths = Paths {
+            certificate: config.certificate.clone(),
+            client_ca: config.client_ca.clone(),
+            access,
+        };
+        // Taken before the files are read: files that change in between are loaded once more.
+        let loaded = paths.stamps();
+        let foreign = paths.read();
+        let foreign = foreign.map_err(|(file, error)| Failure::from(error).in_file(file))?;
+        Ok(ForeignFiles {
+            paths,
+            loaded,
+            in_use: watch::Sender::new(foreign),
+        })
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<Foreign> {
+        self.in_use.subscribe()
+    }
+
+    /// Loads changed files. While they cannot be used, the old ones stay in use.
+    pub(super) async fn follow(mut self) {
+        let problems = KnownProblems::default();
+        let mut seen = self.loaded.clone();
+        while !seen.is_empty() {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let found = self.in_background(Paths::stamps).await;
+            if found == seen && found != self.loaded {
+                self.reload(found.clone(), &problems).await;
+            }
+            seen = found;
+        }
+    }
+
+    async fn reload(&mut self, stamps: Stamps, problems: &KnownProblems) {
+        match self.in_background(Paths::read).await {
+            Ok(foreign) => {
+                self.in_use.send_replace(foreign);
+                self.loaded = stamps;
+                problems.end("files");
+                tracing::info!("certificates of the etcd listener reloaded");
+            }
+            Err((file, error)) => {
+                let (file, reason) = (file.display(), error.to_string());
+                if problems.is_new("files", &reason) {
+                    tracing::error!(%file, reason, "the etcd listener keeps its certificates");
+                }
+            }
+        }
+    }
+
+    /// Runs file operations on a thread that may wait for the disk.
+    async fn in_background<T: Send + 'static>(&self, work: fn(&Paths) -> T) -> T {
+        let paths = self.paths.clone();
+        let done = tokio::task::spawn_blocking(move || work(&paths)).await;
+        done.expect("reading files does not panic")
+    }
+}
+
+impl Paths {
+    fn stamps(&self) -> Stamps {
+        let own = self.certificate.iter().flat_map(|it| [&it.cert, &it.key]);
+        let files = own.chain(&self.client_ca);
+        files.map(|file| FileStamp::of(file)).collect()
+    }
+
+    /// An error comes with its file.
+    fn read(&self) -> Result<Foreign, (PathBuf, CredentialError)> {
+        let mut foreign = Foreign::default();
+        if let Some(own) = &self.certificate {
+            let read = foreign.with_certificate(&own.cert, &own.key, self.access);
+            foreign = read.map_err(|error| (file_of(own, &error).to_owned(), error))?;
+        }
+        if let Some(file) = &self.client_ca {
+            let read = foreign.with_authorities(file);
+            foreign = read.map_err(|error| (file.clone(), error))?;
+        }
+        Ok(foreign)
+    }
+}
+
+/// The file that an error refers to.
+fn file_of<'a>(own: &'a EtcdCertificate, error: &'a CredentialError) -> &'a Path {
+    match error {
+        CredentialError::Missing { path }
+        | CredentialError::Unreadable { path, .. }
+        | CredentialError::WidePermissions { path, .. } => path,
+        CredentialError::Malformed { what: "key", .. } | CredentialError::KeyMismatch => &own.key,
+        _ => &own.cert,
+    }
+}

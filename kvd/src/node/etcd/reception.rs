@@ -1,0 +1,172 @@
+//! Accepts connections and passes them to the server.
+//!
+//! Each connection begins in the [lobby](crate::node::lobby), which bounds their number and their
+//! time. A user leaves it for one of the places that `limits.etcd_clients` counts. All others stay
+//! there, and can only ask the probes.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use kvd_api::auth::Principal;
+use kvd_etcd::{Caller, Server};
+use raft_net::{CertificateDer, SecureStream};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+
+use super::users::Users;
+use crate::node::known_problems::KnownProblems;
+use crate::node::lobby::{Lobby, Seat};
+
+/// The first byte of TLS. No HTTP request begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+const TLS_REQUIRED: &[u8] = b"HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS\n";
+
+/// The connections of the listener.
+pub(super) struct Reception {
+    server: Server,
+    users: Users,
+    places: Semaphore,
+    connections_max: u32,
+    problems: KnownProblems,
+}
+
+/// A connection in the lobby.
+struct Guest {
+    remote: SocketAddr,
+    seat: Seat,
+}
+
+/// A connection whose protocol is known.
+enum Opened {
+    Plain(TcpStream, Principal),
+    Secure(Box<SecureStream<TcpStream>>),
+    /// Plain where TLS is required.
+    Refused(TcpStream),
+    /// Closed without a word, as by the check of a load balancer.
+    Closed,
+}
+
+impl Reception {
+    pub(super) fn new(server: Server, users: Users, connections_max: usize) -> Reception {
+        let connections_max = u32::try_from(connections_max).unwrap_or(u32::MAX);
+        Reception {
+            server,
+            users,
+            places: Semaphore::new(connections_max as usize),
+            connections_max,
+            problems: KnownProblems::default(),
+        }
+    }
+
+    pub(super) async fn accept_all(self: Arc<Self>, mut socket: TcpListener) {
+        let lobby = Lobby::new();
+        loop {
+            let (stream, remote) = axum::serve::Listener::accept(&mut socket).await;
+            let seat = lobby.enter(remote.ip()).await;
+            tokio::spawn(self.clone().receive(stream, Guest { remote, seat }));
+        }
+    }
+
+    /// Waits until the connections of all users are closed.
+    pub(super) async fn all_closed(&self) {
+        drop(self.places.acquire_many(self.connections_max).await);
+    }
+
+    async fn receive(self: Arc<Self>, stream: TcpStream, mut guest: Guest) {
+        let opened = tokio::select! {
+            biased;
+            opened = self.open(stream) => opened,
+            () = guest.seat.lost() => Err(io::Error::other("the client did not begin in time")),
+        };
+        match opened {
+            Ok(Opened::Plain(stream, user)) => self.serve(stream, guest, Some(user), None).await,
+            Ok(Opened::Secure(stream)) => {
+                let chain = stream.chain().to_vec();
+                let user = self.identify(&chain, guest.remote);
+                self.serve(stream, guest, user, Some(&chain)).await;
+            }
+            Ok(Opened::Refused(stream)) => {
+                self.log_refusal(guest.remote, "TLS is required beyond loopback");
+                tokio::select! {
+                    // The connection is over in any case.
+                    _ = ask_for_tls(stream) => {}
+                    () = guest.seat.lost() => {}
+                }
+            }
+            Ok(Opened::Closed) => {}
+            Err(error) => self.log_refusal(guest.remote, &error.to_string()),
+        }
+    }
+
+    async fn open(&self, stream: TcpStream) -> io::Result<Opened> {
+        stream.set_nodelay(true)?;
+        let mut first = [0];
+        if !matches!(stream.peek(&mut first).await, Ok(1)) {
+            return Ok(Opened::Closed);
+        }
+        match (first, &self.users.plain) {
+            ([TLS_HANDSHAKE], _) => Ok(Opened::Secure(self.users.secure(stream).await?.into())),
+            (_, Some(user)) => Ok(Opened::Plain(stream, user.clone())),
+            (_, None) => Ok(Opened::Refused(stream)),
+        }
+    }
+
+    fn identify(&self, chain: &[CertificateDer<'static>], remote: SocketAddr) -> Option<Principal> {
+        if chain.is_empty() {
+            return None;
+        }
+        let owner = self.users.owner(chain);
+        owner.inspect_err(|why| self.log_refusal(remote, why)).ok()
+    }
+
+    /// Serves a connection to its end. `chain` is `None` without TLS.
+    async fn serve(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        mut guest: Guest,
+        user: Option<Principal>,
+        chain: Option<&[CertificateDer<'static>]>,
+    ) {
+        let place = user.is_some().then(|| self.places.try_acquire());
+        let Some(Ok(_place)) = place else {
+            if user.is_some() {
+                let limit = self.connections_max;
+                let why = format!("too many connections; limits.etcd_clients is {limit}");
+                self.log_refusal(guest.remote, &why);
+            }
+            return tokio::select! {
+                () = self.server.serve(stream, Caller::new(None, chain.is_some())) => {}
+                () = guest.seat.lost() => {}
+            };
+        };
+        guest.seat.leave_as_client();
+        let served = self
+            .server
+            .serve(stream, Caller::new(user, chain.is_some()));
+        let Some(chain) = chain else {
+            return served.await;
+        };
+        tokio::select! {
+            biased;
+            why = self.users.refusal(chain) => self.log_refusal(guest.remote, &why),
+            () = served => {}
+        }
+    }
+
+    fn log_refusal(&self, remote: SocketAddr, error: &str) {
+        // A client with a wrong certificate tries again and again.
+        if self.problems.is_new(&remote.ip().to_string(), error) {
+            tracing::warn!(%remote, error, "etcd connection refused");
+        }
+    }
+}
+
+/// Reads to the end: if bytes were left, the client would see a reset instead of the answer.
+async fn ask_for_tls(mut stream: TcpStream) -> io::Result<u64> {
+    stream.write_all(TLS_REQUIRED).await?;
+    stream.shutdown().await?;
+    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+}

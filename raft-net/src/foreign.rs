@@ -1,0 +1,96 @@
+//! Certificates from outside of the cluster, for a port that serves other people's programs.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::RootCertStore;
+use rustls::server::WebPkiClientVerifier;
+use rustls_pki_types::pem::PemObject as _;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+
+use crate::credentials::{
+    Access, CredentialError, Credentials, check_key, check_permissions, malformed,
+    parse_certificates, provider, read, roots_of, verify_at,
+};
+use crate::tls::without_resumption;
+
+/// What [`Endpoint::secure_foreign`](crate::Endpoint::secure_foreign) uses beside the credentials
+/// of the node. The default is nothing. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Foreign {
+    own: Option<Arc<Own>>,
+    roots: Option<Arc<RootCertStore>>,
+}
+
+/// What the server shows.
+struct Own {
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+}
+
+impl Foreign {
+    /// Shows the chain in this PEM file instead of the node's certificate.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be read, others have access to the key, or it is not that of the chain.
+    pub fn with_certificate(
+        self,
+        certificate: &Path,
+        key: &Path,
+        access: Access,
+    ) -> Result<Foreign, CredentialError> {
+        let chain = parse_certificates("certificate", &read(certificate)?)?;
+        check_permissions(key, access)?;
+        let key = PrivateKeyDer::from_pem_slice(&read(key)?);
+        let key = key.map_err(|error| malformed("key", error))?;
+        check_key(&chain, &key)?;
+        let own = Some(Arc::new(Own { chain, key }));
+        Ok(Foreign { own, ..self })
+    }
+
+    /// Accepts the clients of the authorities in this PEM file, beside those of the cluster.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be read, or has no certificate.
+    pub fn with_authorities(self, file: &Path) -> Result<Foreign, CredentialError> {
+        let roots = roots_of(&parse_certificates("CA", &read(file)?)?)?;
+        let roots = Some(Arc::new(roots));
+        Ok(Foreign { roots, ..self })
+    }
+
+    /// Whether a client's chain is valid at this moment under one of these authorities.
+    #[must_use]
+    pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
+        let roots = self.roots.as_ref();
+        roots.is_some_and(|roots| verify_at(roots, chain, UnixTime::now()).is_ok())
+    }
+
+    /// The configuration of a server with TLS 1.2 and 1.3, whose clients may show no certificate.
+    pub(crate) fn server(&self, node: &Credentials) -> Result<rustls::ServerConfig, String> {
+        let mut roots = RootCertStore::clone(&node.roots());
+        roots.extend(self.roots.iter().flat_map(|it| it.roots.clone()));
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+        let verifier = verifier.allow_unauthenticated().build();
+        let (chain, key) = match &self.own {
+            Some(own) => (own.chain.clone(), own.key.clone_key()),
+            None => (node.chain(), node.key()),
+        };
+        let config = rustls::ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
+            .map_err(|error| error.to_string())?
+            .with_client_cert_verifier(verifier.map_err(|error| error.to_string())?)
+            .with_single_cert(chain, key)
+            .map_err(|error| error.to_string())?;
+        Ok(without_resumption(config))
+    }
+}
+
+impl fmt::Debug for Foreign {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The key is left out.
+        f.debug_struct("Foreign").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,3 @@
+//! Tests the etcd API.
+
+mod door;
