@@ -28,6 +28,7 @@ mod ports;
 mod pulse;
 mod quic;
 mod raw;
+mod real_etcd;
 mod record;
 mod relay;
 mod slow_start;
@@ -51,6 +52,7 @@ pub use page::{Typed, code_blocks, commands_of_chapter, commands_of_examples, co
 pub use ports::free_port;
 pub use quic::{Dialled, Dialler};
 pub use raw::RawClient;
+pub use real_etcd::{RealEtcd, etcdctl_command};
 pub use record::{RecordPlace, find_records};
 pub use relay::Relay;
 pub use slow_start::hold_up_start;
