@@ -237,6 +237,11 @@ impl Driver {
                 principal,
                 frame,
             } => self.handle_request(client, principal, frame),
+            Input::View {
+                client,
+                freshness,
+                timeout_ms,
+            } => self.handle_view(client, freshness, timeout_ms),
             Input::ClientGone(client) => {
                 replica.slow_clients.remove(&client);
                 self.reads.forget_client(client);

@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use crate::auth::Operation;
 use crate::command::{Command, KeyRange, Op};
+use crate::etcd::EtcdChange;
 use crate::lease::LeaseChange;
+use crate::nested::{Action, NestedTxn};
 use crate::transaction::{Condition, Step};
 
 /// An operation and its keys. It borrows them, so it costs nothing until [`Access::ranges`] is
@@ -70,6 +72,7 @@ impl Command {
             | Command::Txn(_)
             | Command::Transaction(_)
             | Command::StrictTransaction(_)
+            | Command::Nested(_)
             | Command::Custom(_)
             | Command::CloseSession
             | Command::KeepAlive
@@ -77,7 +80,8 @@ impl Command {
                 LeaseChange::Grant { .. } | LeaseChange::Revoke { .. } | LeaseChange::Renew { .. },
             ) => Operation::Write,
             Command::Lease(LeaseChange::Expire { .. }) => Operation::EndLeases,
-            Command::History(_) => Operation::Operate,
+            Command::Etcd(EtcdChange::Compact { .. }) => Operation::Compact,
+            Command::History(_) | Command::Etcd(_) => Operation::Operate,
             Command::Members(_) => Operation::EditMembers,
             Command::StateHash(_) => Operation::AgreeOnState,
         };
@@ -109,13 +113,34 @@ impl Ranges {
                     self.add_step(step);
                 }
             }
+            Command::Nested(txn) => self.add_nested(txn),
             Command::CloseSession
+            | Command::Etcd(_)
             | Command::KeepAlive
             | Command::Members(_)
             | Command::StateHash(_)
             | Command::Custom(_)
             | Command::Lease(_)
             | Command::History(_) => {}
+        }
+    }
+
+    fn add_nested(&mut self, txn: &NestedTxn) {
+        for comparison in txn.comparisons() {
+            self.read(comparison.span.covering());
+        }
+        for action in txn.actions() {
+            match action {
+                Action::Put {
+                    key, want_previous, ..
+                } => self.write(one(key), *want_previous),
+                Action::Delete {
+                    span,
+                    want_previous,
+                } => self.write(span.covering(), *want_previous),
+                Action::Read { span, .. } => self.read(span.covering()),
+                Action::Txn(_) => {}
+            }
         }
     }
 

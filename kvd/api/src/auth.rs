@@ -100,6 +100,8 @@ pub enum Operation {
     /// Change the replicated table of members. Reserved for leaders, because the table must match
     /// the configuration. They do it on behalf of principals who may [operate](Operation::Operate).
     EditMembers,
+    /// Drop past revisions as clients of etcd do. Kubernetes does it with a client's certificate.
+    Compact,
 }
 
 impl Operation {
@@ -114,6 +116,7 @@ impl Operation {
             Operation::AgreeOnState => "say what the state is",
             Operation::EditMembers => "edit the table of members",
             Operation::EndLeases => "end leases",
+            Operation::Compact => "drop past revisions",
         }
     }
 }
@@ -125,7 +128,10 @@ pub fn may(principal: PrincipalRef<'_>, operation: Operation) -> bool {
         (Role::Internal, _) => true,
         (_, Operation::EditMembers | Operation::AgreeOnState | Operation::EndLeases) => false,
         (Role::Admin, _) => true,
-        (Role::Client | Role::Http, Operation::Read | Operation::Write | Operation::Status) => true,
+        (
+            Role::Client | Role::Http,
+            Operation::Read | Operation::Write | Operation::Status | Operation::Compact,
+        ) => true,
         (Role::Client | Role::Http, Operation::Operate | Operation::BackUp) => false,
     }
 }

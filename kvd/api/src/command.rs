@@ -11,9 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::bounded::vec_at_most;
 use super::codec::{self, DecodeError};
+use super::etcd::EtcdChange;
 use super::history::HistoryChange;
 use super::lease::LeaseChange;
 use super::members::MemberUpdate;
+use super::nested::{NestedTxn, PARTS_MAX};
 use super::transaction::{Condition, Step, Transaction};
 
 #[cfg(test)]
@@ -34,7 +36,8 @@ pub const STATE_HASH_VERSION: u8 = 3;
 const CUSTOM_VERSION: u8 = 4;
 /// Version that introduced [`Command::History`], [`Command::Lease`] and [`Command::Transaction`].
 pub const HISTORY_VERSION: u8 = 5;
-/// Version that introduced [`Command::StrictTransaction`].
+/// Version that introduced [`Command::StrictTransaction`], [`Command::Nested`] and
+/// [`Command::Etcd`].
 pub const STRICT_VERSION: u8 = 6;
 
 /// The most elements in any list of a transaction; a longer list is malformed. The configured limit
@@ -268,6 +271,10 @@ pub enum Command {
     /// A transaction that is undone if its reads do not fit into the answer. The other kinds cut
     /// such reads short. Since version 6.
     StrictTransaction(Transaction),
+    /// A transaction as etcd's API has them. Since version 6.
+    Nested(NestedTxn),
+    /// Changes the state that only clients of etcd's API need. Since version 6.
+    Etcd(EtcdChange),
 }
 
 /// The hash of the state after one log entry.
@@ -333,6 +340,8 @@ impl Command {
             Command::StateHash(_) => STATE_HASH_VERSION,
             Command::Custom(_) => CUSTOM_VERSION,
             Command::StrictTransaction(_)
+            | Command::Nested(_)
+            | Command::Etcd(_)
             | Command::History(HistoryChange::CompactThrough { .. }) => STRICT_VERSION,
             Command::Transaction(_) | Command::Lease(_) | Command::History(_) => HISTORY_VERSION,
         }
@@ -496,6 +505,28 @@ pub enum OpResult {
         /// The newest revision.
         newest: u64,
     },
+    /// A [`Command::Nested`] has run. This is its only result.
+    Ran {
+        /// For each transaction that ran, in order, whether its comparisons held.
+        #[serde(deserialize_with = "vec_at_most::<_, _, { PARTS_MAX + 1 }>")]
+        branches: Vec<bool>,
+        /// For each deletion that ran, in order, the number of removed keys.
+        #[serde(deserialize_with = "vec_at_most::<_, _, PARTS_MAX>")]
+        deleted: Vec<u64>,
+        /// It has made a new revision.
+        changed: bool,
+    },
+    /// A put keeps the value or the lease of a key that does not exist. The command was undone.
+    NoSuchKey,
+    /// The revision was compacted. The command was undone.
+    Compacted,
+    /// The store has not reached the revision. The command was undone.
+    FutureRevision,
+    /// The comparisons look at too many keys. The command was undone.
+    TooManyCompared {
+        /// The limit.
+        limit: u64,
+    },
 }
 
 impl OpResult {
@@ -519,6 +550,11 @@ impl OpResult {
             | OpResult::LeaseExists { .. }
             | OpResult::TooManyLeases { .. }
             | OpResult::WrittenTwice { .. }
+            | OpResult::NoSuchKey
+            | OpResult::Compacted
+            | OpResult::FutureRevision
+            | OpResult::TooManyCompared { .. }
+            | OpResult::Ran { .. }
             | OpResult::NoSuchRevision { .. } => &[],
         }
     }
@@ -531,6 +567,9 @@ impl OpResult {
             OpResult::Rejected { rejection } => rejection.len() as u64,
             OpResult::WriteRefused { why } => why.len() as u64,
             OpResult::WrittenTwice { key } => key.len() as u64,
+            OpResult::Ran {
+                branches, deleted, ..
+            } => (branches.len() + 8 * deleted.len()) as u64,
             OpResult::Put { .. }
             | OpResult::Deleted { .. }
             | OpResult::Range(_)
@@ -542,6 +581,10 @@ impl OpResult {
             | OpResult::LeaseExists { .. }
             | OpResult::TooManyLeases { .. }
             | OpResult::NoSuchRevision { .. }
+            | OpResult::NoSuchKey
+            | OpResult::Compacted
+            | OpResult::FutureRevision
+            | OpResult::TooManyCompared { .. }
             | OpResult::AnswerTooLarge { .. } => 0,
         }
     }
@@ -558,12 +601,17 @@ impl OpResult {
             | OpResult::LeaseExists { .. }
             | OpResult::TooManyLeases { .. }
             | OpResult::WrittenTwice { .. }
+            | OpResult::NoSuchKey
+            | OpResult::Compacted
+            | OpResult::FutureRevision
+            | OpResult::TooManyCompared { .. }
             | OpResult::NoSuchRevision { .. } => true,
             OpResult::Answered { .. }
             | OpResult::LeaseGranted { .. }
             | OpResult::Put { .. }
             | OpResult::Deleted { .. }
             | OpResult::Range(_)
+            | OpResult::Ran { .. }
             | OpResult::Incremented { .. } => false,
         }
     }

@@ -6,7 +6,10 @@ use serde::de::DeserializeOwned;
 use super::command::{
     ANSWER_ITEMS_CEILING, Command, Compare, KeyRange, Op, RangeQuery, TXN_LIST_CEILING, Test, Txn,
 };
+use super::etcd::{EtcdChange, URL_BYTES_MAX};
 use super::lease::{LEASE_TTL_MS_MAX, LeaseChange};
+use super::nested::{self, Action, Field, NestedTxn};
+use super::span::Span;
 use super::transaction::{Condition, Step, Transaction};
 use super::wording::{counted, spelled_time};
 
@@ -58,7 +61,8 @@ pub enum LimitError {
     /// A part of the command is too large.
     #[error("{}", beyond_the_limit(what, *.size, *.limit))]
     TooLarge {
-        /// `key`, `value`, `transaction`, `command`, `name of a state machine` or `time to live`.
+        /// `key`, `value`, `transaction`, `command`, `name of a state machine`, `URL` or
+        /// `time to live`.
         what: &'static str,
         /// Its size in bytes; for a transaction the number of its steps, for a time to live
         /// milliseconds.
@@ -110,7 +114,10 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
                 }),
             }
         }
+        Command::Nested(txn) => limits.for_nested().check_nested(txn),
+        Command::Etcd(EtcdChange::Publish { url, .. }) => at_most("URL", url.len(), URL_BYTES_MAX),
         Command::Lease(_)
+        | Command::Etcd(_)
         | Command::History(_)
         | Command::CloseSession
         | Command::KeepAlive
@@ -172,10 +179,9 @@ impl CommandLimits {
 
     fn check_query(&self, query: &RangeQuery) -> Result<(), LimitError> {
         self.check_range(&query.range)?;
-        query
-            .after
-            .as_ref()
-            .map_or(Ok(()), |after| self.check_bound(after))
+        // A page may end with a key that was written under a higher limit.
+        let after = query.after.as_ref();
+        after.map_or(Ok(()), |after| CommandLimits::CEILING.check_bound(after))
     }
 
     fn check_txn(&self, txn: &Txn) -> Result<(), LimitError> {
@@ -211,6 +217,49 @@ impl CommandLimits {
                 Step::Op(op) => self.check_op(op),
                 Step::PutLeased { key, value, .. } => self.check_write(key, value),
             })
+    }
+
+    /// Clients of etcd count on its limits, whatever the node's are.
+    fn for_nested(&self) -> CommandLimits {
+        CommandLimits {
+            value_bytes: self.value_bytes.max(nested::VALUE_BYTES),
+            ..CommandLimits::CEILING
+        }
+    }
+
+    fn check_nested(&self, txn: &NestedTxn) -> Result<(), LimitError> {
+        let mut parts = 0;
+        for level in txn.levels() {
+            for steps in [level.when.len(), level.then.len(), level.otherwise.len()] {
+                at_most("transaction", steps, self.txn_ops)?;
+                parts += steps;
+            }
+        }
+        at_most("transaction", parts, nested::PARTS_MAX)?;
+        for comparison in txn.comparisons() {
+            self.check_span(&comparison.span)?;
+            if let Field::Value(value) = &comparison.field {
+                self.check_value(value)?;
+            }
+        }
+        txn.actions().try_for_each(|action| match action {
+            Action::Put { key, value, .. } => {
+                self.check_write(key, value.as_ref().unwrap_or(&Bytes::new()))
+            }
+            Action::Delete { span, .. } | Action::Read { span, .. } => self.check_span(span),
+            Action::Txn(_) => Ok(()),
+        })
+    }
+
+    fn check_span(&self, span: &Span) -> Result<(), LimitError> {
+        match span {
+            Span::Key(key) => self.check_key(key),
+            Span::Between { start, end } => {
+                self.check_bound(start)?;
+                self.check_bound(end)
+            }
+            Span::From(start) => self.check_bound(start),
+        }
     }
 
     fn check_compare(&self, compare: &Compare) -> Result<(), LimitError> {

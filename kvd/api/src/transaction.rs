@@ -11,6 +11,7 @@ use super::command::{
     ANSWER_ITEMS_CEILING, CmpOp, CommandResult, Compare, Op, OpResult, TXN_LIST_CEILING,
 };
 use super::protocol::Refusal;
+use super::wording::counted;
 
 /// Changes of several keys that take effect together, as one revision: `then` if all conditions
 /// hold, else `otherwise`.
@@ -149,6 +150,15 @@ fn refusal_of(result: &OpResult) -> Option<Refusal> {
         OpResult::NoSuchRevision { oldest, newest } => {
             format!("only revisions {oldest} to {newest} are kept")
         }
+        OpResult::NoSuchKey => "a key whose value or lease is to stay does not exist".to_owned(),
+        OpResult::Compacted => "the revision was compacted".to_owned(),
+        OpResult::FutureRevision => "the revision does not exist yet".to_owned(),
+        OpResult::TooManyCompared { limit } => {
+            format!(
+                "the comparisons look at more than {}",
+                counted(*limit, "key")
+            )
+        }
         OpResult::NotANumber => "the value to add to is not a decimal 64-bit integer".to_owned(),
         OpResult::Overflow => "the sum does not fit into 64 bits".to_owned(),
         OpResult::AnswerTooLarge { limit_bytes } => {
@@ -164,6 +174,7 @@ fn refusal_of(result: &OpResult) -> Option<Refusal> {
         | OpResult::Answered { .. }
         | OpResult::Rejected { .. }
         | OpResult::WriteRefused { .. }
+        | OpResult::Ran { .. }
         | OpResult::LeaseGranted { .. } => return None,
     };
     Some(Refusal::BadRequest { why })

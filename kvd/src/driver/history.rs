@@ -1,6 +1,7 @@
 //! The leader starts the history of the store, and drops the revisions that exceed the limits.
 
 use kvd_api::command::{Command, HISTORY_VERSION, STRICT_VERSION};
+use kvd_api::etcd::EtcdChange;
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
 use raft_core::{EntryId, LogIndex};
@@ -93,7 +94,8 @@ impl History {
 impl Replica {
     /// Notes whether a client's command compacts everything while a disk is full.
     pub(super) fn note_compaction(&mut self, command: &Command) {
-        if let Command::History(HistoryChange::Compact { revision }) = command
+        if let Command::History(HistoryChange::Compact { revision })
+        | Command::Etcd(EtcdChange::Compact { revision }) = command
             && *revision == self.store.revision()
             && self.is_leader()
             && self.knows_of_a_full_disk()

@@ -3,6 +3,7 @@
 use kvd_api::auth::Principal;
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{RequestFrame, ResponseFrame};
+use kvd_store::view::Freshness;
 use raft_core::{Entry, EntryId, Fetch, LogIndex, NodeId};
 
 #[cfg(doc)]
@@ -47,6 +48,16 @@ pub enum Input {
         principal: Principal,
         /// The request.
         frame: RequestFrame,
+    },
+    /// A part of the node asks for the whole state, to answer its clients from it. It gets an
+    /// [`Output::View`], or a refusal in an [`Output::Answer`].
+    View {
+        /// Where the answer goes. Each request needs an id of its own.
+        client: ClientId,
+        /// How recent the state must be.
+        freshness: Freshness,
+        /// How long the node may wait for such a state.
+        timeout_ms: u32,
     },
     /// The client is gone; its requests need no answers.
     ClientGone(ClientId),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kvd_api::protocol::{MemberAddress, ResponseFrame};
 use kvd_store::store::ApplyRefusal;
+use kvd_store::view::View;
 use raft_core::{EntryId, Envelope, Fetch, LogIndex, NodeId};
 
 #[cfg(doc)]
@@ -34,6 +35,13 @@ pub enum Output {
         client: ClientId,
         /// The answer.
         frame: ResponseFrame,
+    },
+    /// The answer to [`Input::View`].
+    View {
+        /// The client.
+        client: ClientId,
+        /// The state.
+        view: Box<View>,
     },
     /// Write a snapshot of this view, outside the event loop.
     WriteSnapshot(Box<SnapshotOrder>),

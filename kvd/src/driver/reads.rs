@@ -35,6 +35,8 @@ pub(super) enum Wanted {
     HistoryLimits,
     /// A backup.
     Everything,
+    /// The whole state, for a part of the node.
+    View,
     /// Keys as they were at a revision.
     Past(u64, RangeQuery),
     /// Leases with a higher id than `after`.
@@ -52,7 +54,7 @@ impl Wanted {
             | Wanted::FirstPage(query)
             | Wanted::NextPage(query)
             | Wanted::Past(_, query) => Some(&query.range),
-            Wanted::Everything => Some(&KeyRange::All),
+            Wanted::Everything | Wanted::View => Some(&KeyRange::All),
             Wanted::Reply(_) | Wanted::HistoryLimits | Wanted::Leases { .. } => None,
         }
     }
@@ -75,6 +77,7 @@ impl Wanted {
             | Wanted::Reply(_)
             | Wanted::HistoryLimits
             | Wanted::Everything
+            | Wanted::View
             | Wanted::Leases { .. } => Ok(()),
         }
     }
@@ -270,6 +273,7 @@ impl Reads {
             },
             Wanted::HistoryLimits => Response::HistoryLimits(replica.store.history_limits()),
             Wanted::Everything => return self.begin_backup(client, id, replica),
+            Wanted::View => return read.by.hand_view(replica),
             Wanted::Past(revision, query) => past(*revision, query, replica),
             Wanted::Leases { after, limit } => leases::list(*after, *limit, replica),
         };

@@ -225,7 +225,7 @@ fn effect_of(output: Output) -> Effect {
         Output::Halt { index, refusal } => Effect::Halt { index, refusal },
         Output::Members { members, removed } => Effect::Members { members, removed },
         Output::Stopped => Effect::Stopped,
-        Output::UseReserve | Output::Backup(_) | Output::Dial { .. } => {
+        Output::UseReserve | Output::View { .. } | Output::Backup(_) | Output::Dial { .. } => {
             unreachable!("only Driver::run_turn adds orders")
         }
     }

@@ -4,9 +4,10 @@ use kvd_api::access::Access;
 use kvd_api::auth::{Operation, Principal};
 use kvd_api::command::KeyRange;
 use kvd_api::protocol::{Refusal, Response};
+use kvd_store::view::View;
 
-use super::ClientId;
 use super::replica::Replica;
+use super::{ClientId, Output};
 
 /// The origin of a request that may wait. It keeps the principal, because an answer must respect
 /// the rights in the state from which it is made.
@@ -33,6 +34,15 @@ impl Requester {
 
     pub(super) fn answer(&self, response: Response, replica: &mut Replica) {
         replica.answer(self.client, self.id, response);
+    }
+
+    /// Answers with the present state.
+    pub(super) fn hand_view(&self, replica: &mut Replica) {
+        let view = View::new(replica.store.clone(), replica.estimated_time_ms());
+        replica.effects.push(Output::View {
+            client: self.client,
+            view: Box::new(view),
+        });
     }
 
     pub(super) fn refuse(&self, refusal: Refusal, replica: &mut Replica) {

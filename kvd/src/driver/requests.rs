@@ -1,13 +1,14 @@
 //! Dispatches requests: checks rights, and hands each kind to the part that answers it.
 
 use kvd_api::access::Access;
-use kvd_api::auth::Principal;
+use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{
     CLIENT_PROTOCOL, CLIENT_VERSION, Consistency, Member, MemberAddress, Refusal, Request,
     RequestFrame, Response,
 };
-use kvd_api::table::Row;
+use kvd_api::table::{Needs, Row};
+use kvd_store::view::Freshness;
 use raft_core::NodeId;
 
 use super::members::{Asked, member_table};
@@ -32,8 +33,37 @@ impl Driver {
     fn refusal(&self, principal: &Principal, row: Row<'_>) -> Option<Refusal> {
         self.authorize(principal, row.access)
             .err()
-            .or_else(|| self.replica.outside_of_history(row.needs))
-            .or_else(|| self.quarantine.refusal(row.needs, &self.replica))
+            .or_else(|| self.lack(row.needs))
+    }
+
+    /// The refusal of a request that needs what this node lacks.
+    fn lack(&self, needs: Needs) -> Option<Refusal> {
+        let outside = self.replica.outside_of_history(needs);
+        outside.or_else(|| self.quarantine.refusal(needs, &self.replica))
+    }
+
+    /// Takes a request for a view. It waits like a read, or like a watch.
+    pub(super) fn handle_view(&mut self, client: ClientId, freshness: Freshness, timeout_ms: u32) {
+        let (needs, consistency) = match freshness {
+            Freshness::Local => (Needs::OwnState, Consistency::Local),
+            _ => (Needs::ClusterState, Consistency::Linearizable),
+        };
+        let by = Requester {
+            client,
+            id: 0,
+            principal: Principal::new(Role::Internal, ""),
+            operation: Operation::Read,
+        };
+        let (lack, replica) = (self.lack(needs), &mut self.replica);
+        match (lack, freshness) {
+            (Some(refusal), _) => by.refuse(refusal, replica),
+            (None, Freshness::Revision(revision)) => {
+                self.watches.take_view(by, revision, timeout_ms, replica);
+            }
+            (None, _) => self
+                .reads
+                .take(by, consistency, Wanted::View, timeout_ms, replica),
+        }
     }
 
     /// Takes one request. Rights are checked here for every kind, again when a read or a watch is

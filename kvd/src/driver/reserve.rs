@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 
 use kvd_api::command::{Command, KeyRange, Op, RangeQuery};
+use kvd_api::etcd::EtcdChange;
 use kvd_api::lease::LeaseChange;
+use kvd_api::nested::Action;
 use kvd_api::transaction::Step;
 use raft_core::{LogIndex, NodeId, PeerStatus, Storage as _, quorum_size};
 
@@ -85,7 +87,12 @@ impl Replica {
                 only_deletes(steps.map(op_of), counts)
             }
             Command::Lease(change) => matches!(change, LeaseChange::Revoke { .. }),
-            Command::History(_) => true,
+            Command::Nested(txn) => {
+                let puts = |action: &Action| matches!(action, Action::Put { .. });
+                let deletes = |action: &Action| matches!(action, Action::Delete { span, .. } if counts(&span.covering()));
+                !txn.actions().any(puts) && txn.actions().any(deletes)
+            }
+            Command::History(_) | Command::Etcd(EtcdChange::Compact { .. }) => true,
             _ => false,
         }
     }

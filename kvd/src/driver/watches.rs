@@ -7,8 +7,8 @@
 //! requests read the history, from the first revision of the turn on, and [a portion at a
 //! time](super::paced).
 
-mod index;
 mod progress;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,11 @@ use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
+use kvd_store::history::WatchIndex;
 use raft_core::{ReadId, ReadState};
 
-use self::index::Index;
 use self::progress::Progress;
+use self::views::AwaitedViews;
 use super::ClientId;
 use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
@@ -60,7 +61,7 @@ pub(super) struct Watches {
     deadlines: BTreeSet<(u64, WaitId)>,
     /// Each HTTP request is a client that leaves, which must not cost a look at all watchers.
     by_client: BTreeSet<(ClientId, WaitId)>,
-    index: Index,
+    index: WatchIndex,
     /// Requests that are new or match a change, and have not read the history yet.
     due: Paced<Waiting>,
     last: WaitId,
@@ -71,6 +72,7 @@ pub(super) struct Watches {
     /// The last tick at which this node knew a leader.
     led_at: u64,
     progress: Progress,
+    views: AwaitedViews,
 }
 
 impl Watches {
@@ -101,6 +103,22 @@ impl Watches {
             .admit(request.by.client, request, &replica.slow_clients)
         {
             self.look(request, replica);
+        }
+    }
+
+    /// Hands out a view as soon as the store has this revision.
+    pub(super) fn take_view(
+        &mut self,
+        by: Requester,
+        revision: u64,
+        timeout_ms: u32,
+        replica: &mut Replica,
+    ) {
+        match self.cut_off(replica) {
+            Some(why) if replica.store.revision() < revision => {
+                by.refuse(replica.elsewhere(why.into()), replica);
+            }
+            _ => self.views.add(by, revision, replica.deadline(timeout_ms)),
         }
     }
 
@@ -147,6 +165,7 @@ impl Watches {
 
     /// Answers a portion of the requests that have changes.
     pub(super) fn answer_changed(&mut self, replica: &mut Replica) {
+        self.views.answer_reached(replica);
         self.wake(replica);
         self.due.begin_portion();
         while let Some(request) = self.due.next(&replica.slow_clients) {
@@ -218,10 +237,9 @@ impl Watches {
         if replica.leader.is_some() {
             self.led_at = replica.now;
         }
-        self.progress.tick(!self.waiting.is_empty(), replica);
-        if !self.waiting.is_empty()
-            && let Some(why) = self.cut_off(replica)
-        {
+        let has_watchers = !self.waiting.is_empty() || !self.views.is_empty();
+        self.progress.tick(has_watchers, replica);
+        if has_watchers && let Some(why) = self.cut_off(replica) {
             self.give_up(why, replica);
         }
         while let Some((deadline, wait)) = self.deadlines.first().copied()
@@ -229,6 +247,7 @@ impl Watches {
         {
             self.answer_position(wait, replica);
         }
+        self.views.expire(replica);
         self.replace_dropped_positions(replica);
     }
 
@@ -264,7 +283,8 @@ impl Watches {
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         let waits: Vec<WaitId> = self.waiting.keys().copied().collect();
         let waiting: Vec<Waiting> = waits.into_iter().map(|wait| self.remove(wait)).collect();
-        for Waiting { by, .. } in self.due.take_all().chain(waiting) {
+        let watchers = self.due.take_all().chain(waiting).map(|it| it.by);
+        for by in watchers.chain(self.views.take_all()) {
             let refusal = replica.elsewhere(why.to_owned());
             by.refuse(refusal, replica);
         }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
+use kvd_store::view::View;
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
 use raft_net::{FrameError, FrameReceiver, FrameSender, Identity};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -20,7 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
 use self::connection::Connector;
-use super::inbox::Inbox;
+use super::inbox::{Inbox, ViewReply};
 use super::outlet::{Answers, BATCH_BYTES, Outlet};
 use crate::driver::{ClientId, Input};
 
@@ -64,6 +65,8 @@ impl Reply {
 #[derive(Default)]
 pub(super) struct Clients {
     outlets: HashMap<ClientId, Outlet>,
+    /// Those who wait for a view.
+    viewers: HashMap<ClientId, ViewReply>,
     /// The clients that were reported as slow.
     slow: BTreeSet<ClientId>,
     writers: JoinSet<()>,
@@ -91,6 +94,22 @@ impl Clients {
     /// Sends the answers for `client` to this outlet.
     pub(super) fn attach(&mut self, client: ClientId, outlet: Outlet) {
         self.outlets.insert(client, outlet);
+    }
+
+    /// Keeps the way back for a request for a view.
+    pub(super) fn attach_viewer(&mut self, client: ClientId, reply: ViewReply) {
+        self.viewers.insert(client, reply);
+    }
+
+    pub(super) fn hand_view(&mut self, client: ClientId, view: View) {
+        self.answer_viewer(client, Ok(view));
+    }
+
+    fn answer_viewer(&mut self, client: ClientId, answer: Result<View, Refusal>) {
+        if let Some(reply) = self.viewers.remove(&client) {
+            // The send fails if the asker has given up.
+            let _ = reply.send(answer);
+        }
     }
 
     /// Serves a client: one task reads its requests, one writes its answers, until either side ends
@@ -122,6 +141,9 @@ impl Clients {
     /// whether the client has just become slow.
     pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) -> bool {
         let Some(outlet) = self.outlets.get(&client) else {
+            if let Response::Refused(refusal) = frame.body {
+                self.answer_viewer(client, Err(refusal));
+            }
             return false;
         };
         if !outlet.send(frame) {

@@ -2,12 +2,17 @@
 
 use std::time::{Duration, Instant};
 
+use kvd_api::protocol::Refusal;
+use kvd_store::view::View;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot};
 
 use super::outlet::Outlet;
 use crate::driver::Input;
+
+/// Takes the answer to [`Input::View`].
+pub(super) type ViewReply = oneshot::Sender<Result<View, Refusal>>;
 
 /// An event in the queue.
 #[derive(Debug)]
@@ -15,6 +20,8 @@ pub(super) struct Queued {
     pub(super) event: Input,
     /// Where the answers go, with the first request of a connection inside the process.
     pub(super) outlet: Option<Outlet>,
+    /// Where the view goes, with a request for one.
+    pub(super) viewer: Option<ViewReply>,
     since: Instant,
 }
 
@@ -23,6 +30,7 @@ impl Queued {
         Queued {
             event,
             outlet: None,
+            viewer: None,
             since: Instant::now(),
         }
     }
@@ -65,6 +73,17 @@ impl Inbox {
         queued.outlet = outlet.take();
         room.send(queued);
         Ok(())
+    }
+
+    /// As [`send`](Inbox::send), for [`Input::View`].
+    pub(super) async fn send_with_viewer(
+        &self,
+        event: Input,
+        viewer: ViewReply,
+    ) -> Result<(), Stopped> {
+        let mut queued = Queued::new(event);
+        queued.viewer = Some(viewer);
+        self.0.send(queued).await.map_err(|_| Stopped)
     }
 
     /// Sends without waiting. If the queue is full, a task of `runtime` waits for room.

@@ -23,6 +23,7 @@ impl Store {
         self.forget_history();
         self.sessions = SessionTable::default();
         self.members = MemberTable::default();
+        self.forget_etcd_members();
         self.agreed = None;
         self
     }

@@ -28,10 +28,14 @@ use super::map::CowMap;
 use super::transaction::Record;
 
 mod changes;
+mod index;
 mod past;
+mod visits;
 
 pub use changes::NotKept;
+pub use index::WatchIndex;
 pub use past::PastPage;
+pub use visits::{Event, Item, Visits};
 
 /// Memory of a changed key beside its name and the past value, approximately.
 const CHANGE_BYTES: u64 = 200;

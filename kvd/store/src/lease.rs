@@ -1,5 +1,6 @@
 //! The leases and the keys that belong to them.
 
+use std::borrow::Borrow;
 use std::ops::Bound;
 
 use kvd_api::lease::LeaseInfo;
@@ -48,10 +49,9 @@ impl LeaseTable {
 
     /// A lease as it is at this log time.
     pub fn info(&self, id: u64, log_time_ms: u64) -> Option<LeaseInfo> {
-        let lease = self.by_id.get(&id)?;
-        let left = lease.due_ms.saturating_sub(log_time_ms);
+        let (ttl_ms, left) = self.times(id, log_time_ms)?;
         let keys = self.keys_of(id).count() as u64;
-        Some(LeaseInfo::new(id, lease.ttl_ms, left, keys))
+        Some(LeaseInfo::new(id, ttl_ms, left, keys))
     }
 
     /// The ids after this one, in order.
@@ -74,6 +74,17 @@ impl LeaseTable {
         let mut from = self.created.iter_from(Bound::Included(&start));
         from.next()
             .is_some_and(|((created, _), ())| *created == fence)
+    }
+
+    /// The time to live of a lease, and how much of it is left at this log time, in milliseconds.
+    pub fn times(&self, id: u64, log_time_ms: u64) -> Option<(u64, u64)> {
+        let lease = self.by_id.get(&id)?;
+        Some((lease.ttl_ms, lease.due_ms.saturating_sub(log_time_ms)))
+    }
+
+    /// The keys of a lease, in order.
+    pub fn keys(&self, id: u64) -> impl Iterator<Item = &[u8]> {
+        self.keys_of(id).map(Borrow::borrow)
     }
 
     pub(crate) fn keys_of(&self, id: u64) -> impl Iterator<Item = &Key> {

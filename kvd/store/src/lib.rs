@@ -41,6 +41,7 @@
 //! - [`members`], [`session`], [`lease`]: the tables of members, sessions and leases, which are part
 //!   of the state.
 //! - [`history`]: past revisions, and the changes that watchers receive.
+//! - [`view`]: a state that another thread reads; [`etcd`]: what only clients of etcd's API need.
 //! - [`map`]: the ordered map that holds the state. Its clones are cheap views.
 //!
 //! The enums of [`kvd_api`] are non-exhaustive. A `match` that applies one of them names all
@@ -51,6 +52,7 @@
 #![forbid(unsafe_code)]
 #![warn(clippy::wildcard_enum_match_arm)]
 
+pub mod etcd;
 pub mod history;
 pub mod lease;
 pub mod machine;
@@ -60,11 +62,13 @@ pub mod session;
 pub mod snapshot;
 pub mod state_hash;
 pub mod store;
+pub mod view;
 
 mod custom;
 mod first_state;
 mod hash;
 mod key;
+mod nested;
 mod recovered_state;
 mod transaction;
 

@@ -38,6 +38,7 @@ impl Store {
         self.applied = self.number_above_all(now_us);
         self.revision = self.applied;
         self.forget_history();
+        self.forget_etcd_members();
         self.members.apply(self.applied, &update(edits))?;
         self.agreed = None;
         Ok(self)

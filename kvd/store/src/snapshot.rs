@@ -7,6 +7,7 @@
 //!            Header, Members..., Sessions..., Machines..., Data..., End
 //!            version 4: Header, Members..., Sessions..., Machines..., Leases..., History,
 //!                       Past..., Changes..., LeasedData..., End
+//!            version 5: as version 4, with Etcd after Changes
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -14,8 +15,8 @@
 //! elements and a CRC of all previous bytes. The same state gives the same bytes on every replica.
 //!
 //! Version 2 added the blocks with members, version 3 those with the states of the users' state
-//! machines, and version 4 leases and past revisions. A snapshot without such blocks has the lower
-//! version, so that older programs can read it.
+//! machines, version 4 leases and past revisions, and version 5 the table of etcd's API. A snapshot
+//! without such blocks has the lower version, so that older programs can read it.
 //!
 //! [`SnapshotWriter`] produces the blocks from a clone of the store. [`SnapshotReader`] takes bytes
 //! in pieces of any size and builds a store. [`SnapshotScan`] only checks and counts. None of them
@@ -51,7 +52,9 @@ pub use writer::SnapshotWriter;
 /// The first bytes of every snapshot.
 pub const SNAPSHOT_MAGIC: [u8; 8] = *b"KVDSNAP\0";
 /// Version of the format.
-pub const SNAPSHOT_VERSION: u32 = 4;
+pub const SNAPSHOT_VERSION: u32 = 5;
+/// Version of snapshots with history but without the table of etcd's API.
+const HISTORY_VERSION: u32 = 4;
 /// Version of snapshots with state machines but without history.
 const MACHINES_VERSION: u32 = 3;
 /// Version of snapshots with members but without state machines.
@@ -95,6 +98,8 @@ enum BlockKind {
     Past = 10,
     /// The keys that each revision changed.
     Changes = 11,
+    /// The table of etcd's API.
+    Etcd = 12,
 }
 
 impl BlockKind {
@@ -111,6 +116,7 @@ impl BlockKind {
             BlockKind::History,
             BlockKind::Past,
             BlockKind::Changes,
+            BlockKind::Etcd,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -127,8 +133,9 @@ impl BlockKind {
             BlockKind::History => 5,
             BlockKind::Past => 6,
             BlockKind::Changes => 7,
-            BlockKind::Data | BlockKind::LeasedData => 8,
-            BlockKind::End => 9,
+            BlockKind::Etcd => 8,
+            BlockKind::Data | BlockKind::LeasedData => 9,
+            BlockKind::End => 10,
         }
     }
 
@@ -144,7 +151,8 @@ impl BlockKind {
             | BlockKind::Leases
             | BlockKind::History
             | BlockKind::Past
-            | BlockKind::Changes => SNAPSHOT_VERSION,
+            | BlockKind::Changes => HISTORY_VERSION,
+            BlockKind::Etcd => SNAPSHOT_VERSION,
         }
     }
 }

@@ -76,6 +76,9 @@ impl Store {
             });
             note_history(&mut hasher, history, chosen);
         }
+        if let Some(table) = self.etcd() {
+            hasher.bytes(&codec::extend(Vec::new(), table));
+        }
         hasher.finish()
     }
 }

@@ -1,5 +1,7 @@
 //! The store: a state machine that applies the payloads of committed log entries.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use kvd_api::access::Access;
 use kvd_api::auth::Operation;
@@ -15,6 +17,7 @@ use kvd_api::protocol::Refusal;
 
 pub use super::custom::MachineRefusal;
 use super::custom::{self, MachineStates};
+use super::etcd::EtcdTable;
 use super::hash::{Hasher, content_hash};
 use super::history::History;
 use super::lease::LeaseTable;
@@ -188,6 +191,8 @@ pub struct Store {
     pub(super) leases: LeaseTable,
     /// `None` in a cluster that has members of release `ed58980`.
     pub(super) history: Option<History>,
+    /// `None` until the first command of etcd's API.
+    pub(super) etcd: Option<Arc<EtcdTable>>,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -215,6 +220,7 @@ impl Store {
             members: MemberTable::default(),
             leases: LeaseTable::default(),
             history: None,
+            etcd: None,
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
@@ -358,6 +364,8 @@ impl Store {
             Command::Custom(custom) => (self.run_machine(&custom)?, Undo::new()),
             Command::Lease(change) => self.change_leases(change),
             Command::History(change) => (self.change_history(&change), Undo::new()),
+            Command::Nested(txn) => self.run_nested(&txn),
+            Command::Etcd(change) => (self.change_etcd(change), Undo::new()),
             Command::Op(_)
             | Command::Txn(_)
             | Command::Transaction(_)
@@ -523,6 +531,11 @@ impl Store {
         self.data.len()
     }
 
+    /// The size of all keys and values, in bytes.
+    pub fn data_bytes(&self) -> u64 {
+        self.data_bytes
+    }
+
     /// The table of members. It is empty if the members have never changed.
     pub fn members(&self) -> &MemberTable {
         &self.members
@@ -557,6 +570,8 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::Custom(_)
             | Command::Transaction(_)
             | Command::StrictTransaction(_)
+            | Command::Nested(_)
+            | Command::Etcd(_)
             | Command::Lease(_)
             | Command::History(_),
         ) => envelope.sequence == 0 && envelope.done_below == 0,
@@ -576,6 +591,8 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::Custom(_)
             | Command::Transaction(_)
             | Command::StrictTransaction(_)
+            | Command::Nested(_)
+            | Command::Etcd(_)
             | Command::Lease(_)
             | Command::History(_),
         ) => (1..u64::MAX).contains(&envelope.sequence) && envelope.done_below <= envelope.sequence,
@@ -616,6 +633,16 @@ fn note_result(hasher: &mut Hasher, result: &CommandResult) {
             OpResult::TooManyLeases { limit } => (14, *limit, 0),
             OpResult::WrittenTwice { key } => (15, content_hash(key), key.len() as u64),
             OpResult::NoSuchRevision { oldest, newest } => (16, *oldest, *newest),
+            OpResult::Ran {
+                branches, deleted, ..
+            } => {
+                let taken = |bits: u64, holds: &bool| bits.rotate_left(1) ^ u64::from(*holds);
+                (17, branches.iter().fold(1, taken), deleted.iter().sum())
+            }
+            OpResult::NoSuchKey => (18, 0, 0),
+            OpResult::Compacted => (19, 0, 0),
+            OpResult::FutureRevision => (20, 0, 0),
+            OpResult::TooManyCompared { limit } => (21, *limit, 0),
             _ => (u64::MAX, 0, 0),
         };
         hasher.word(kind);

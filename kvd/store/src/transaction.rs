@@ -9,6 +9,7 @@ use kvd_api::command::{
     Test,
 };
 use kvd_api::limits::StoreLimits;
+use kvd_api::span::Span;
 use kvd_api::transaction::{Condition, Step, Transaction};
 
 use super::key::Key;
@@ -87,6 +88,15 @@ pub(super) fn elements<'a>(
         .take_while(move |(key, _)| is_before((*key).borrow(), &end))
 }
 
+/// The elements of a span.
+pub(crate) fn elements_of<'a>(
+    data: &'a Data,
+    span: &'a Span,
+) -> impl Iterator<Item = (&'a Key, &'a Record)> {
+    let from = data.iter_from(Bound::Included(&span.start()[..]));
+    from.take_while(|(key, _)| span.contains((*key).borrow()))
+}
+
 /// The later one of the start of a range and the last key of the previous page.
 pub(crate) fn latest(start: Bound<Bytes>, after: Option<&Bytes>) -> Bound<Bytes> {
     let Some(after) = after else { return start };
@@ -162,15 +172,24 @@ fn read(data: &Data, query: &RangeQuery, revision: u64, room: &mut Room) -> Rang
 pub(super) fn count(data: &Data, range: &KeyRange, after: Option<&Bytes>) -> u64 {
     let (start, end) = range.bounds();
     let start = latest(start, after);
-    let before_start = data.count_before(start.as_ref().map(|key| &key[..]));
-    let before_end = match &end {
+    let [start, end] = [&start, &end].map(|bound| bound.as_ref().map(|key| &key[..]));
+    count_between(data, start, end)
+}
+
+/// The number of keys in a span.
+pub(crate) fn count_of(data: &Data, span: &Span) -> u64 {
+    count_between(data, Bound::Included(&span.start()[..]), span.end())
+}
+
+fn count_between(data: &Data, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
+    let before_end = match end {
         Bound::Unbounded => data.len(),
         // `count_before` takes a bound as the start of a range, but this is the end of one.
         // Included and excluded therefore change places.
-        Bound::Included(key) => data.count_before(Bound::Excluded(&key[..])),
-        Bound::Excluded(key) => data.count_before(Bound::Included(&key[..])),
+        Bound::Included(key) => data.count_before(Bound::Excluded(key)),
+        Bound::Excluded(key) => data.count_before(Bound::Included(key)),
     };
-    before_end.saturating_sub(before_start) as u64
+    before_end.saturating_sub(data.count_before(start)) as u64
 }
 
 /// The previous records of changed keys, in the order of the changes. A key that was changed twice is
@@ -228,6 +247,8 @@ pub(crate) fn run(
         | Command::StateHash(_)
         | Command::Lease(_)
         | Command::History(_)
+        | Command::Nested(_)
+        | Command::Etcd(_)
         | Command::Custom(_) => execution.run([], true),
         _ => unreachable!("the store refuses commands that it does not know"),
     }

@@ -71,7 +71,8 @@ impl Writes {
     /// Refuses the waiting writes that an older member could not apply. Only the leader can tell,
     /// and a write may have been queued here before this node became the leader.
     pub(super) fn refuse_newer_commands(&mut self, replica: &mut Replica) {
-        if replica.every_member_knows(STRICT_VERSION) {
+        // A member that is away must not stop the writes of a cluster that uses such commands.
+        if replica.store.etcd().is_some() || replica.every_member_knows(STRICT_VERSION) {
             return;
         }
         let is_newer = |id: &TicketId| self.tickets[id].write.command[0] >= STRICT_VERSION;

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use kvd_api::auth::Principal;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response, ResponseFrame};
+use kvd_store::view::{Freshness, View};
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::{ClientIds, IN_FLIGHT_MAX};
 use crate::driver::{ClientId, Input, answer_bytes};
@@ -46,6 +47,23 @@ impl Connector {
             responses,
             last_id: 0,
         }
+    }
+
+    /// Asks for a view of the node's state.
+    pub(in crate::node) async fn view(
+        &self,
+        freshness: Freshness,
+        timeout_ms: u32,
+    ) -> Result<View, Refusal> {
+        let (reply, answer) = oneshot::channel();
+        let request = Input::View {
+            client: self.ids.next(),
+            freshness,
+            timeout_ms,
+        };
+        let sent = self.inbox.send_with_viewer(request, reply).await;
+        sent.map_err(|Stopped| Refusal::Stopping)?;
+        answer.await.unwrap_or(Err(Refusal::Stopping))
     }
 
     /// Whether the node takes no more requests.

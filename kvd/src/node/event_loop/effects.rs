@@ -22,6 +22,7 @@ impl EventLoop {
                 }
                 Output::Fetch(fetch) => self.disk.fetch(fetch),
                 Output::Answer { client, frame } => self.answer(client, frame),
+                Output::View { client, view } => self.clients.hand_view(client, *view),
                 Output::WriteSnapshot(order) => {
                     self.observer.begin_snapshot();
                     self.disk.snapshots.write(*order);

@@ -76,6 +76,9 @@ impl EventLoop {
             self.observer.tally.forget(*id);
             self.backups.streams.forget(*id);
         }
+        if let (Input::View { client, .. }, Some(reply)) = (&event, queued.viewer) {
+            self.clients.attach_viewer(*client, reply);
+        }
         if let Input::SnapshotWritten(Some(written)) = &event {
             self.observer.record_snapshot(written.meta.id.index.0);
         }

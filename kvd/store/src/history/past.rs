@@ -101,14 +101,14 @@ pub(super) fn record_at<'a>(
 }
 
 /// All keys that exist or have a past record, in order, each one once.
-struct Keys<'a> {
+pub(super) struct Keys<'a> {
     history: &'a History,
     live: std::iter::Peekable<Iter<'a, Key, Record>>,
     past: Option<&'a Key>,
 }
 
 impl<'a> Keys<'a> {
-    fn new(store: &'a Store, history: &'a History, start: Bound<Bytes>) -> Keys<'a> {
+    pub(super) fn new(store: &'a Store, history: &'a History, start: Bound<Bytes>) -> Keys<'a> {
         let live = store.data.iter_from(start.as_ref().map(|key| &key[..]));
         let past = match start {
             Bound::Unbounded => history.past.first().map(|((key, _), _)| key),

@@ -267,6 +267,7 @@ fn may_follow(last: Option<BlockKind>, kind: BlockKind) -> bool {
             | BlockKind::History
             | BlockKind::Past
             | BlockKind::Changes
+            | BlockKind::Etcd
             | BlockKind::Data
             | BlockKind::LeasedData),
         ) => kind.rank() >= last.rank(),

@@ -1,5 +1,7 @@
 //! Reads a snapshot from bytes that arrive in pieces, and builds a store from it.
 
+use std::sync::Arc;
+
 use kvd_api::limits::StoreLimits;
 use kvd_api::members::MemberRecord;
 
@@ -125,6 +127,7 @@ impl Builder {
             BlockKind::History => self.take_history(block),
             BlockKind::Past => self.take_past(block),
             BlockKind::Changes => self.take_changes(block),
+            BlockKind::Etcd => self.take_etcd(block),
             BlockKind::Data => self.take_data(block),
             BlockKind::LeasedData => self.take_leased_data(block),
             BlockKind::End => self.take_end(block),
@@ -300,6 +303,16 @@ impl Builder {
         if !is_valid || !history.changes.push_last(revision, Change { dated, keys }) {
             return Err(block.malformed());
         }
+        Ok(())
+    }
+
+    fn take_etcd(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let table = block.only()?;
+        let store = self.store(block)?;
+        if store.etcd.is_some() || store.history.is_none() || store.revision == 0 {
+            return Err(block.malformed());
+        }
+        store.etcd = Some(Arc::new(table));
         Ok(())
     }
 

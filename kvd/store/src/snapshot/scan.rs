@@ -104,7 +104,8 @@ impl Counts {
             | BlockKind::Leases
             | BlockKind::History
             | BlockKind::Past
-            | BlockKind::Changes => {}
+            | BlockKind::Changes
+            | BlockKind::Etcd => {}
             BlockKind::Data => self.take_data(block, block.elements::<StoredItem<'_>>())?,
             BlockKind::LeasedData => {
                 let elements = block.elements::<LeasedItem<'_>>();

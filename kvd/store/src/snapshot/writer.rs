@@ -7,9 +7,9 @@ use bytes::Bytes;
 use kvd_api::codec;
 
 use super::{
-    BLOCK_BYTES, BLOCK_HEADER_BYTES, BlockKind, ChangeElement, End, FIRST_VERSION, HistoryHead,
-    LeasedItem, MACHINES_VERSION, MEMBERS_VERSION, MachineElement, PRELUDE_BYTES, PastItem,
-    SNAPSHOT_MAGIC, SNAPSHOT_VERSION, SnapshotContext, SnapshotHeader,
+    BLOCK_BYTES, BLOCK_HEADER_BYTES, BlockKind, ChangeElement, End, FIRST_VERSION, HISTORY_VERSION,
+    HistoryHead, LeasedItem, MACHINES_VERSION, MEMBERS_VERSION, MachineElement, PRELUDE_BYTES,
+    PastItem, SNAPSHOT_MAGIC, SNAPSHOT_VERSION, SnapshotContext, SnapshotHeader,
 };
 use crate::hash::HASH_ALGORITHM;
 use crate::history::Touched;
@@ -46,6 +46,7 @@ enum Next {
     Past(Option<(Key, u64)>),
     /// Changes after this key of this revision; `None` before the first one.
     Changes(Option<(u64, usize)>),
+    Etcd,
     /// Keys after this one.
     Data(Option<Key>),
     End,
@@ -109,8 +110,10 @@ impl SnapshotWriter {
     }
 
     fn version(&self) -> u32 {
-        if self.store.history.is_some() {
+        if self.store.etcd.is_some() {
             SNAPSHOT_VERSION
+        } else if self.store.history.is_some() {
+            HISTORY_VERSION
         } else if !self.store.machines.is_empty() {
             MACHINES_VERSION
         } else if !self.store.members.is_empty() {
@@ -371,11 +374,18 @@ impl Iterator for SnapshotWriter {
                 Next::Changes(after) => {
                     let (content, place) = self.changes(after);
                     if content.is_empty() {
-                        self.next = Next::Data(None);
+                        self.next = Next::Etcd;
                         continue;
                     }
                     self.next = Next::Changes(place);
                     return Some(self.block(BlockKind::Changes, &content));
+                }
+                Next::Etcd => {
+                    self.next = Next::Data(None);
+                    if let Some(table) = self.store.etcd() {
+                        let content = codec::extend(Vec::new(), table);
+                        return Some(self.block(BlockKind::Etcd, &content));
+                    }
                 }
                 Next::Data(after) => {
                     let (content, last) = self.data(after.as_ref());

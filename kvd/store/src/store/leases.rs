@@ -121,7 +121,7 @@ impl Store {
         self.without_results()
     }
 
-    fn without_results(&self) -> CommandResult {
+    pub(crate) fn without_results(&self) -> CommandResult {
         CommandResult {
             revision: self.revision,
             succeeded: true,
@@ -130,7 +130,7 @@ impl Store {
     }
 
     /// The result of a command that has not changed the data.
-    fn without_change(&self, result: OpResult) -> CommandResult {
+    pub(crate) fn without_change(&self, result: OpResult) -> CommandResult {
         CommandResult {
             succeeded: !result.is_undone(),
             results: vec![result],

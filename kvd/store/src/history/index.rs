@@ -1,6 +1,6 @@
-//! Finds the waiting requests that match a set of changed keys.
+//! Finds the watchers that match a set of changed keys.
 //!
-//! The work grows with the keys and with the requests, but not with their product.
+//! The work grows with the keys and with the watchers, but not with their product.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{Bound, RangeBounds};
@@ -8,22 +8,21 @@ use std::ops::{Bound, RangeBounds};
 use bytes::Bytes;
 use kvd_api::command::KeyRange;
 
-use super::WaitId;
+type Waits = BTreeSet<u64>;
 
-type Waits = BTreeSet<WaitId>;
-
-/// The requests, indexed by the keys that they watch.
+/// Ids of watchers, indexed by the keys that they watch.
 #[derive(Debug, Default)]
-pub(super) struct Index {
+pub struct WatchIndex {
     by_key: HashMap<Bytes, Waits>,
     by_prefix: HashMap<Bytes, Waits>,
-    /// The lengths of the prefixes, and how many requests have each.
+    /// The lengths of the prefixes, and how many watchers have each.
     prefix_lengths: BTreeMap<usize, usize>,
     by_bounds: HashMap<(Bound<Bytes>, Bound<Bytes>), Waits>,
 }
 
-impl Index {
-    pub(super) fn add(&mut self, range: &KeyRange, wait: WaitId) {
+impl WatchIndex {
+    /// Adds a watcher of a range.
+    pub fn add(&mut self, range: &KeyRange, wait: u64) {
         let waits = match range {
             KeyRange::Key(key) => self.by_key.entry(key.clone()).or_default(),
             KeyRange::Prefix(prefix) => {
@@ -37,7 +36,8 @@ impl Index {
         waits.insert(wait);
     }
 
-    pub(super) fn remove(&mut self, range: &KeyRange, wait: WaitId) {
+    /// Removes a watcher, with the range that it was added with.
+    pub fn remove(&mut self, range: &KeyRange, wait: u64) {
         match range {
             KeyRange::Key(key) => forget(&mut self.by_key, key, wait),
             KeyRange::Prefix(prefix) => {
@@ -55,8 +55,8 @@ impl Index {
         }
     }
 
-    /// The requests that watch one of these keys.
-    pub(super) fn concerned(&self, mut keys: Vec<&[u8]>) -> Waits {
+    /// The watchers of one of these keys.
+    pub fn concerned(&self, mut keys: Vec<&[u8]>) -> Waits {
         // The keys of a large revision are a few sorted runs, which the stable sort merges.
         keys.sort();
         keys.dedup();
@@ -107,7 +107,7 @@ fn first_from<'a>(keys: &[&'a [u8]], start: &[u8]) -> Option<&'a [u8]> {
     keys.get(keys.partition_point(|key| *key < start)).copied()
 }
 
-fn forget<K: Eq + std::hash::Hash>(waits: &mut HashMap<K, Waits>, watched: &K, wait: WaitId) {
+fn forget<K: Eq + std::hash::Hash>(waits: &mut HashMap<K, Waits>, watched: &K, wait: u64) {
     if let Some(of_it) = waits.get_mut(watched) {
         of_it.remove(&wait);
         if of_it.is_empty() {
@@ -134,7 +134,7 @@ mod tests {
             };
             ranges.extend(names.map(Bytes::from_static).map(between));
         }
-        let mut index = Index::default();
+        let mut index = WatchIndex::default();
         ranges
             .iter()
             .zip(0..)

@@ -1,0 +1,49 @@
+//! Requests for views that wait for a revision.
+
+use crate::driver::replica::Replica;
+use crate::driver::requester::Requester;
+
+#[derive(Debug)]
+struct Awaited {
+    by: Requester,
+    revision: u64,
+    deadline: u64,
+}
+
+/// The waiting requests. There are few, because whoever asks for a view shares it among its clients.
+#[derive(Debug, Default)]
+pub(super) struct AwaitedViews(Vec<Awaited>);
+
+impl AwaitedViews {
+    pub(super) fn add(&mut self, by: Requester, revision: u64, deadline: u64) {
+        self.0.push(Awaited {
+            by,
+            revision,
+            deadline,
+        });
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Answers the requests whose revision the store has.
+    pub(super) fn answer_reached(&mut self, replica: &mut Replica) {
+        let reached = replica.store.revision();
+        for awaited in self.0.extract_if(.., |it| it.revision <= reached) {
+            awaited.by.hand_view(replica);
+        }
+    }
+
+    /// Answers the requests whose time is over, with the present state.
+    pub(super) fn expire(&mut self, replica: &mut Replica) {
+        let now = replica.now;
+        for awaited in self.0.extract_if(.., |it| it.deadline <= now) {
+            awaited.by.hand_view(replica);
+        }
+    }
+
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Requester> {
+        self.0.drain(..).map(|awaited| awaited.by)
+    }
+}

@@ -1,0 +1,192 @@
+//! Walks through keys and changes without a limit, in steps that each take little time.
+//!
+//! A step that finds nothing is returned too, so that the caller can pause between any two.
+
+use std::borrow::Borrow;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use kvd_api::span::Span;
+
+use super::past::{Keys, record_at};
+use super::{History, NotKept, Touched};
+use crate::key::Key;
+use crate::store::Store;
+use crate::transaction::{Record, count_of, elements_of};
+
+/// The steps of a walk.
+pub type Visits<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
+
+/// A key with its value, versions and lease, borrowed from a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Item<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// The value.
+    pub value: &'a Bytes,
+    /// Revision at which the key was created.
+    pub create_revision: u64,
+    /// Revision of the last write to the key.
+    pub mod_revision: u64,
+    /// Number of writes since the key was created.
+    pub version: u64,
+    /// The lease; 0 for none.
+    pub lease: u64,
+}
+
+/// A change of one key, borrowed from a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Event<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// What the key holds after the change; `None` if it was deleted.
+    pub now: Option<Item<'a>>,
+    /// What the key held before; `None` if it was created.
+    pub previous: Option<Item<'a>>,
+}
+
+impl<'a> Item<'a> {
+    fn new(key: &'a [u8], record: &'a Record) -> Item<'a> {
+        Item {
+            key,
+            value: &record.value,
+            create_revision: record.create_revision,
+            mod_revision: record.mod_revision,
+            version: record.version,
+            lease: record.lease,
+        }
+    }
+}
+
+impl Store {
+    /// Visits the keys of a span as they were at a revision, in order.
+    ///
+    /// The revision before [`Store::oldest_change`] can be read too. It is the state that the
+    /// oldest change has found.
+    ///
+    /// # Errors
+    /// The revision is not kept.
+    pub fn visit_items<'a>(
+        &'a self,
+        span: &'a Span,
+        revision: u64,
+    ) -> Result<Visits<'a, Option<Item<'a>>>, NotKept> {
+        let Some(history) = self.history_after(revision)? else {
+            let live = elements_of(&self.data, span);
+            let item = |(key, record): (&'a Key, _)| Some(Item::new(key.borrow(), record));
+            return Ok(Box::new(live.map(item)));
+        };
+        let keys = Keys::new(self, history, Bound::Included(span.start().clone()));
+        let inside = keys.take_while(|key| span.contains((*key).borrow()));
+        Ok(Box::new(inside.map(move |key| {
+            let record = record_at(self, history, key, revision)?;
+            Some(Item::new(key.borrow(), record))
+        })))
+    }
+
+    /// Counts the keys of a span at a revision. The count is the sum of the steps.
+    ///
+    /// The present count takes one step. A past one is derived from it by the changes since, unless
+    /// a walk through the span is shorter.
+    ///
+    /// # Errors
+    /// As for [`Store::visit_items`].
+    pub fn visit_count<'a>(
+        &'a self,
+        span: &'a Span,
+        revision: u64,
+    ) -> Result<Visits<'a, i64>, NotKept> {
+        let present = count_of(&self.data, span);
+        let start = std::iter::once(present.cast_signed());
+        let Some(history) = self.history_after(revision)? else {
+            return Ok(Box::new(start));
+        };
+        if present < self.revision - revision {
+            let items = self.visit_items(span, revision)?;
+            return Ok(Box::new(items.map(|item| i64::from(item.is_some()))));
+        }
+        let changes = history.changes.iter_from(Bound::Excluded(&revision));
+        let undone = changes.flat_map(move |(at, change)| {
+            let is_overwrite = matches!(change.keys, Touched::One(_, Some(_)));
+            change.keys.as_slice().iter().map(move |key| {
+                if is_overwrite || !span.contains(key.borrow()) {
+                    return 0;
+                }
+                let event = self.event(history, key, key.borrow(), *at);
+                i64::from(event.previous.is_some()) - i64::from(event.now.is_some())
+            })
+        });
+        Ok(Box::new(start.chain(undone)))
+    }
+
+    /// Visits the changes of a span from a revision on, in order. Each step has its revision.
+    ///
+    /// # Errors
+    /// The changes of that revision are not kept any more.
+    pub fn visit_events<'a>(
+        &'a self,
+        span: &'a Span,
+        from: u64,
+    ) -> Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept> {
+        let refusal = NotKept {
+            oldest: self.oldest_change(),
+            newest: self.revision,
+        };
+        let history = self.history.as_ref().filter(|it| it.first <= from);
+        let history = history.ok_or(refusal)?;
+        if let Span::Key(key) = span {
+            return Ok(self.visit_events_of_key(history, key, from));
+        }
+        let changes = history.changes.iter_from(Bound::Included(&from));
+        Ok(Box::new(changes.flat_map(move |(at, change)| {
+            change.keys.as_slice().iter().map(move |key| {
+                let is_inside = span.contains(key.borrow());
+                let event = || self.event(history, key, key.borrow(), *at);
+                (*at, is_inside.then(event))
+            })
+        })))
+    }
+
+    /// Follows the chain of one key, and skips all other changes.
+    fn visit_events_of_key<'a>(
+        &'a self,
+        history: &'a History,
+        name: &'a [u8],
+        from: u64,
+    ) -> Visits<'a, (u64, Option<Event<'a>>)> {
+        let (key, live) = (Key::from(name), self.data.get(name));
+        let (mut after, mut found) = (from - 1, Vec::new().into_iter());
+        Box::new(std::iter::from_fn(move || {
+            if found.len() == 0 {
+                found = history.next_changes(&key, after, live).into_iter();
+            }
+            after = found.next()?;
+            Some((after, Some(self.event(history, &key, name, after))))
+        }))
+    }
+
+    /// The change of a key at a revision. `name` has the bytes of `key`, but may live longer.
+    fn event<'a>(&'a self, history: &'a History, key: &Key, name: &'a [u8], at: u64) -> Event<'a> {
+        let now = record_at(self, history, key, at).filter(|record| record.mod_revision == at);
+        Event {
+            key: name,
+            now: now.map(|record| Item::new(name, record)),
+            previous: history.before(key, at).map(|it| Item::new(name, it)),
+        }
+    }
+
+    /// The history, if it has all changes after the revision; `None` if there are no such changes.
+    fn history_after(&self, revision: u64) -> Result<Option<&History>, NotKept> {
+        if revision == self.revision {
+            return Ok(None);
+        }
+        let has_all = |history: &&History| (history.first - 1..self.revision).contains(&revision);
+        let history = self.history.as_ref().filter(has_all);
+        history.map(Some).ok_or(NotKept {
+            oldest: self.oldest_revision(),
+            newest: self.revision,
+        })
+    }
+}

@@ -1,0 +1,172 @@
+//! Runs nested transactions. All checks come before the first write, so nothing is ever undone.
+
+use bytes::Bytes;
+use kvd_api::command::{CommandResult, OpResult};
+use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
+use kvd_api::span::Span;
+
+use crate::key::Key;
+use crate::store::Store;
+use crate::transaction::{Changes, Record, Undo, elements_of};
+
+/// What a transaction does in one state.
+#[derive(Debug, Default)]
+struct Plan<'a> {
+    /// For each transaction that runs, in order, whether its comparisons hold.
+    branches: Vec<bool>,
+    /// The puts, deletions and reads that run, in order.
+    actions: Vec<&'a Action>,
+    compared_keys: u64,
+}
+
+impl Store {
+    /// Chooses the branches of a transaction in this state, and changes nothing. The result says
+    /// for each transaction that would run, in order, whether its comparisons hold.
+    ///
+    /// # Errors
+    /// The result with which the transaction would be undone.
+    pub fn choose_branches(&self, txn: &NestedTxn) -> Result<Vec<bool>, OpResult> {
+        Ok(self.plan(txn)?.branches)
+    }
+
+    pub(crate) fn run_nested(&mut self, txn: &NestedTxn) -> (CommandResult, Undo) {
+        self.open_etcd();
+        let Plan {
+            branches, actions, ..
+        } = match self.plan(txn) {
+            Ok(plan) => plan,
+            Err(result) => return (self.without_change(result), Undo::new()),
+        };
+        let mut changes = Changes::new(&mut self.data, self.revision);
+        let mut deleted = Vec::new();
+        for action in actions {
+            match action {
+                Action::Put {
+                    key, value, lease, ..
+                } => put(&mut changes, key, value.as_ref(), *lease),
+                Action::Delete { span, .. } => deleted.push(delete(&mut changes, span)),
+                Action::Read { .. } | Action::Txn(_) => {}
+            }
+        }
+        let result = CommandResult {
+            revision: changes.revision_after(),
+            succeeded: branches[0],
+            results: vec![OpResult::Ran {
+                branches,
+                deleted,
+                changed: !changes.undo.is_empty(),
+            }],
+        };
+        (result, changes.undo)
+    }
+
+    fn plan<'a>(&self, txn: &'a NestedTxn) -> Result<Plan<'a>, OpResult> {
+        if let Some(key) = txn.written_twice() {
+            let key = key.clone();
+            return Err(OpResult::WrittenTwice { key });
+        }
+        let mut plan = Plan::default();
+        self.add_to_plan(txn, &mut plan)?;
+        for action in &plan.actions {
+            self.check_action(action)?;
+        }
+        Ok(plan)
+    }
+
+    fn add_to_plan<'a>(&self, txn: &'a NestedTxn, plan: &mut Plan<'a>) -> Result<(), OpResult> {
+        let mut holds = true;
+        for comparison in &txn.when {
+            holds = holds && self.holds(comparison, &mut plan.compared_keys)?;
+        }
+        plan.branches.push(holds);
+        for action in txn.branch(holds) {
+            match action {
+                Action::Txn(inner) => self.add_to_plan(inner, plan)?,
+                Action::Put { .. } | Action::Delete { .. } | Action::Read { .. } => {
+                    plan.actions.push(action);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn holds(&self, comparison: &Comparison, compared_keys: &mut u64) -> Result<bool, OpResult> {
+        let mut records = elements_of(&self.data, &comparison.span).peekable();
+        if records.peek().is_none() {
+            return Ok(passes(None, comparison));
+        }
+        for (_, record) in records {
+            *compared_keys += cost(record, &comparison.field);
+            if *compared_keys > COMPARED_KEYS_MAX {
+                let limit = COMPARED_KEYS_MAX;
+                return Err(OpResult::TooManyCompared { limit });
+            }
+            if !passes(Some(record), comparison) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn check_action(&self, action: &Action) -> Result<(), OpResult> {
+        match *action {
+            Action::Put {
+                ref key,
+                ref value,
+                lease,
+                ..
+            } => {
+                if (value.is_none() || lease.is_none()) && self.data.get(&key[..]).is_none() {
+                    return Err(OpResult::NoSuchKey);
+                }
+                let unknown = lease.filter(|id| *id != 0 && !self.leases.contains(*id));
+                unknown.map_or(Ok(()), |id| Err(OpResult::NoSuchLease { id }))
+            }
+            Action::Read { revision, .. } if revision > self.revision => {
+                Err(OpResult::FutureRevision)
+            }
+            Action::Read { revision, .. } if (1..self.oldest_revision()).contains(&revision) => {
+                Err(OpResult::Compacted)
+            }
+            Action::Read { .. } | Action::Delete { .. } | Action::Txn(_) => Ok(()),
+        }
+    }
+}
+
+/// The work of one comparison, in keys. A long value counts as one more key for each KiB.
+fn cost(record: &Record, field: &Field) -> u64 {
+    let Field::Value(given) = field else { return 1 };
+    1 + given.len().min(record.value.len()) as u64 / 1024
+}
+
+fn passes(record: Option<&Record>, Comparison { op, field, .. }: &Comparison) -> bool {
+    let number = |field: fn(&Record) -> u64| record.map_or(0, field).cast_signed();
+    match field {
+        Field::Version(given) => op.holds(&number(|it| it.version), given),
+        Field::CreateRevision(given) => op.holds(&number(|it| it.create_revision), given),
+        Field::ModRevision(given) => op.holds(&number(|it| it.mod_revision), given),
+        Field::Lease(given) => op.holds(&number(|it| it.lease), given),
+        Field::Value(given) => record.is_some_and(|it| op.holds(&it.value, given)),
+    }
+}
+
+fn put(changes: &mut Changes<'_>, key: &Bytes, value: Option<&Bytes>, lease: Option<u64>) {
+    let present = || {
+        let record = changes.data.get(&key[..]);
+        record.expect("the plan has found the key, and no other action writes it")
+    };
+    let value = value.unwrap_or_else(|| &present().value).clone();
+    let lease = lease.unwrap_or_else(|| present().lease);
+    changes.write(key.clone(), value, lease);
+}
+
+/// Returns the number of removed keys.
+fn delete(changes: &mut Changes<'_>, span: &Span) -> u64 {
+    let keys = elements_of(changes.data, span).map(|(key, _)| key.clone());
+    let keys: Vec<Key> = keys.collect();
+    let count = keys.len() as u64;
+    for key in keys {
+        changes.remove(key);
+    }
+    count
+}
