@@ -383,3 +383,43 @@ fn relative_paths_of_the_file_are_relative_to_the_file() {
     assert_eq!(config.node.socket, None);
     assert_eq!(config.tls.dir, PathBuf::from("/etc/kvd/tls"));
 }
+
+#[test]
+fn etcd_settings_are_read_and_shown() {
+    assert_eq!(load(MINIMAL).config.etcd, None);
+    let loaded = load(&format!(
+        "{MINIMAL}[etcd]\nlisten = '127.0.0.1:2379'\nadvertise = 'https://a.example:1/'\n\
+         cert = 'a.pem'\nkey = 'a.key'\nanonymous_admin = true\n"
+    ));
+    assert_eq!(load(&loaded.show()).config, loaded.config);
+    let etcd = loaded.config.etcd.unwrap();
+    assert!(etcd.anonymous_admin);
+    assert_eq!(etcd.advertise.unwrap(), "https://a.example:1");
+    assert_eq!(
+        etcd.certificate.unwrap().key,
+        PathBuf::from("/etc/kvd/a.key")
+    );
+}
+
+#[test]
+fn etcd_settings_that_cannot_work_are_refused() {
+    let open = "listen = '0.0.0.0:2379'";
+    for (first, second, why) in [
+        ("", "anonymous_admin = true", "the listener is off"),
+        (open, "anonymous_admin = true", "is not on loopback"),
+        (open, "anonymous_admin = 'yes'", "expected true or false"),
+        (open, "cert = 'a.pem'", "needs etcd.key"),
+        (open, "key = 'a.key'", "needs etcd.cert"),
+        (open, "advertise = 'a.example:2379'", "is not a URL"),
+        (open, "advertise = 'https://a.example'", "has no port"),
+        (open, "advertise = 'https://0.0.0.0:2379'", "names no host"),
+        (
+            open,
+            "advertise = 'http://a.example:1'",
+            "must begin with https://",
+        ),
+    ] {
+        let report = report(&format!("{MINIMAL}[etcd]\n{first}\n{second}\n"));
+        assert!(report.contains(why), "{report}");
+    }
+}

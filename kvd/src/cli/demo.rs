@@ -55,7 +55,11 @@ pub fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Fai
     let home = Home::new(args.data_dir.as_deref())?;
     let delay = conditions.latency.unwrap_or_default();
     let network = Faults::of_network(delay, conditions.loss.unwrap_or(0.0));
-    let cluster = Cluster::start(home.path(), usize::from(args.nodes), Ports::Free, network)?;
+    let ports = match home {
+        Home::Kept(_) => Ports::Free,
+        Home::Temporary(_) => Ports::PreferEtcd,
+    };
+    let cluster = Cluster::start(home.path(), usize::from(args.nodes), ports, network)?;
     let is_typed = !args.no_shell && args.script.is_none() && std::io::stdin().is_terminal();
     if !is_typed {
         banner::print_addresses(&cluster);

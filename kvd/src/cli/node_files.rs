@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 use kvd_client::node_dir::{self, NodeDirError};
-use raft_net::{CredentialError, Credentials};
+use raft_net::{CredentialError, Credentials, Foreign};
 
 /// Refuses a data directory that was given in place of a configuration.
 pub(crate) fn refuse_data_dir(given: &Path) -> Result<(), Failure> {
@@ -41,8 +41,13 @@ pub(crate) fn refuse_two_data_dirs(given: &Path, config: &Config) -> Result<(), 
 /// Refuses a key that others can read, as a start does. Other faults of the certificates pass,
 /// because a configuration may be checked on another machine, or by another user.
 pub(crate) fn check_key_mode(config: &Config) -> Result<(), Failure> {
-    match Credentials::load_with(&config.tls.dir, config.access) {
-        Err(error @ CredentialError::WidePermissions { .. }) => Err(error.into()),
-        Ok(_) | Err(_) => Ok(()),
-    }
+    let of_node = Credentials::load_with(&config.tls.dir, config.access).err();
+    let of_etcd = config.etcd.as_ref().and_then(|etcd| {
+        let own = etcd.certificate.as_ref()?;
+        let read = Foreign::default().with_certificate(&own.cert, &own.key, config.access);
+        read.err()
+    });
+    let mut errors = of_node.into_iter().chain(of_etcd);
+    let wide = errors.find(|error| matches!(error, CredentialError::WidePermissions { .. }));
+    wide.map_or(Ok(()), |error| Err(error.into()))
 }

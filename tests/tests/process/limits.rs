@@ -10,8 +10,8 @@ use kvd::kv::command::{Command, KeyRange, Op, RangeQuery};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd_tests::{
-    Cluster, HttpAnswer, PATIENCE, RawClient, client_options, eventually, http_events,
-    http_request, open_runtime, wait_for,
+    Cluster, EtcdAccess, HttpAnswer, HttpConnection, PATIENCE, RawClient, client_options,
+    eventually, http_events, http_request, open_runtime, wait_for,
 };
 use raft_net::Credentials;
 use serde_json::json;
@@ -23,7 +23,7 @@ const PER_CONNECTION: usize = 2_000;
 type Walk = fn(&Cluster, usize) -> String;
 
 /// Each limit with a small and a large setting. The large sizes are the largest that are valid.
-const LIMITS: [(&str, [usize; 2], Walk); 11] = [
+const LIMITS: [(&str, [usize; 2], Walk); 12] = [
     ("clients", [5, 150], clients),
     ("clients_per_identity", [3, 100], clients_per_identity),
     ("key_bytes", [16, 64 << 10], key_bytes),
@@ -32,6 +32,7 @@ const LIMITS: [(&str, [usize; 2], Walk); 11] = [
     ("txn_ops", [64, 512], txn_ops),
     ("http_watchers", [2, 300], http_watchers),
     ("http_clients", [2, 300], http_clients),
+    ("etcd_clients", [2, 300], etcd_clients),
     ("watchers", [3, 20_000], watchers),
     ("leases", [2, 3_000], leases),
     ("uncommitted_bytes", [4_500, 16 << 20], uncommitted_bytes),
@@ -40,7 +41,7 @@ const LIMITS: [(&str, [usize; 2], Walk); 11] = [
 #[test]
 fn every_limit_holds_at_its_value_and_refuses_more_by_its_name() {
     for size in 0..2 {
-        let mut builder = Cluster::builder().nodes(2);
+        let mut builder = Cluster::builder().nodes(2).etcd(EtcdAccess::Plain);
         for (name, values, _) in LIMITS {
             builder = builder.set("limits", name, values[size] as i64);
         }
@@ -240,6 +241,26 @@ fn http_clients(cluster: &Cluster, limit: usize) -> String {
     let refused = node.get("/version").expect("an answer");
     assert_eq!(refused.code, 503);
     assert_probes_answer(cluster);
+    refused.text()
+}
+
+fn etcd_clients(cluster: &Cluster, limit: usize) -> String {
+    let to = cluster.nodes[0].etcd();
+    let (path, body) = ("/v3/cluster/member/list", b"{}");
+    let open = |_| {
+        let mut connection = HttpConnection::open(to).expect("it listens");
+        connection.send("POST", path, body).expect("it is open");
+        let answer = connection.answer().expect("an answer");
+        assert_eq!(answer.code, 200, "{}", answer.text());
+        connection
+    };
+    let mut taken: Vec<HttpConnection> = (0..limit).map(open).collect();
+    let ask = |method, path| http_request(to, method, path, &[], body).expect("an answer");
+    let refused = ask("POST", path);
+    assert_eq!(refused.code, 503, "{}", refused.text());
+    assert_eq!(ask("GET", "/livez").code, 200);
+    taken.pop();
+    eventually("a free place", || ask("POST", path).code == 200);
     refused.text()
 }
 

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 
 use kvd_api::wording::{agreeing, counted};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, DemoNode};
 use super::output;
 use super::text::{Text, Tone};
 
-/// Three lines for a person at the shell. `page` is the HTTP endpoint of a node.
-pub(super) fn greet(cluster: &Cluster, page: Option<SocketAddr>) {
+/// Four lines for a person at the shell. The addresses in them are those of `shown`.
+pub(super) fn greet(cluster: &Cluster, shown: Option<&DemoNode>) {
     let up = Text::new(Tone::Strong, format!("{}.", nodes_up(cluster)));
-    output::line(&match page {
+    output::line(&match shown.and_then(|node| node.http) {
         Some(page) => up
             .then(Tone::Plain, " Open the live page: ")
             .then(Tone::Command, format!("http://{page}/")),
@@ -35,19 +35,33 @@ pub(super) fn greet(cluster: &Cluster, page: Option<SocketAddr>) {
         .then(Tone::Command, "help")
         .then(Tone::Plain, " for all commands.");
     output::line(&crash);
+    shown.into_iter().for_each(print_etcdctl);
+}
+
+/// A command of `etcdctl` for one node.
+pub(super) fn print_etcdctl(node: &DemoNode) {
+    if let Some(etcd) = node.etcd {
+        let words = Text::new(Tone::Plain, "In a second terminal: ");
+        let command = format!("etcdctl --endpoints={etcd} put color red");
+        output::line(&words.then(Tone::Command, command));
+    }
 }
 
 /// The addresses of the nodes, and commands that use them.
 pub(super) fn print_addresses(cluster: &Cluster) {
     say!("{}; data in {}", nodes_up(cluster), cluster.dir().display());
     for node in cluster.nodes() {
-        let (name, quic, http) = (&node.name, node.address, node.http_text());
-        say!("  {name}  quic {quic}  http {http}");
+        let (name, quic) = (&node.name, node.address);
+        let (http, etcd) = (address_text(node.http), address_text(node.etcd));
+        say!("  {name}  quic {quic}  http {http}  etcd {etcd}");
     }
     let (kvctl, flags) = (kvctl_command(), cluster.kvctl_flags());
     say!("In a second terminal:");
     say!(Command: "  {kvctl} {flags} set color red");
     say!(Command: "  {kvctl} {flags} get color");
+    let etcd = cluster.nodes().iter().filter_map(|node| node.etcd);
+    let endpoints: Vec<String> = etcd.map(|address| address.to_string()).collect();
+    say!(Command: "  etcdctl --endpoints={} get color", endpoints.join(","));
     let mut answering = cluster.nodes().iter().filter(|it| it.answering().is_some());
     if let Some(http) = answering.find_map(|node| node.http) {
         say!(Command: "  curl -d value=blue http://{http}/set/color");
@@ -55,6 +69,10 @@ pub(super) fn print_addresses(cluster: &Cluster) {
         say!(Command: "  curl http://{http}/status");
         print_page(http);
     }
+}
+
+fn address_text(address: Option<SocketAddr>) -> String {
+    address.map_or_else(|| "off".into(), |address| address.to_string())
 }
 
 /// The link to the live page of a node.

@@ -38,6 +38,7 @@ pub(super) struct DemoNode {
     pub(super) name: String,
     pub(super) address: SocketAddr,
     pub(super) http: Option<SocketAddr>,
+    pub(super) etcd: Option<SocketAddr>,
     dir: PathBuf,
     config: Config,
     // Declared before the node, so that the node resumes before it is dropped.
@@ -46,8 +47,8 @@ pub(super) struct DemoNode {
 }
 
 impl DemoNode {
-    /// Starts the node with the files in `dir`.
-    fn start(dir: &Path) -> Result<DemoNode, Failure> {
+    /// Starts the node with the files in `dir`. See [`ports::start`] for `preferred_etcd`.
+    fn start(dir: &Path, preferred_etcd: Option<SocketAddr>) -> Result<DemoNode, Failure> {
         let loaded = Config::load(&Sources {
             file: Some(dir.join("kvd.toml")),
             ..Sources::default()
@@ -56,11 +57,17 @@ impl DemoNode {
         config.log.segment_bytes = SEGMENT_BYTES;
         config.log.max_bytes = LOG_BYTES_MAX;
         config.log.reserve_bytes = SEGMENT_BYTES;
-        let node = ports::start(&config)?;
+        ports::open_etcd(&mut config);
+        let node = ports::start(&config, preferred_etcd)?;
+        // A restart keeps the port, because clients have it.
+        if let (Some(etcd), Some(bound)) = (&mut config.etcd, node.etcd()) {
+            etcd.listen = bound;
+        }
         Ok(DemoNode {
             name: config.node.name.clone(),
             address: node.address(),
             http: node.http(),
+            etcd: node.etcd(),
             dir: dir.to_owned(),
             config,
             paused: None,
@@ -91,11 +98,6 @@ impl DemoNode {
         log_dir(&self.config.node.data)
     }
 
-    pub(super) fn http_text(&self) -> String {
-        self.http
-            .map_or_else(|| "off".into(), |address| address.to_string())
-    }
-
     fn take(&mut self) -> Result<Node, String> {
         let name = &self.name;
         let node = self.running.take();
@@ -116,6 +118,7 @@ pub(super) struct Cluster {
     /// When the nodes of this generation were started.
     started: SystemTime,
     files: Files,
+    ports: Ports,
     nodes: Vec<DemoNode>,
     /// The faults of a new cluster.
     network: Faults,
@@ -138,6 +141,7 @@ impl Cluster {
             generation: 0,
             started: SystemTime::now(),
             files: Files::open(dir, count, ports)?,
+            ports,
             nodes: Vec::new(),
             faults: network.clone(),
             network,
@@ -163,8 +167,10 @@ impl Cluster {
 
     fn start_listed(&mut self) -> Result<(), Failure> {
         self.started = SystemTime::now();
+        let mut preferred_etcd = self.ports.preferred_etcd();
         for dir in self.files.list()? {
-            self.nodes.push(DemoNode::start(&dir)?);
+            self.nodes
+                .push(DemoNode::start(&dir, preferred_etcd.take())?);
         }
         self.apply_faults();
         self.write_context();
@@ -342,8 +348,8 @@ impl Cluster {
         if node.is_running() {
             return Err(format!("{name} is running"));
         }
-        let started = ports::start(&node.config).map_err(|failure| failure.to_string())?;
-        node.http = started.http();
+        let started = ports::start(&node.config, None).map_err(|failure| failure.to_string())?;
+        (node.http, node.etcd) = (started.http(), started.etcd());
         node.running = Some(started);
         self.apply_faults();
         Ok(())
@@ -429,7 +435,7 @@ impl Cluster {
     pub(super) fn admit(&mut self, prepared: PreparedNodes) -> Result<(), String> {
         let said = |failure: Failure| failure.to_string();
         for dir in &prepared.dirs {
-            self.nodes.push(DemoNode::start(dir).map_err(said)?);
+            self.nodes.push(DemoNode::start(dir, None).map_err(said)?);
         }
         self.remember_nodes().map_err(said)
     }

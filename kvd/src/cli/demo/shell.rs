@@ -213,8 +213,11 @@ impl Shell {
         self.struck.clear();
         let verb = agreeing(count, "is", "are");
         say!(Good: "{} {verb} running", counted(count, "new node"));
-        if self.is_greeted {
-            self.page().into_iter().for_each(banner::print_page);
+        if self.is_greeted
+            && let Some(node) = self.shown_node()
+        {
+            node.http.into_iter().for_each(banner::print_page);
+            banner::print_etcdctl(node);
         }
         self.slow_disks(self.slowness)
     }

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::process::Stdio;
 
-use kvd_tests::run_command;
+use kvd_tests::{eventually, http_request, run_command};
 use tempfile::TempDir;
 
 use super::{Running, home, program};
@@ -17,6 +17,7 @@ struct Dev {
     text: String,
     quic: SocketAddr,
     http: SocketAddr,
+    etcd: SocketAddr,
 }
 
 impl Dev {
@@ -31,12 +32,14 @@ impl Dev {
             assert!(count > 0, "kvd dev has ended:\n{text}");
         }
         let address_after = |word: &str| {
-            let mut words = text.split_whitespace().skip_while(|it| *it != word);
+            let line = text.lines().find(|it| it.starts_with("  n1 ")).expect("n1");
+            let mut words = line.split_whitespace().skip_while(|it| *it != word);
             words.nth(1).expect(word).parse().expect("an address")
         };
         Dev {
             quic: address_after("quic"),
             http: address_after("http"),
+            etcd: address_after("etcd"),
             _running: running,
             text,
         }
@@ -68,13 +71,37 @@ fn a_data_directory_keeps_its_ports_and_a_taken_one_is_named() {
     assert!(ran.stderr.contains(&note), "{}", ran.stderr);
 }
 
+#[test]
+fn the_etcd_api_serves_administrators_on_a_port_that_is_kept() {
+    let home = home();
+    let first = Dev::start(&home, &KEPT);
+    let etcd = first.etcd;
+    let command = format!("etcdctl --endpoints={etcd} get color");
+    assert!(first.text.contains(&command), "{}", first.text);
+    eventually("a snapshot", || {
+        let answer = http_request(etcd, "POST", "/v3/maintenance/snapshot", &[], b"{}");
+        answer.expect("an answer").text().contains("\"blob\"")
+    });
+    drop(first);
+    assert_eq!(Dev::start(&home, &KEPT).etcd, etcd);
+
+    let _taken = TcpListener::bind(etcd).expect("the port is free again");
+    let moved = Dev::start(&home, &KEPT);
+    let note = format!("TCP port {} is taken", etcd.port());
+    assert!(
+        moved.etcd != etcd && moved.text.contains(&note),
+        "{}",
+        moved.text
+    );
+}
+
 /// Another program may have the default ports, so even the first start may have to do without.
 #[test]
 fn without_a_data_directory_the_ports_are_the_default_ones_unless_they_are_taken() {
     let home = home();
     let both = [Dev::start(&home, &[]), Dev::start(&home, &[])];
     for dev in &both {
-        for (address, default) in [(dev.quic, 7400), (dev.http, 7480)] {
+        for (address, default) in [(dev.quic, 7400), (dev.http, 7480), (dev.etcd, 2379)] {
             let is_taken = dev.text.contains(&format!("port {default} is taken"));
             assert_eq!(address.port() != default, is_taken, "{}", dev.text);
         }

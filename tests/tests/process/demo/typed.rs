@@ -140,7 +140,7 @@ fn numbers_work_at_a_terminal() {
     assert_nothing_left(&home);
 }
 
-/// The banner has three lines. Its command causes an election, and its page outlives that command
+/// The banner has four lines. Its command causes an election, and its page outlives that command
 /// and a restart of its node.
 #[test]
 fn what_the_banner_proposes_works() {
@@ -148,16 +148,23 @@ fn what_the_banner_proposes_works() {
     let mut person = Person::start(&home, &[]);
     let text = person.text();
     let lines: Vec<&str> = text.lines().collect();
-    let [page, story, crash, .., prompt] = lines[..] else {
+    let [page, story, crash, etcdctl, .., prompt] = lines[..] else {
         panic!("no banner:\n{text}");
     };
     assert!(story.contains("story split-brain"), "{text}");
     assert!(crash.contains("crash leader"), "{text}");
     // On a busy machine the leader may change meanwhile.
-    let mut others = lines[3..].iter().filter(|line| !line.contains(" leads"));
+    let mut others = lines[4..].iter().filter(|line| !line.contains(" leads"));
     assert_eq!(others.next(), Some(&prompt), "{text}");
     let (_, url) = page.split_once("http://").expect("a link");
     let address = url.trim_end_matches('/').parse().expect("an address");
+    let (_, etcd) = etcdctl
+        .split_once("etcdctl --endpoints=")
+        .expect("a command");
+    let etcd = etcd
+        .trim_end_matches(" put color red")
+        .parse()
+        .expect("an address");
 
     person.enter("crash leader");
     person.wait_for("election", |text| {
@@ -176,6 +183,11 @@ fn what_the_banner_proposes_works() {
     }
     let page = http_request(address, "GET", "/", &[], b"").expect("the page is served");
     assert!(page.text().contains("<title>"), "{}", page.text());
+    // Another demo may take the port 2379 while its node is down.
+    if !person.text().contains("port 2379 is taken") {
+        let version = http_request(etcd, "GET", "/version", &[], b"").expect("it is served");
+        assert!(version.text().contains("etcdserver"), "{}", version.text());
+    }
 }
 
 #[test]

@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::{self, NewCluster, NewNode};
-use kvd_client::bundle::Bundle;
+use kvd_client::bundle::{Bundle, JoinTerms};
 use kvd_client::{durable_file, node_dir};
 use raft_net::pki::Authority;
 
 use super::ports::Ports;
 use crate::exit::{ExitCode, Failure};
-use crate::offline::join::join;
+use crate::offline::join::join_with;
 
 /// Name of the cluster and of its authority.
 const CLUSTER: &str = "demo";
@@ -62,7 +62,7 @@ impl Files {
         let bundle = member
             .bundle(&self.authority, CLUSTER, members, true, CERTIFICATE_DAYS)
             .map_err(cannot)?;
-        join_from_file(&bundle, &dir)?;
+        join_from_file(&bundle, &dir, Ports::Free)?;
         Ok(dir)
     }
 
@@ -109,7 +109,7 @@ fn make(home: &Path, count: usize, ports: Ports) -> Result<(), Failure> {
     let cluster = NewCluster::of(CLUSTER, new_members(&names, ports)?, CERTIFICATE_DAYS);
     let cluster = cluster.map_err(cannot)?;
     for bundle in cluster.bundles().map_err(cannot)? {
-        join_from_file(&bundle, &home.join(&bundle.node))?;
+        join_from_file(&bundle, &home.join(&bundle.node), ports)?;
     }
     let dirs: Vec<PathBuf> = names.iter().map(|name| home.join(name)).collect();
     write_list(home, dirs.iter().map(PathBuf::as_path))?;
@@ -117,9 +117,11 @@ fn make(home: &Path, count: usize, ports: Ports) -> Result<(), Failure> {
 }
 
 /// Writes the bundle beside `dir`, and makes the files of the node in it.
-fn join_from_file(bundle: &Bundle, dir: &Path) -> Result<(), Failure> {
-    bundle.write_file(&dir.with_extension("kvd"))?;
-    join(bundle, Some(dir))?;
+fn join_from_file(bundle: &Bundle, dir: &Path, ports: Ports) -> Result<(), Failure> {
+    let mut terms = JoinTerms::default();
+    terms.etcd = Some(ports.etcd()?);
+    bundle.write_file_with(&dir.with_extension("kvd"), &terms)?;
+    join_with(bundle, &terms, Some(dir), None)?;
     Ok(())
 }
 

@@ -6,15 +6,21 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
 use kvd_client::bootstrap::{self, DEFAULT_PORT, HTTP_PORT};
 
-use crate::config::Config;
+use crate::config::{Config, EtcdConfig};
 use crate::exit::{ExitCode, Failure};
 use crate::node::Node;
+
+/// The port at which clients of etcd look by default.
+const ETCD_PORT: u16 = 2379;
 
 /// Which ports the nodes of a new cluster get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cli::demo) enum Ports {
     /// Any that are free. They are stored with the data.
     Free,
+    /// As `Free`, but the first node serves the etcd API on its default port if that is free. For
+    /// data that is not kept.
+    PreferEtcd,
     /// The default ports of kvd, for a single node without data to store them with.
     Default,
 }
@@ -37,16 +43,39 @@ impl Ports {
     /// The address of the HTTP endpoint in a node's configuration; see [`start`] for port 0.
     pub(super) fn http(self) -> SocketAddr {
         match self {
-            Ports::Free => loopback(0),
+            Ports::Free | Ports::PreferEtcd => loopback(0),
             Ports::Default => loopback(HTTP_PORT),
         }
     }
+
+    /// An address of the etcd API for a node's configuration.
+    pub(super) fn etcd(self) -> Result<SocketAddr, Failure> {
+        match self {
+            // No node gets this number for UDP, and so none for HTTP.
+            Ports::Free | Ports::PreferEtcd => Ok(self.addresses(1)?[0]),
+            Ports::Default => Ok(loopback(ETCD_PORT)),
+        }
+    }
+
+    /// The address that the first node prefers for the etcd API.
+    pub(super) fn preferred_etcd(self) -> Option<SocketAddr> {
+        (self == Ports::PreferEtcd).then(|| loopback(ETCD_PORT))
+    }
+}
+
+/// Turns the etcd API on, with the rights that etcd gives. The configuration of an older demo has
+/// no port for it.
+pub(super) fn open_etcd(config: &mut Config) {
+    let etcd = config.etcd.get_or_insert(EtcdConfig::new(loopback(0)));
+    etcd.anonymous_admin = etcd.allows_plain();
 }
 
 /// Starts a node. If its configuration has port 0 for HTTP, that TCP port gets the number of the
-/// node's UDP port. HTTP moves if its port is taken. QUIC cannot, because the member table holds
-/// its address.
-pub(super) fn start(config: &Config) -> Result<Node, Failure> {
+/// node's UDP port. HTTP and the etcd API move if their ports are taken. QUIC cannot, because the
+/// member table holds its address.
+///
+/// The etcd API takes the address `preferred` instead of its own if that is free.
+pub(super) fn start(config: &Config, preferred: Option<SocketAddr>) -> Result<Node, Failure> {
     let mut config = config.clone();
     let quic = config.node.listen;
     let mut taken = None;
@@ -59,12 +88,39 @@ pub(super) fn start(config: &Config) -> Result<Node, Failure> {
             http.set_port(0);
         }
     }
-    let node = Node::start(config).map_err(|failure| explain(failure, quic))?;
+    let node = start_with_etcd(config, preferred).map_err(|failure| explain(failure, quic))?;
     if let Some(port) = taken {
-        let name = node.name();
-        say!(Warning: "TCP port {port} is taken, so {name} serves HTTP on another port this time");
+        say_moved(&node, port, "HTTP");
     }
     Ok(node)
+}
+
+/// Starts a node with the first address for the etcd API that it gets.
+fn start_with_etcd(config: Config, preferred: Option<SocketAddr>) -> Result<Node, Failure> {
+    let Some(own) = config.etcd.as_ref().map(|etcd| etcd.listen) else {
+        return Node::start(config);
+    };
+    let start_at = |listen| {
+        let mut config = config.clone();
+        config.etcd.iter_mut().for_each(|etcd| etcd.listen = listen);
+        Node::start(config)
+    };
+    let wanted = preferred.into_iter().chain([own]);
+    for listen in wanted.filter(|it| !is_taken(&TcpListener::bind(*it))) {
+        match start_at(listen) {
+            // Another demo may have taken the port meanwhile. Any other fault comes again.
+            Err(failure) if failure.code == ExitCode::CannotStart => {}
+            started => return started,
+        }
+    }
+    let node = start_at(SocketAddr::new(own.ip(), 0))?;
+    say_moved(&node, own.port(), "the etcd API");
+    Ok(node)
+}
+
+fn say_moved(node: &Node, port: u16, what: &str) {
+    let name = node.name();
+    say!(Warning: "TCP port {port} is taken, so {name} serves {what} on another port this time");
 }
 
 /// Says what to do if the start failed because the port for QUIC is taken.

@@ -1,28 +1,27 @@
 //! Who leads: for the prompt, the banner and the command `leader`.
 
-use std::net::SocketAddr;
 use std::time::Instant;
 
 use kvd_api::status::{NodeRole, NodeStatus};
 
 use super::{PAUSE, Shell, TIMEOUT};
 use crate::cli::demo::banner;
+use crate::cli::demo::cluster::DemoNode;
 use crate::cli::demo::prompt::Leading;
 
 impl Shell {
     /// Prints the banner.
     pub(in crate::cli::demo) fn greet(&mut self) {
         self.is_greeted = true;
-        banner::greet(&self.cluster, self.page());
+        banner::greet(&self.cluster, self.shown_node());
     }
 
-    /// The HTTP endpoint for the live page. It is that of the last follower, which survives
+    /// The node for the live page and for `etcdctl`. It is the last follower, which survives
     /// `crash leader` and `crash follower`.
-    pub(super) fn page(&self) -> Option<SocketAddr> {
+    pub(super) fn shown_node(&self) -> Option<&DemoNode> {
         let leader = self.settled_leader().map(|leader| leader.name);
         let nodes = self.cluster.nodes().iter();
-        let best = nodes.max_by_key(|node| Some(&node.name) != leader.as_ref());
-        best?.http
+        nodes.max_by_key(|node| Some(&node.name) != leader.as_ref())
     }
 
     /// The leader for the prompt.
