@@ -26,7 +26,7 @@ use crate::identity::{
 pub use facts::CertificateFacts;
 pub use hosts::host_name;
 pub use key::{NewKey, is_key_of, plain_key};
-pub use pem::{add_key, keep_key, replace_certificate, replace_key};
+pub use pem::{add_key, remove_key, replace_certificate, replace_key};
 pub use renew::{Changes, read_certificate};
 
 /// Certificates are valid from this long before they are made, because clocks differ.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
+use kvd_client::bootstrap::FurtherHost;
 
 /// The subcommands of `cert`.
 #[derive(Debug, Subcommand)]
@@ -65,7 +66,7 @@ pub(crate) struct RevokeArgs {
 /// `cert renew`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Names and private keys do not change, and the CA's key is never sent. The nodes use their new certificates at once, without a restart."
+    after_help = "Each node gets the hosts of its addresses, and Ed25519 keys of the nodes and of this user become P-256 keys. No private key is sent. The nodes use their new certificates at once, without a restart."
 )]
 pub(crate) struct RenewArgs {
     /// Validity of the new certificates, in days; by default the same as that of the present ones.
@@ -85,6 +86,12 @@ pub(crate) struct RenewArgs {
     /// files.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Vec<PathBuf>,
+    /// Give each file NAME.pem a new P-256 key, which replaces the one in NAME.key.
+    #[arg(long, requires = "file")]
+    pub(crate) new_key: bool,
+    /// A further DNS name or IP address for the certificate of a node, or of every node.
+    #[arg(long, value_name = "[NODE=]HOST")]
+    pub(crate) host: Vec<FurtherHost>,
 }
 
 /// `cert retire`

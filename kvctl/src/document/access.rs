@@ -52,6 +52,8 @@ pub(crate) struct Certificate {
     pub(crate) valid_from: Option<String>,
     /// When it expires, as RFC 3339 in UTC.
     pub(crate) expires: Option<String>,
+    /// The DNS names and IP addresses under which other programs accept it.
+    pub(crate) hosts: Vec<String>,
     /// Why it could not be read.
     pub(crate) error: Option<String>,
 }
@@ -74,6 +76,12 @@ pub(crate) struct Renewal {
     pub(crate) renewed: bool,
     /// When the new one expires, as RFC 3339 in UTC.
     pub(crate) expires: Option<String>,
+    /// Its private key was replaced by a new P-256 key.
+    pub(crate) new_key: bool,
+    /// The DNS names and IP addresses that it has gained.
+    pub(crate) added_hosts: Vec<String>,
+    /// Those that it has lost, because another member runs there.
+    pub(crate) removed_hosts: Vec<String>,
     /// Why it was not renewed.
     pub(crate) error: Option<String>,
 }

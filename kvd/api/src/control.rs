@@ -1,11 +1,16 @@
 //! Requests that control one running node. They need no quorum and are not replicated.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::bounded::vec_at_most;
 
 /// The most configuration keys in one list of [`Reloaded`].
 const KEYS_CEILING: usize = 1024;
+
+/// The most addresses in a [`PreparedRenewal`].
+const LISTENERS_CEILING: usize = 16;
 
 /// What an administrator tells a node. Each order may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +58,17 @@ pub struct TrustChange {
     pub signature: bytes::Bytes,
 }
 
+/// What the next certificate of a node should hold.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PreparedRenewal {
+    /// The public half of a new key, as a `SubjectPublicKeyInfo` in DER, if one was asked for.
+    pub key: Option<bytes::Bytes>,
+    /// The addresses on which the node serves HTTP and the etcd API.
+    #[serde(deserialize_with = "vec_at_most::<_, _, LISTENERS_CEILING>")]
+    pub listeners: Vec<IpAddr>,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -81,6 +97,10 @@ mod tests {
         let requests = orders.map(Request::Control).into_iter();
         let requests = requests
             .chain([trust, Request::DenyList, seen, Request::Line])
+            .chain([
+                Request::PrepareRenewal { new_key: true },
+                Request::HasMet { member: 7 },
+            ])
             .map(|body| {
                 (
                     format!("{body:?}"),
@@ -99,6 +119,10 @@ mod tests {
             Response::Line {
                 name: Some("initial".into()),
             },
+            Response::PreparedRenewal(PreparedRenewal {
+                key: Some("key".into()),
+                listeners: vec![[10, 0, 0, 1].into()],
+            }),
         ];
         let responses = responses.map(|body| {
             (

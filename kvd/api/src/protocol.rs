@@ -14,7 +14,7 @@ use crate::bounded::vec_at_most;
 use crate::command::{
     ANSWER_ITEMS_CEILING, CommandResult, Custom, KeyValue, RangeQuery, RangeResult,
 };
-use crate::control::{NodeOrder, Reloaded, TrustChange};
+use crate::control::{NodeOrder, PreparedRenewal, Reloaded, TrustChange};
 use crate::envelope::SessionRef;
 use crate::health::{Survey, Vitals};
 use crate::history::{Changes, HistoryLimits, WatchQuery};
@@ -58,12 +58,14 @@ pub const DENY_PROTOCOL: u16 = 3;
 pub const CONTROL_PROTOCOL: u16 = 4;
 /// The first protocol with [`Request::HistoryLimits`].
 pub const HISTORY_LIMITS_PROTOCOL: u16 = 5;
-/// The first protocol with [`Request::HasSeen`].
+/// The first protocol with [`Request::HasSeen`] and [`Request::HasMet`].
 pub const SEEN_PROTOCOL: u16 = 5;
 /// The first protocol with [`Request::Line`].
 pub const LINE_PROTOCOL: u16 = 5;
 /// The first protocol with [`Request::Vitals`] and [`Request::Survey`].
 pub const SURVEY_PROTOCOL: u16 = 5;
+/// The first protocol with [`Request::PrepareRenewal`].
+pub const NEW_KEY_PROTOCOL: u16 = 5;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -330,6 +332,18 @@ pub enum Request {
     Vitals,
     /// Makes this node ask all members for their reports. Response: [`Response::Survey`].
     Survey,
+    /// Asks what the next certificate of this node should hold. A node that knows this request takes
+    /// a [`Request::RenewCertificate`] with other hosts. Response: [`Response::PreparedRenewal`].
+    PrepareRenewal {
+        /// The node makes a P-256 key. It keeps the key in memory until a certificate for it
+        /// arrives, and answers with the same one until then.
+        new_key: bool,
+    },
+    /// Asks whether this node knows of a start of another member. Response: [`Response::Seen`].
+    HasMet {
+        /// The id of that member.
+        member: u64,
+    },
 }
 
 impl Request {
@@ -600,9 +614,9 @@ pub enum Response {
     },
     /// To [`Request::HistoryLimits`].
     HistoryLimits(HistoryLimits),
-    /// To [`Request::HasSeen`].
+    /// To [`Request::HasSeen`] and [`Request::HasMet`].
     Seen {
-        /// The client has connected.
+        /// The client has connected, or the member has started.
         seen: bool,
     },
     /// To [`Request::Line`].
@@ -614,6 +628,8 @@ pub enum Response {
     Vitals(Box<Vitals>),
     /// To [`Request::Survey`].
     Survey(Box<Survey>),
+    /// To [`Request::PrepareRenewal`].
+    PreparedRenewal(PreparedRenewal),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

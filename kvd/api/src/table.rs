@@ -9,7 +9,7 @@ use crate::control::NodeOrder;
 use crate::protocol::{
     BACKUP_PROTOCOL, CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, Consistency, DENY_PROTOCOL,
     EVENTS_PROTOCOL, FIND_PROTOCOL, HISTORY_LIMITS_PROTOCOL, HISTORY_PROTOCOL, LINE_PROTOCOL,
-    Request, SCAN_PROTOCOL, SEEN_PROTOCOL, SURVEY_PROTOCOL,
+    NEW_KEY_PROTOCOL, Request, SCAN_PROTOCOL, SEEN_PROTOCOL, SURVEY_PROTOCOL,
 };
 
 #[cfg(test)]
@@ -153,6 +153,7 @@ impl Request {
                 row(Operate, FIRST_PROTOCOL, ClusterState).changing()
             }
             Request::FindMembers { .. } => row(Operate, FIND_PROTOCOL, Nothing),
+            Request::HasMet { .. } => row(Operate, SEEN_PROTOCOL, Nothing).by(Part::Survey),
             Request::Scrub => row(Operate, FIRST_PROTOCOL, Nothing).counted(Kind::Long),
             Request::Control(NodeOrder::Drain | NodeOrder::Undrain) => {
                 row(Operate, CONTROL_PROTOCOL, Nothing).changing()
@@ -167,6 +168,7 @@ impl Request {
             Request::Certificate => Row::certificates(Status, CERTIFICATE_PROTOCOL),
             Request::DenyList => Row::certificates(Operate, CONTROL_PROTOCOL),
             Request::HasSeen { .. } => Row::certificates(Operate, SEEN_PROTOCOL),
+            Request::PrepareRenewal { .. } => Row::certificates(Operate, NEW_KEY_PROTOCOL),
             Request::RenewCertificate { .. } => {
                 Row::certificates(Operate, CERTIFICATE_PROTOCOL).changing()
             }

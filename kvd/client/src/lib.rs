@@ -17,6 +17,7 @@ pub mod client;
 pub mod contexts;
 pub mod durable_file;
 pub mod events;
+pub mod key_pair;
 pub mod machine;
 pub mod node_dir;
 pub mod text;

@@ -8,7 +8,7 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::PkiError;
-use crate::credentials::check_key;
+use crate::credentials::{check_key, key_for};
 
 /// The bytes before the secret of an Ed25519 key in PKCS#8 version 1 (RFC 8410, section 7).
 const HEAD: [u8; 16] = [
@@ -85,11 +85,11 @@ fn key_of(secret: &[u8]) -> Result<KeyPair, PkiError> {
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ED25519)?)
 }
 
-/// Whether a private key in PEM belongs to a certificate.
+/// Whether a PEM text has the private key of a certificate.
 #[must_use]
 pub fn is_key_of(key_pem: &str, certificate: &CertificateDer<'_>) -> bool {
-    let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes());
-    key.is_ok_and(|key| check_key(&[certificate.clone().into_owned()], &key).is_ok())
+    let chain = [certificate.clone().into_owned()];
+    key_for(&chain, key_pem.as_bytes()).is_ok_and(|key| check_key(&chain, &key).is_ok())
 }
 
 /// Converts a private key to the PEM that all tools can read. `None` if it has that format already,

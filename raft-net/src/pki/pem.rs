@@ -14,23 +14,24 @@ pub fn replace_key(text: &str, key: &str) -> Option<String> {
     replace(text, "PRIVATE KEY", key)
 }
 
-/// The text with `key` in a further block at its end.
+/// The text with `key` in a further block, before its first key.
 #[must_use]
 pub fn add_key(text: &str, key: &str) -> String {
-    format!("{}\n{key}", text.trim_end())
+    let at = first_block(text, "PRIVATE KEY").map_or(0, |block| block.start);
+    [&text[..at], key.trim_end(), "\n", &text[at..]].concat()
 }
 
-/// The text without those keys in PKCS#8 for which `stays` is false.
+/// The text without those keys in PKCS#8 for which `goes` is true.
 #[must_use]
-pub fn keep_key(text: &str, stays: impl Fn(&str) -> bool) -> String {
+pub fn remove_key(text: &str, goes: impl Fn(&str) -> bool) -> String {
     let (mut kept, mut rest) = (String::new(), text);
     while let Some(Range { start, end }) = first_block(rest, "PRIVATE KEY") {
-        if stays(&rest[start..end]) {
-            kept.push_str(&rest[..end]);
-            rest = &rest[end..];
-        } else {
+        if goes(&rest[start..end]) {
             kept.push_str(&rest[..start]);
             rest = rest[end..].trim_start();
+        } else {
+            kept.push_str(&rest[..end]);
+            rest = &rest[end..];
         }
     }
     kept + rest
@@ -76,10 +77,10 @@ mod tests {
 
     #[test]
     fn added_key_takes_the_place_of_the_one_that_is_dropped() {
-        let new = KEY.replace("key", "new");
+        let new = KEY.replace("key", "new").replace('\r', "");
         let both = add_key(&format!("# app\n{KEY}{}", certificate("own")), &new);
-        let kept = keep_key(&both, |key| key.contains("new"));
-        assert_eq!(kept, format!("# app\n{}{new}", certificate("own")));
+        let kept = remove_key(&both, |key| !key.contains("new"));
+        assert_eq!(kept, format!("# app\n{new}{}", certificate("own")));
     }
 
     #[test]

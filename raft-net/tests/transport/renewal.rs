@@ -3,7 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use crate::common::{CLUSTER, authority, credentials};
-use raft_net::pki::{Authority, IssuedCertificate, PkiError, Validity};
+use raft_net::pki::{
+    Authority, CertificateFacts, Changes, IssuedCertificate, NewKey, PkiError, Validity,
+};
 use raft_net::{ClusterId, CredentialError, Credentials, Identity, RenewalError, TrustError};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -28,6 +30,40 @@ fn renewed_certificate_has_the_same_key_and_names_and_another_end() {
     let address = [10, 0, 0, 1];
     let has_address = |it: &Credentials| it.certificate().windows(4).any(|part| part == address);
     assert!(has_address(&old) && has_address(&third));
+}
+
+#[test]
+fn renewal_may_bring_other_hosts_and_another_key() {
+    let authority = authority();
+    let old = credentials(&authority, &issue(&authority, "n1", 10));
+    let key = NewKey::generate().unwrap();
+    let mut changes = Changes::default();
+    changes.key = Some(key.public().to_vec());
+    changes.hosts = Some(vec!["LB.example.org".to_owned(), "[::1]".to_owned()]);
+    let renewed = authority.renew_with(old.certificate(), Validity::days(20), &changes);
+    let renewed = renewed.unwrap().into_bytes();
+    let new = old.renewed_with_key(&renewed, None, key.pem().as_bytes());
+    let facts = CertificateFacts::of(new.unwrap().certificate()).unwrap();
+    assert_eq!(facts.hosts, ["lb.example.org", "::1"]);
+
+    let other = issue(&authority, "n2", 20);
+    let taken = old.renewed_with_key(other.cert_pem.as_bytes(), None, other.key_pem.as_bytes());
+    assert!(matches!(taken, Err(RenewalError::OtherIdentity { .. })));
+}
+
+#[test]
+fn no_host_is_a_name_by_which_nodes_are_dialled() {
+    let authority = authority();
+    let own = credentials(&authority, &issue(&authority, "n1", 10));
+    for host in ["n2.node.kvd", "N2.Node.KVD.", "*.node.kvd", "node.kvd"] {
+        let hosts = vec![host.to_owned()];
+        let issued = authority.issue_node("n1", 7, 10, &hosts);
+        assert!(matches!(issued, Err(PkiError::Name(_))), "{host}");
+        let mut changes = Changes::default();
+        changes.hosts = Some(hosts);
+        let renewed = authority.renew_with(own.certificate(), Validity::days(20), &changes);
+        assert!(matches!(renewed, Err(PkiError::Name(_))), "{host}");
+    }
 }
 
 #[test]

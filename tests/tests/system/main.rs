@@ -18,6 +18,7 @@ mod locks;
 mod machines;
 mod model;
 mod namespaces;
+mod new_keys;
 mod openapi;
 mod package_scripts;
 mod packages;

@@ -9,7 +9,7 @@ use crate::released::with_each_release;
 const SETTLED: u64 = 20;
 
 /// Upgrades a node, and waits until it has caught up.
-fn upgrade(cluster: &mut Cluster, node: usize) {
+pub(crate) fn upgrade(cluster: &mut Cluster, node: usize) {
     cluster.nodes[node].stop();
     cluster.nodes[node].program = binaries().kvd.clone();
     cluster.nodes[node].start();
@@ -20,7 +20,7 @@ fn upgrade(cluster: &mut Cluster, node: usize) {
 }
 
 /// Checks that the old and the new `kvctl` can write and read through every node, old or new.
-fn assert_all_serve(cluster: &mut Cluster, old: &Binaries) {
+pub(crate) fn assert_all_serve(cluster: &mut Cluster, old: &Binaries) {
     for programs in [old, binaries()] {
         cluster.programs = programs.clone();
         for node in 0..cluster.nodes.len() {
@@ -262,8 +262,7 @@ fn old_node_is_backed_up_or_named_as_too_old() {
     });
 }
 
-/// A node of the first release must be upgraded before its certificate can be renewed; its keys
-/// then stay in use.
+/// A node of the first release must be upgraded before its certificate can be renewed.
 #[test]
 fn old_node_is_renewed_or_named_as_too_old() {
     with_each_release(|release| {
@@ -278,7 +277,7 @@ fn old_node_is_renewed_or_named_as_too_old() {
             let ran = ran.expect_code(1);
             assert!(ran.text().contains("upgrade it first"), "{ran:?}");
             let key = cluster.secret("admin.key");
-            assert!(key.len() < old_key.len(), "the key without the public one");
+            assert_ne!(key, old_key, "a key that all tools can read");
         } else {
             assert!(ran.ok().contains("n1\trenewed\t"));
         }

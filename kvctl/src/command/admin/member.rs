@@ -1,5 +1,6 @@
 //! `kvctl member`: lists and changes the members of the cluster.
 
+mod awaited;
 mod http_ports;
 mod new_node;
 mod remaining;
@@ -203,10 +204,14 @@ async fn join(
     let mut new = new_node::plan(nodes, args, global, &table).await?;
     new_node::identify(&mut new, identity)?;
     new_node::resume(&mut new, ClusterId(client.connect().await?.cluster), &table);
+    if identity.id.is_empty() {
+        awaited::adopt(&mut new, &table, session).await?;
+    }
     let changes = || new.iter().map(|it| it.request(replaces.as_ref())).collect();
     // A dry run first: if the change is refused, no bundle with a private key is written.
     let planned = client.change_members(changes(), true).await;
-    let (before, after) = planned.map_err(|error| new_node::name_resumed(&new, error.into()))?;
+    let planned = planned.map_err(|error| new_node::name_resumed(&new, error.into()));
+    let (before, after) = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
     new_node::check_files(&new)?;
     let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
     let mut changed = Changed {

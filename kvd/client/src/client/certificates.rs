@@ -2,7 +2,7 @@
 //! each node directly.
 
 use bytes::Bytes;
-use kvd_api::control::TrustChange;
+use kvd_api::control::{PreparedRenewal, TrustChange};
 use kvd_api::protocol::{Request, Response};
 
 use super::direct::{NodeError, done, refused};
@@ -19,6 +19,26 @@ impl Client {
             return Err(refused(answer));
         };
         Ok(certificate)
+    }
+
+    /// Asks a node what its next certificate should hold. With `new_key`, the node makes a private
+    /// key, which it uses once [`Client::renew_certificate`] brings a certificate for it.
+    ///
+    /// # Errors
+    /// See [`NodeError`]. A node that is [`NodeError::Older`] takes neither another key nor other
+    /// hosts.
+    pub async fn prepare_renewal(
+        &self,
+        node: &NodeReport,
+        new_key: bool,
+    ) -> Result<PreparedRenewal, NodeError> {
+        let answer = self
+            .ask_node(node, Request::PrepareRenewal { new_key })
+            .await?;
+        let Response::PreparedRenewal(prepared) = answer else {
+            return Err(refused(answer));
+        };
+        Ok(prepared)
     }
 
     /// Replaces the certificate of a node by a renewed one, and optionally the certificate of the

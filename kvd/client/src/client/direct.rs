@@ -45,6 +45,18 @@ impl Client {
         done(answer).map(|()| Reloaded::default())
     }
 
+    /// Whether a node knows of a start of the member with this id.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn has_met(&self, node: &NodeReport, member: u64) -> Result<bool, NodeError> {
+        let answer = self.ask_node(node, Request::HasMet { member }).await?;
+        let Response::Seen { seen } = answer else {
+            return Err(refused(answer));
+        };
+        Ok(seen)
+    }
+
     /// Sends a request, unless the node is too old to know it.
     pub(super) async fn ask_node(
         &self,

@@ -99,8 +99,7 @@ impl EventLoop {
         let data = &config.node.data;
         let disk = Disk::start(data, clients.add(), booted.worker, booted.reader, snapshots);
         let disk = disk.map_err(no_thread)?;
-        let (dir, loaded) = (config.tls.dir.clone(), booted.certificate_files);
-        let certificates = Certificates::keep(dir, config.access, loaded, endpoint.clone());
+        let certificates = Certificates::keep(config, booted.certificate_files, endpoint.clone());
         let backups = Backups::start(config, inbox.clone(), connector).map_err(no_thread)?;
         let mut observer =
             Observer::start(config, boot_counter, metrics, recent).map_err(no_thread)?;

@@ -111,6 +111,11 @@ impl EventLoop {
         match (row.part, request) {
             (Part::Certificates, _) => self.certificates.handle(principal, request, reply),
             (Part::Events, _) => events::answer(self.observer.data.clone(), request, reply),
+            (Part::Survey, Request::HasMet { member }) => {
+                let known = &self.shared.admission.lineage().known;
+                let seen = known.met.contains_key(member);
+                reply.send(Response::Seen { seen });
+            }
             (Part::Survey, _) => {
                 let (survey, sources) = self.links.survey(&self.shared);
                 survey.answer(&sources, request, reply);

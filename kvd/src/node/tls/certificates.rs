@@ -5,6 +5,7 @@
 //! the disk.
 
 use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,16 +13,17 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
-use kvd_api::control::TrustChange;
+use kvd_api::control::{PreparedRenewal, TrustChange};
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
 use kvd_api::protocol::{Refusal, Request, Response};
-use kvd_client::durable_file;
-use raft_net::pki::replace_certificate;
+use kvd_client::{durable_file, key_pair};
+use raft_net::pki::{NewKey, is_key_of, read_certificate};
 use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::expiry;
+use crate::config::Config;
 use crate::exit::Failure;
 use crate::node::clients::Reply;
 
@@ -68,6 +70,8 @@ impl FileStamp {
 struct Renewal {
     certificate: String,
     authorities: Option<String>,
+    /// Its private key, if that is not the present one.
+    key: Option<NewKey>,
 }
 
 enum Order {
@@ -91,20 +95,17 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Starts the task for the certificates in `dir`; `loaded` is the state of the files that are
-    /// in use already.
-    pub(crate) fn keep(
-        dir: PathBuf,
-        access: Access,
-        loaded: Stamp,
-        endpoint: Arc<Endpoint>,
-    ) -> Certificates {
+    /// Starts the task; `loaded` is the state of the files that are in use already.
+    pub(crate) fn keep(config: &Config, loaded: Stamp, endpoint: Arc<Endpoint>) -> Certificates {
         let (orders, inbox) = mpsc::unbounded_channel();
         let (tell_unusable, unusable) = watch::channel(None);
+        let listeners = [config.http.listen, config.etcd.as_ref().map(|it| it.listen)];
         let keeper = Keeper {
             unusable: tell_unusable,
-            dir,
-            access,
+            dir: config.tls.dir.clone(),
+            access: config.access,
+            listeners: listeners.iter().flatten().map(SocketAddr::ip).collect(),
+            new_key: None,
             endpoint: endpoint.clone(),
             seen: loaded.clone(),
             refused: None,
@@ -167,6 +168,10 @@ impl Certificates {
 struct Keeper {
     dir: PathBuf,
     access: Access,
+    /// The addresses on which the node serves HTTP and the etcd API.
+    listeners: Vec<IpAddr>,
+    /// The key that waits for its certificate. It is stored only together with that.
+    new_key: Option<NewKey>,
     endpoint: Arc<Endpoint>,
     /// The files at the last check.
     seen: Stamp,
@@ -222,12 +227,14 @@ impl Keeper {
             Request::HasSeen { who } => Ok(Response::Seen {
                 seen: self.endpoint.has_seen_client(&who),
             }),
+            Request::PrepareRenewal { new_key } => self.prepare(new_key),
             Request::RenewCertificate {
                 certificate,
                 authorities,
             } => {
                 tracing::info!(by, "renewed certificate received");
                 self.renew(Renewal {
+                    key: self.new_key_of(&certificate),
                     certificate,
                     authorities,
                 })
@@ -307,13 +314,36 @@ impl Keeper {
         }
     }
 
+    fn prepare(&mut self, new_key: bool) -> Result<Response, String> {
+        let mut prepared = PreparedRenewal::default();
+        prepared.listeners.clone_from(&self.listeners);
+        if new_key {
+            let key = self.new_key.take().map_or_else(NewKey::generate, Ok);
+            let key = self.new_key.insert(key.map_err(|error| error.to_string())?);
+            prepared.key = Some(Bytes::copy_from_slice(key.public()));
+        }
+        Ok(Response::PreparedRenewal(prepared))
+    }
+
+    /// The key that waits, if this is its certificate.
+    fn new_key_of(&self, certificate: &str) -> Option<NewKey> {
+        let (key, certificate) = (self.new_key.as_ref()?, read_certificate(certificate).ok()?);
+        is_key_of(key.pem(), &certificate).then(|| key.clone())
+    }
+
     /// Stores a renewed certificate and uses it.
     async fn renew(&mut self, renewal: Renewal) -> Result<Response, String> {
         let authorities = renewal.authorities.as_ref().map(String::as_bytes);
         let present = self.endpoint.credentials();
-        let renewed = present.renewed(renewal.certificate.as_bytes(), authorities);
+        let certificate = renewal.certificate.as_bytes();
+        let renewed = match &renewal.key {
+            Some(key) => present.renewed_with_key(certificate, authorities, key.pem().as_bytes()),
+            None => present.renewed(certificate, authorities),
+        };
         renewed.map_err(|error| error.to_string())?;
+        let has_new_key = renewal.key.is_some();
         in_background(&self.dir, move |dir| store(dir, &renewal)).await?;
+        self.new_key.take_if(|_| has_new_key);
         self.load_stored().await
     }
 
@@ -416,22 +446,21 @@ fn store(dir: &Path, renewal: &Renewal) -> Result<(), String> {
         Some(text) => text.clone().into_bytes(),
         None => read(&ca)?,
     };
-    let new = renewal.certificate.as_bytes();
-    Credentials::from_pem(&authorities, new, &read(&key)?)
-        .map_err(|error| format!("it does not fit the files in {}: {error}", dir.display()))?;
-    let write = |file: &Path, text: &[u8]| {
-        let written = durable_file::update(file, text, 0o644);
-        written.map_err(|error| failed(file, &error))
+    let new = &renewal.certificate;
+    let key_pem = match &renewal.key {
+        Some(new_key) => new_key.pem().into(),
+        None => read(&key)?,
     };
+    Credentials::from_pem(&authorities, new.as_bytes(), &key_pem)
+        .map_err(|error| format!("it does not fit the files in {}: {error}", dir.display()))?;
     if renewal.authorities.is_some() {
-        write(&ca, &authorities)?;
+        durable_file::update(&ca, &authorities, 0o644).map_err(|error| failed(&ca, &error))?;
     }
-    let present = String::from_utf8_lossy(&read_or_empty(&certificate)?).into_owned();
-    let replaced = replace_certificate(&present, &renewal.certificate);
-    write(
-        &certificate,
-        replaced.as_ref().map_or(new, String::as_bytes),
-    )
+    let stored = match &renewal.key {
+        Some(new_key) => key_pair::store_with_key(&certificate, &key, new, new_key),
+        None => key_pair::store_certificate(&certificate, new),
+    };
+    stored.map_err(|error| failed(&error.file, &error.source))
 }
 
 /// Loads the certificates of a node that starts.

@@ -163,6 +163,7 @@ impl View for List {
                 serial: facts.map(|it| it.serial.clone()),
                 valid_from: facts.map(|it| shown(it.validity.not_before)),
                 expires: facts.map(|it| shown(it.validity.not_after)),
+                hosts: facts.map(|it| it.hosts.clone()).unwrap_or_default(),
                 error: found.facts.as_ref().err().cloned(),
             }
         };

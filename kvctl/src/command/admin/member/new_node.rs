@@ -11,7 +11,7 @@ use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest};
 use kvd_api::wording::{agreeing, counted};
 use kvd_client::bootstrap::{self, Extras};
 use kvd_client::bundle::{Bundle, JoinTerms};
-use kvd_client::client::{Client, ClientOptions, MemberList, NodeError};
+use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList, NodeError};
 use raft_net::ClusterId;
 
 use super::http_ports::HttpPorts;
@@ -88,7 +88,14 @@ pub(super) async fn plan(
         .collect::<Result<BTreeMap<_, _>, _>>()?;
     // Without the CA directory, the HTTP ports of other machines are unknown.
     let ca = authority_file(global).unwrap_or_default();
-    let mut ports = HttpPorts::of(table, ca.parent().unwrap_or(Path::new("")));
+    // A learner that waits for its bundle has no port yet.
+    let mut others = table.clone();
+    others.members.retain(|it| {
+        !nodes
+            .iter()
+            .any(|text| text.split('=').next() == Some(&it.address.name))
+    });
+    let mut ports = HttpPorts::of(&others, ca.parent().unwrap_or(Path::new("")));
     let mut planned = Vec::new();
     for text in nodes {
         let (name, address) = address_of(text).await?;
@@ -213,6 +220,7 @@ pub(super) async fn bundles(
     let (authority, extras) = (authorities.oldest(), args.extras.to_extras());
     let bundle = |it: &NewNode| {
         let present = table.members.iter().map(|member| member.address.clone());
+        let present = present.filter(|member| new.iter().all(|it| it.node.id != member.id));
         let members = present.chain(new.iter().map(NewNode::member));
         Ok(it
             .node
@@ -221,17 +229,23 @@ pub(super) async fn bundles(
     new.iter().map(bundle).collect()
 }
 
-/// The terms for new nodes: they refuse every client that a running member refuses.
-pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
+/// The status of the cluster, without a long wait for members that do not answer.
+pub(super) async fn impatient_status(session: &Session) -> Result<ClusterStatus, Fault> {
     let impatient = session.client_with(ClientOptions {
         timeout: SILENCE,
         ..session.options.clone()
     });
-    let (client, mut status) = (session.client(), impatient.cluster_status().await);
+    let mut status = impatient.cluster_status().await;
     if status.answers().next().is_none() {
-        status = client.cluster_status().await;
+        status = session.client().cluster_status().await;
     }
     check_answered(&status, session.options.timeout)?;
+    Ok(status)
+}
+
+/// The terms for new nodes: they refuse every client that a running member refuses.
+pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
+    let (client, status) = (session.client(), impatient_status(session).await?);
     let mut denied = BTreeSet::new();
     for (name, node) in chosen(&status, &[])?
         .into_iter()

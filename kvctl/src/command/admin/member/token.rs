@@ -13,7 +13,7 @@ use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_client::client::Client;
 use serde_json::Value;
 
-use super::{change, new_node};
+use super::{awaited, change, new_node};
 use crate::cli::{Global, NewNodeArgs, TokenVerb};
 use crate::command::Answer;
 use crate::command::confirm::name_cluster;
@@ -97,7 +97,8 @@ pub(super) async fn create(
             .with_help("run the command once for each node"));
     }
     let table = client.member_list().await?;
-    let new = new_node::plan(args.nodes, args.new, global, &table).await?;
+    let mut new = new_node::plan(args.nodes, args.new, global, &table).await?;
+    awaited::adopt(&mut new, &table, session).await?;
     let (name, changes) = (
         &new[0].node.name,
         vec![new[0].request(args.replaces.as_ref())],
@@ -106,7 +107,8 @@ pub(super) async fn create(
         return change(client, changes, true, format!("{name} gets a token")).await;
     }
     // The cluster explains a name or address that is taken better than a bundle does.
-    client.change_members(changes.clone(), true).await?;
+    let planned = client.change_members(changes.clone(), true).await;
+    planned.map_err(|error| awaited::name_learner(&new, &table, error.into()))?;
     let bundles = new_node::bundles(&new, args.new, global, client, &table).await?;
     let terms = new_node::terms(session).await?;
     let terms = args.new.extras.to_extras().terms_of(name, terms);
