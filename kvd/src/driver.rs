@@ -424,6 +424,20 @@ impl Driver {
         self.replica.options.election_timeout_ticks * TICK_MS * 1_000
     }
 
+    /// Whether the log has no room.
+    pub(crate) fn is_full(&self) -> bool {
+        self.replica.space.is_full()
+    }
+
+    /// Whether the state differs from that of the majority.
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.replica.is_quarantined
+    }
+
+    pub(crate) fn watchers_max(&self) -> usize {
+        self.replica.watchers_max
+    }
+
     /// The held index of each member: the entries up to it are committed, and durable in that
     /// member's log. Empty unless this node leads.
     pub fn held_indexes(&self) -> BTreeMap<NodeId, LogIndex> {
@@ -498,6 +512,12 @@ impl Driver {
             },
             PeerMessage::ForwardReply { request, response } => {
                 self.writes.handle_reply(from, request, response, replica);
+            }
+            PeerMessage::Relay(relayed) => self.handle_relayed(from, *relayed),
+            PeerMessage::RelayReply { request, response } => {
+                self.members
+                    .relays
+                    .handle_reply(from, request, response, replica);
             }
             PeerMessage::StateHash(hash) => self.checkpoints.handle_report(from, hash, replica),
             PeerMessage::StateAsk { agreed, covering } => {

@@ -66,6 +66,8 @@ pub const LINE_PROTOCOL: u16 = 5;
 pub const SURVEY_PROTOCOL: u16 = 5;
 /// The first protocol with [`Request::PrepareRenewal`].
 pub const NEW_KEY_PROTOCOL: u16 = 5;
+/// The first protocol with [`Request::RelayMemberChange`].
+pub const RELAY_PROTOCOL: u16 = 5;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -343,6 +345,14 @@ pub enum Request {
     HasMet {
         /// The id of that member.
         member: u64,
+    },
+    /// As [`Request::ChangeMembers`] with one change, but a follower passes it on to the leader.
+    /// Clients of etcd's API follow no redirection.
+    RelayMemberChange {
+        /// The change.
+        change: MemberRequest,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
     },
 }
 

@@ -9,7 +9,7 @@ use crate::control::NodeOrder;
 use crate::protocol::{
     BACKUP_PROTOCOL, CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, Consistency, DENY_PROTOCOL,
     EVENTS_PROTOCOL, FIND_PROTOCOL, HISTORY_LIMITS_PROTOCOL, HISTORY_PROTOCOL, LINE_PROTOCOL,
-    NEW_KEY_PROTOCOL, Request, SCAN_PROTOCOL, SEEN_PROTOCOL, SURVEY_PROTOCOL,
+    NEW_KEY_PROTOCOL, RELAY_PROTOCOL, Request, SCAN_PROTOCOL, SEEN_PROTOCOL, SURVEY_PROTOCOL,
 };
 
 #[cfg(test)]
@@ -151,6 +151,9 @@ impl Request {
             }
             Request::ChangeMembers { dry_run: false, .. } => {
                 row(Operate, FIRST_PROTOCOL, ClusterState).changing()
+            }
+            Request::RelayMemberChange { .. } => {
+                row(Operate, RELAY_PROTOCOL, ClusterState).changing()
             }
             Request::FindMembers { .. } => row(Operate, FIND_PROTOCOL, Nothing),
             Request::HasMet { .. } => row(Operate, SEEN_PROTOCOL, Nothing).by(Part::Survey),

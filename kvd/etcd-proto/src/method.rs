@@ -9,6 +9,9 @@ macro_rules! methods {
         }
 
         impl Method {
+            /// All calls.
+            pub const ALL: &[Method] = &[$(Method::$name,)*];
+
             /// The path in gRPC.
             pub fn path(self) -> &'static str {
                 match self {
@@ -88,4 +91,15 @@ methods! {
     Resign "/v3electionpb.Election/Resign" ["election/resign"],
     HealthCheck "/grpc.health.v1.Health/Check" [],
     HealthWatch "/grpc.health.v1.Health/Watch" [],
+}
+
+impl Method {
+    /// Whether the call may have many answers.
+    pub fn answers_with_stream(self) -> bool {
+        use Method::{HealthWatch, LeaseKeepAlive, Observe, RangeStream, Snapshot, Watch};
+        matches!(
+            self,
+            RangeStream | Watch | LeaseKeepAlive | Snapshot | Observe | HealthWatch
+        )
+    }
 }

@@ -1,51 +1,41 @@
-//! Serves etcd's v3 API from a kvd node.
+//! Serves etcd's v3 API from a kvd node: gRPC, the JSON gateway, and the endpoints for probes.
+//!
+//! This package only translates. A [`Node`] gives it views of the store and takes its commands, and
+//! whoever accepts the connections hands them to [`Server::serve`]. Run it on a thread of its own:
+//! it builds all answers, however large, and the node's loop only hands out views.
+//!
+//! ```text
+//!   server --> routes --> dispatch --> service/*  --> writer --> commands, in sessions
+//!                 |                        |      --> views  --> reads
+//!                 +--> probes              |      --> hub    --> watches, locks
+//!                                          +--> wire: answers in slices, as protobuf or JSON
+//! ```
 
-use std::sync::Arc;
+#![forbid(unsafe_code)]
 
-use kvd_api::auth::Principal;
-use tokio::io::{AsyncRead, AsyncWrite};
+mod call;
+mod dispatch;
+mod hub;
+mod metrics;
+mod node;
+mod pace;
+mod probes;
+mod refusals;
+mod routes;
+mod server;
+mod service;
+mod shared;
+mod upkeep;
+mod views;
+mod wire;
+mod writer;
 
-/// The node that answers.
-pub trait Node: Send + Sync + 'static {}
+pub use node::{BoxFuture, Connection, Node, Standing};
+pub use server::{Caller, Server};
 
-/// Who is at the other end of a connection.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct Caller {
-    /// The rights; `None` allows only the probes.
-    pub principal: Option<Principal>,
-    /// Whether the connection is encrypted.
-    pub is_tls: bool,
-}
+/// The release of etcd whose answers are given. Clients choose their features by it.
+pub const ETCD_VERSION: &str = "3.6.0";
 
-impl Caller {
-    /// Creates a caller.
-    pub fn new(principal: Option<Principal>, is_tls: bool) -> Caller {
-        Caller { principal, is_tls }
-    }
-}
-
-/// Serves connections. Clones share their state.
-#[derive(Clone)]
-pub struct Server;
-
-impl Server {
-    /// Creates a server. Must be called within the runtime that serves.
-    pub fn new(_node: Arc<dyn Node>, _client_url: String) -> Server {
-        Server
-    }
-
-    /// Does the background work. Never returns.
-    pub async fn run(&self) {
-        std::future::pending().await
-    }
-
-    /// Serves one connection until it closes.
-    pub async fn serve(
-        &self,
-        mut io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        _caller: Caller,
-    ) {
-        let _ = tokio::io::copy(&mut io, &mut tokio::io::sink()).await;
-    }
-}
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

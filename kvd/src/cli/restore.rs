@@ -178,9 +178,9 @@ fn read(file: &Path) -> Result<(BackupHeader, Store), Failure> {
         if piece.is_empty() {
             break;
         }
-        let state = front.push(piece).map_err(damaged)?;
-        let pushed = snapshot.push(state);
-        pushed.map_err(|error| damaged(front.snapshot_error(error)))?;
+        front
+            .feed(piece, |state| snapshot.push(state))
+            .map_err(damaged)?;
         let bytes = piece.len();
         reader.consume(bytes);
     }

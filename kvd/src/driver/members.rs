@@ -16,6 +16,7 @@
 mod addresses;
 mod plan;
 mod reconcile;
+mod relays;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -28,8 +29,10 @@ use raft_core::{Configuration, ConfigurationChange, EntryId, LogIndex, NodeId, T
 use self::addresses::Moves;
 use self::plan::{check_quorum, founded_table, refusal_of};
 use self::reconcile::due_edits;
+use self::relays::Relays;
+use super::Output;
 use super::replica::Replica;
-use super::{ClientId, Output};
+use super::writes::Origin;
 
 /// The most requests to change members that may wait for the end of a turn.
 const ASKED_MAX: usize = 64;
@@ -54,6 +57,7 @@ pub(super) struct Members {
     /// The tick of the last check of the learners.
     looked_at_tick: u64,
     moves: Moves,
+    pub(super) relays: Relays,
     /// Addresses from an administrator that the shell has not taken yet.
     suggested: Vec<(NodeId, String)>,
 }
@@ -61,8 +65,7 @@ pub(super) struct Members {
 /// A requested change.
 #[derive(Debug)]
 pub(super) struct Asked {
-    pub(super) client: ClientId,
-    pub(super) id: u64,
+    pub(super) origin: Origin,
     pub(super) changes: Vec<MemberRequest>,
     pub(super) dry_run: bool,
     pub(super) timeout_ms: u32,
@@ -71,8 +74,7 @@ pub(super) struct Asked {
 /// A client's change.
 #[derive(Debug)]
 struct Job {
-    client: ClientId,
-    id: u64,
+    origin: Origin,
     deadline: u64,
     stage: Stage,
     /// The change also edits the table. A refusal of the rest does not undo that edit.
@@ -103,6 +105,17 @@ enum Goal {
     Gone(NodeId),
 }
 
+impl Asked {
+    pub(super) fn one(origin: Origin, change: MemberRequest, timeout_ms: u32) -> Asked {
+        Asked {
+            origin,
+            changes: vec![change],
+            dry_run: false,
+            timeout_ms,
+        }
+    }
+}
+
 impl Members {
     /// Queues a requested change. It is examined after the events of this turn, because only then
     /// does the store hold all committed entries.
@@ -112,11 +125,9 @@ impl Members {
             self.asked.push_back((deadline, asked));
             return;
         }
-        let refusal = Refusal::Overloaded {
-            what: "changes of members waiting".into(),
-            limit: ASKED_MAX as u64,
-        };
-        replica.refuse(asked.client, asked.id, refusal);
+        asked
+            .origin
+            .answer(Response::Refused(too_many_asked()), replica);
     }
 
     fn take_asked(&mut self, replica: &mut Replica) -> bool {
@@ -134,23 +145,21 @@ impl Members {
 
     fn begin_change(&mut self, asked: Asked, deadline: u64, replica: &mut Replica) {
         let Asked {
-            client,
-            id,
+            origin,
             changes,
             dry_run,
             ..
         } = asked;
         let plan = match self.plan(&changes, replica) {
             Ok(plan) => plan,
-            Err(refusal) => return replica.refuse(client, id, refusal),
+            Err(refusal) => return origin.answer(Response::Refused(refusal), replica),
         };
         let (before, after) = (plan.before, plan.after);
         if dry_run || plan.changes_nothing() {
-            return replica.answer(client, id, Response::MembersChanged { before, after });
+            return origin.answer(Response::MembersChanged { before, after }, replica);
         }
         let mut job = Job {
-            client,
-            id,
+            origin,
             deadline,
             stage: Stage::Configuration,
             announces: !plan.update.edits.is_empty(),
@@ -162,7 +171,7 @@ impl Members {
         if plan.update != MemberUpdate::default() {
             match self.propose_update(plan.update, replica) {
                 Ok(entry) => job.stage = Stage::Table(entry),
-                Err(refusal) => return replica.refuse(client, id, refusal),
+                Err(refusal) => return origin.answer(Response::Refused(refusal), replica),
             }
         }
         self.job = Some(job);
@@ -261,7 +270,7 @@ impl Members {
                 after: job.after,
             },
         };
-        replica.answer(job.client, job.id, response);
+        job.origin.answer(response, replica);
     }
 
     /// An entry was applied. It may be the table edit that a request waits for.
@@ -309,6 +318,7 @@ impl Members {
     }
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
+        self.relays.expire(replica);
         let now = replica.now;
         let asked = std::mem::take(&mut self.asked).into_iter();
         let (late, open): (VecDeque<_>, VecDeque<_>) =
@@ -316,7 +326,9 @@ impl Members {
         self.asked = open;
         for (_, asked) in late {
             let why = JUST_ELECTED.into();
-            replica.refuse(asked.client, asked.id, Refusal::MembersBusy { why });
+            asked
+                .origin
+                .answer(Response::Refused(Refusal::MembersBusy { why }), replica);
         }
         if self.job.as_ref().is_some_and(|job| job.deadline <= now) {
             let why = "no quorum has confirmed the change in time; it may still take effect".into();
@@ -346,6 +358,13 @@ impl Members {
         replica.links.retain(|peer| !removed.contains(peer));
         let members = replica.members();
         replica.effects.push(Output::Members { members, removed });
+    }
+}
+
+fn too_many_asked() -> Refusal {
+    Refusal::Overloaded {
+        what: "changes of members waiting".into(),
+        limit: ASKED_MAX as u64,
     }
 }
 

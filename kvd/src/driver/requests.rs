@@ -18,6 +18,7 @@ use super::requester::Requester;
 use super::writes::Origin;
 use super::{ClientId, Driver, Output};
 use crate::peers::wire::peer::ForwardedWrite;
+use crate::peers::wire::relay::RelayedChange;
 
 impl Driver {
     /// Decides rights by the present state of the store.
@@ -40,6 +41,23 @@ impl Driver {
     fn lack(&self, needs: Needs) -> Option<Refusal> {
         let outside = self.replica.outside_of_history(needs);
         outside.or_else(|| self.quarantine.refusal(needs, &self.replica))
+    }
+
+    /// Takes a change of the members that another node has passed on.
+    pub(super) fn handle_relayed(&mut self, node: NodeId, relayed: RelayedChange) {
+        let RelayedChange {
+            request,
+            principal,
+            change,
+            timeout_ms,
+        } = relayed;
+        let origin = Origin::Relay { node, request };
+        let asked = Asked::one(origin, change.clone(), timeout_ms);
+        let request = Request::RelayMemberChange { change, timeout_ms };
+        match self.refusal(&principal, request.row()) {
+            Some(refusal) => origin.answer(Response::Refused(refusal), &mut self.replica),
+            None => self.members.take_request(asked, &mut self.replica),
+        }
     }
 
     /// Takes a request for a view. It waits like a read, or like a watch.
@@ -271,13 +289,21 @@ impl Driver {
                 timeout_ms,
             } => {
                 let asked = Asked {
-                    client,
-                    id,
+                    origin: Origin::Client { client, id },
                     changes,
                     dry_run,
                     timeout_ms,
                 };
                 self.members.take_request(asked, replica);
+            }
+            Request::RelayMemberChange { change, timeout_ms } if replica.is_leader() => {
+                let asked = Asked::one(Origin::Client { client, id }, change, timeout_ms);
+                self.members.take_request(asked, replica);
+            }
+            Request::RelayMemberChange { change, timeout_ms } => {
+                self.members
+                    .relays
+                    .send(requester(principal), change, timeout_ms, replica);
             }
             Request::FindMembers { members } => {
                 let response = self.members.suggest(members, replica);

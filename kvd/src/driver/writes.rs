@@ -75,6 +75,11 @@ pub(super) enum Origin {
         node: NodeId,
         request: u64,
     },
+    /// A peer that has passed a change of the members on.
+    Relay {
+        node: NodeId,
+        request: u64,
+    },
 }
 
 impl Origin {
@@ -83,6 +88,9 @@ impl Origin {
             Origin::Client { client, id } => replica.answer(client, id, response),
             Origin::Opening { client, id } => replica.answer(client, id, opened(response)),
             Origin::Renewing { client, id } => replica.answer(client, id, renewed(response)),
+            Origin::Relay { node, request } => {
+                replica.send(node, PeerMessage::RelayReply { request, response });
+            }
             Origin::Peer { node, request } => {
                 replica.send(node, PeerMessage::ForwardReply { request, response });
             }

@@ -1,6 +1,7 @@
 //! Serves clients. A stream has one task that reads requests and one that writes answers; a
 //! [`connection`] inside the process needs none.
 
+pub(super) mod concurrent;
 pub(super) mod connection;
 pub(super) mod embedded;
 pub(super) mod unix_socket;

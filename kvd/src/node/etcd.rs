@@ -20,7 +20,7 @@ use raft_net::Endpoint;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, oneshot};
 
-pub(super) use self::backend::Backend;
+pub(super) use self::backend::{Backend, Board};
 use self::foreign::ForeignFiles;
 use self::reception::Reception;
 use self::users::Users;
@@ -49,6 +49,7 @@ pub(super) struct Service {
 /// A handle on the thread. Dropping it closes the port and all connections at once.
 pub(super) struct Listener {
     pub(super) address: SocketAddr,
+    pub(super) board: Board,
     orders: mpsc::UnboundedSender<Order>,
     /// `None` only during the drop.
     thread: Option<JoinHandle<()>>,
@@ -79,6 +80,7 @@ impl Listener {
     pub(super) async fn start(node: &str, service: Service) -> Result<Listener, Failure> {
         let (orders, ordered) = mpsc::unbounded_channel();
         let (tell_opened, opened) = oneshot::channel();
+        let board = service.backend.board.clone();
         let thread = std::thread::Builder::new()
             .name(format!("kvd-etcd-{node}"))
             .spawn(move || run(service, tell_opened, ordered))
@@ -86,6 +88,7 @@ impl Listener {
         let opened = opened.await;
         Ok(Listener {
             address: opened.map_err(|_| Failure::start("etcd listener", &"its thread ended"))??,
+            board,
             orders,
             thread: Some(thread),
         })

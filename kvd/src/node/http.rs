@@ -288,15 +288,11 @@ async fn metrics_text(endpoint: Endpoint, headers: HeaderMap) -> HttpResponse {
     let Some(overview) = site.asker.survey().await else {
         return refused(Response::Refused(Refusal::Stopping));
     };
-    let others = overview.members.iter().filter(|it| it.name != site.node);
-    let peers = others.map(|member| Peer {
-        link: site.endpoint.peer_stats(member.id),
-        name: member.name.clone(),
-    });
+    let peers = Peer::others(&overview.members, &site.node, &site.endpoint);
     let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let format = Format::accepted(accept.unwrap_or_default());
     let (status, health) = (overview.own_status().clone(), assess(&overview.survey()));
-    match site.metrics.render(format, status, health, peers.collect()) {
+    match site.metrics.render(format, status, health, peers, None) {
         Ok(text) => ([(header::CONTENT_TYPE, format.content_type())], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }

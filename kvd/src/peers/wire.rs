@@ -13,6 +13,7 @@ pub mod lineage;
 pub mod peer;
 #[cfg(feature = "node")]
 pub mod records;
+pub mod relay;
 pub mod report;
 #[cfg(feature = "node")]
 pub(crate) mod standing;

@@ -1,5 +1,7 @@
 //! The format of backup files.
 
+use std::ops::Range;
+
 use kvd_api::wording::counted;
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +15,9 @@ const VERSION: u32 = 1;
 const PRELUDE_BYTES: usize = 20;
 /// The largest header.
 const HEADER_BYTES_MAX: usize = 4096;
+/// The ending of a backup that was taken through etcd's API.
+const BLOCK_BYTES: u64 = 512;
+const CHECKSUM_BYTES: u64 = 32;
 
 /// What the file contains beside the snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,9 +116,46 @@ impl BackupError {
 pub struct Front {
     buffer: Vec<u8>,
     header: Option<BackupHeader>,
+    /// The bytes that were fed.
+    fed: u64,
+    /// The length of the snapshot, once bytes have followed it.
+    ended: Option<u64>,
 }
 
 impl Front {
+    /// Takes the next bytes, and passes those of the snapshot to its reader.
+    ///
+    /// A backup that was taken through etcd's API goes on with zeros up to a multiple of 512 bytes,
+    /// and 32 bytes of SHA-256. These are skipped: the snapshot has checksums of its own.
+    ///
+    /// # Errors
+    /// The bytes up to here are not a valid backup.
+    pub fn feed(
+        &mut self,
+        bytes: &[u8],
+        read: impl FnOnce(&[u8]) -> Result<(), SnapshotError>,
+    ) -> Result<(), BackupError> {
+        let first = self.fed;
+        self.fed += bytes.len() as u64;
+        let offset = match read(self.push(bytes)?) {
+            Err(SnapshotError::TrailingBytes { offset }) => *self.ended.insert(offset),
+            read => return read.map_err(|error| self.snapshot_error(error)),
+        };
+        let zeros = self.filling(offset);
+        let mut placed = bytes.iter().zip(first..);
+        let is_filled = placed.all(|(byte, at)| *byte == 0 || !zeros.contains(&at));
+        match is_filled && self.fed <= zeros.end + CHECKSUM_BYTES {
+            true => Ok(()),
+            false => Err(self.snapshot_error(SnapshotError::TrailingBytes { offset })),
+        }
+    }
+
+    /// Where the zeros after a snapshot of this length lie in the file.
+    fn filling(&self, snapshot_bytes: u64) -> Range<u64> {
+        let end = self.buffer.len() as u64 + snapshot_bytes;
+        end..end.next_multiple_of(BLOCK_BYTES)
+    }
+
     /// Takes the next bytes, and returns those that belong to the snapshot.
     ///
     /// # Errors
@@ -140,8 +182,12 @@ impl Front {
     /// Returns the header and the start of the snapshot.
     ///
     /// # Errors
-    /// The file ends before the snapshot.
+    /// The file ends before the snapshot, or has other bytes after it than `feed` allows.
     pub fn finish(self) -> Result<(BackupHeader, u64), BackupError> {
+        let is_whole = |offset: &u64| self.fed == self.filling(*offset).end + CHECKSUM_BYTES;
+        if let Some(offset) = self.ended.filter(|offset| !is_whole(offset)) {
+            return Err(self.snapshot_error(SnapshotError::TrailingBytes { offset }));
+        }
         let bytes = self.buffer.len() as u64;
         match self.header {
             Some(header) => Ok((header, bytes)),
@@ -224,9 +270,7 @@ impl BackupScan {
     /// The bytes up to here are not a valid backup.
     pub fn push(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
         self.bytes += bytes.len() as u64;
-        let state = self.front.push(bytes)?;
-        let pushed = self.snapshot.push(state);
-        pushed.map_err(|error| self.front.snapshot_error(error))
+        self.front.feed(bytes, |state| self.snapshot.push(state))
     }
 
     /// The header of the snapshot, with the id of the cluster, once it has been read.

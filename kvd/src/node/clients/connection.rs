@@ -94,14 +94,8 @@ impl Connection {
         let Ok(id) = self.send(body).await else {
             return Response::Refused(Refusal::Stopping);
         };
-        let refusal = || match changes_something {
-            true => Refusal::OutcomeUnknown {
-                why: "the node stopped before it could answer".to_owned(),
-            },
-            false => Refusal::Stopping,
-        };
         let answer = self.answer_to(id).await;
-        answer.unwrap_or_else(|| Response::Refused(refusal()))
+        answer.unwrap_or_else(|| unanswered(changes_something))
     }
 
     /// Returns the id of the request.
@@ -127,6 +121,16 @@ impl Connection {
     pub(super) fn split(self) -> (RequestSender, ResponseReceiver) {
         (self.requests, self.responses)
     }
+}
+
+/// The answer to a request that a node has received before it stopped.
+pub(super) fn unanswered(changes_something: bool) -> Response {
+    Response::Refused(match changes_something {
+        true => Refusal::OutcomeUnknown {
+            why: "the node stopped before it could answer".to_owned(),
+        },
+        false => Refusal::Stopping,
+    })
 }
 
 /// The half of a [`Connection`] that sends.

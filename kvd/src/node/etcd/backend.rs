@@ -1,14 +1,92 @@
 //! The node, as the etcd API uses it.
 
-use crate::config::Config;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use kvd_api::auth::Principal;
+use kvd_api::etcd::Alarm;
+use kvd_api::health::assess;
+use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_etcd::{BoxFuture, Standing};
+use kvd_store::view::{Freshness, View};
+use raft_net::Endpoint;
+
+use crate::driver::Driver;
 use crate::node::asker::Asker;
+use crate::node::clients::concurrent::ConcurrentConnection;
+use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
 
-pub(in crate::node) struct Backend;
+pub(in crate::node) struct Backend {
+    pub(in crate::node) asker: Asker,
+    pub(in crate::node) board: Board,
+    pub(in crate::node) metrics: Arc<Metrics>,
+    pub(in crate::node) endpoint: Arc<Endpoint>,
+}
 
-impl Backend {
-    pub(in crate::node) fn new(_asker: Asker, _config: &Config) -> Backend {
-        Backend
+/// Where the loop posts the standing of the node, so that a call need not ask for it.
+#[derive(Clone, Default)]
+pub(in crate::node) struct Board(Arc<Mutex<Standing>>);
+
+impl Board {
+    /// Must be called before the answers of a turn leave.
+    pub(in crate::node) fn post(&self, cluster: u32, driver: &Driver) {
+        let store = driver.store();
+        let has_alarm = |kind| {
+            store
+                .etcd()
+                .is_some_and(|it| it.alarms().any(|(_, alarm)| alarm == kind))
+        };
+        let mut standing = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Clients take 0 for "not set".
+        standing.cluster = u64::from(cluster).max(1);
+        standing.member = driver.node().id().0;
+        standing.term = driver.node().term().0;
+        standing.leader = driver.leader().map(|leader| leader.0);
+        standing.applied = store.applied_index();
+        standing.revision = store.revision();
+        standing.has_space_alarm = has_alarm(Alarm::NoSpace);
+        standing.has_corruption_alarm = has_alarm(Alarm::Corrupt);
+        standing.is_full = driver.is_full();
+        standing.has_diverged = driver.is_quarantined();
+        standing.election_timeout = Duration::from_micros(driver.election_timeout_us());
+        standing.watchers_max = driver.watchers_max();
     }
 }
 
-impl kvd_etcd::Node for Backend {}
+impl kvd_etcd::Node for Backend {
+    fn standing(&self) -> Standing {
+        *self.board.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>> {
+        Box::pin(self.asker.connector.view(freshness, timeout_ms))
+    }
+
+    fn connect(&self, principal: Principal) -> Arc<dyn kvd_etcd::Connection> {
+        Arc::new(ConcurrentConnection::new(
+            self.asker.connector.open(principal),
+        ))
+    }
+
+    fn metrics(&self) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async {
+            let overview = self.asker.survey().await?;
+            let view = self.view(Freshness::Local, 0).await.ok();
+            let facts = EtcdFacts::of(view.as_ref().map(|view| &view.store));
+            let (status, health) = (overview.own_status().clone(), assess(&overview.survey()));
+            let peers = Peer::others(&overview.members, &status.name, &self.endpoint);
+            let rendered =
+                self.metrics
+                    .render(Format::Prometheus, status, health, peers, Some(facts));
+            rendered
+                .inspect_err(|error| tracing::error!(%error, "metrics not encoded"))
+                .ok()
+        })
+    }
+}
+
+impl kvd_etcd::Connection for ConcurrentConnection {
+    fn ask(&self, request: Request) -> BoxFuture<'_, Response> {
+        Box::pin(ConcurrentConnection::ask(self, request))
+    }
+}

@@ -19,7 +19,7 @@ use crate::node::boot;
 use crate::node::clients::{Clients, unix_socket};
 use crate::node::control::Control;
 use crate::node::disk::{Disk, SnapshotTasks};
-use crate::node::etcd::{self, Backend, Service};
+use crate::node::etcd::{self, Backend, Board, Service};
 use crate::node::http::{self, LiveCache, Site, WatcherPlaces, share_descriptors};
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
@@ -83,7 +83,14 @@ impl EventLoop {
         let (etcd_places, descriptors) = share_with_etcd(config);
         let (http, http_watchers) =
             serve_http(config, descriptors, &asker, &endpoint, &metrics, &recent).await?;
-        let etcd = serve_etcd(config, etcd_places, &asker, &endpoint, member_address).await?;
+        let backend = Backend {
+            asker: asker.clone(),
+            board: Board::default(),
+            metrics: metrics.clone(),
+            endpoint: endpoint.clone(),
+        };
+        backend.board.post(cluster, &booted.driver);
+        let etcd = serve_etcd(config, etcd_places, backend, member_address).await?;
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
             unix_socket::listen(path, socket_clients, frame_bytes_max)?;
@@ -171,8 +178,7 @@ fn share_with_etcd(config: &Config) -> (usize, u64) {
 async fn serve_etcd(
     config: &Config,
     connections_max: usize,
-    asker: &Asker,
-    endpoint: &Arc<Endpoint>,
+    backend: Backend,
     member_address: Option<String>,
 ) -> Result<Option<etcd::Listener>, Failure> {
     let Some(settings) = &config.etcd else {
@@ -181,8 +187,8 @@ async fn serve_etcd(
     let configured = || config.cluster.members.get(&config.node.name).cloned();
     let service = Service {
         config: settings.clone(),
-        backend: Backend::new(asker.clone(), config),
-        endpoint: endpoint.clone(),
+        endpoint: backend.endpoint.clone(),
+        backend,
         access: config.access,
         member_address: member_address.or_else(configured),
         connections_max,

@@ -41,6 +41,9 @@ impl EventLoop {
         self.drain()?;
         self.links.follow_admission(&mut self.shared)?;
         let effects = self.shared.driver.run_turn();
+        if let Some(etcd) = &self.etcd {
+            etcd.board.post(self.shared.cluster, &self.shared.driver);
+        }
         let done = self.carry_out(effects)?;
         self.disk.follow_room(&self.shared.driver);
         let is_over = |limit: tokio::time::Instant| limit <= tokio::time::Instant::now();

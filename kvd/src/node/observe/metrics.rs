@@ -3,6 +3,7 @@
 //! Counters are collected here as the node runs. Everything else is in the status of the node, and
 //! is read when Prometheus asks.
 
+mod etcd;
 mod format;
 
 use std::fmt;
@@ -10,13 +11,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_api::health::{Health, State};
+use kvd_api::protocol::MemberAddress;
 use kvd_api::status::{NodeRole, NodeStatus};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use raft_net::PeerStats;
+use raft_net::{Endpoint, PeerStats};
 
+pub(crate) use self::etcd::EtcdFacts;
 pub(crate) use self::format::Format;
 use super::process::ProcessFacts;
 use super::tally::{OPS, RESULTS, Sums};
@@ -52,6 +55,18 @@ pub(crate) struct Peer {
     pub(crate) name: String,
     /// `None` without a link.
     pub(crate) link: Option<PeerStats>,
+}
+
+impl Peer {
+    /// The members but the one with this name.
+    pub(crate) fn others(members: &[MemberAddress], own: &str, endpoint: &Endpoint) -> Vec<Peer> {
+        let others = members.iter().filter(|member| member.name != own);
+        let peer = |member: &MemberAddress| Peer {
+            link: endpoint.peer_stats(member.id),
+            name: member.name.clone(),
+        };
+        others.map(peer).collect()
+    }
 }
 
 impl Metrics {
@@ -102,6 +117,7 @@ impl Metrics {
         status: NodeStatus,
         health: Health,
         peers: Vec<Peer>,
+        etcd: Option<EtcdFacts>,
     ) -> Result<String, fmt::Error> {
         let counted = self
             .0
@@ -115,6 +131,7 @@ impl Metrics {
             health,
             peers,
             process: ProcessFacts::read(),
+            etcd,
         }));
         format.encode(&registry)
     }
@@ -128,6 +145,7 @@ struct Scrape {
     health: Health,
     peers: Vec<Peer>,
     process: Option<ProcessFacts>,
+    etcd: Option<EtcdFacts>,
 }
 
 impl Collector for Scrape {
@@ -140,6 +158,9 @@ impl Collector for Scrape {
         self.encode_requests(encoder)?;
         self.encode_peers(encoder)?;
         encode_backups(&self.counted.backups, encoder)?;
+        if let Some(facts) = &self.etcd {
+            self.encode_etcd(facts, encoder)?;
+        }
         match &self.process {
             Some(process) => encode_process(process, encoder),
             None => Ok(()),

@@ -26,6 +26,7 @@ use self::head::RaftHead;
 use super::addresses::{FOUND_CEILING, FoundAt};
 use super::lineage::{LineageBody, LineageMessage};
 use super::records::{RecentRecords, RecordsAsk};
+use super::relay::RelayedChange;
 use super::report::MemberReport;
 
 mod head;
@@ -58,6 +59,8 @@ const STRICT_PROTOCOL: u16 = 5;
 
 /// Version that introduced [`PeerMessage::UseReserve`].
 pub(crate) const RESERVE_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Relay`] and [`PeerMessage::RelayReply`].
+pub(crate) const RELAY_VERSION: u8 = 5;
 /// Version that introduced [`PeerMessage::Vitals`].
 pub(crate) const VITALS_VERSION: u8 = 5;
 /// Version that introduced [`PeerMessage::Probe`] and [`PeerMessage::Echo`].
@@ -146,6 +149,15 @@ pub enum PeerMessage {
     Echo {
         /// The time in the probe.
         sent_us: u64,
+    },
+    /// A follower passes a change of the members on to the leader. Version 5.
+    Relay(Box<RelayedChange>),
+    /// The answer to a [`PeerMessage::Relay`]. Version 5.
+    RelayReply {
+        /// The number of the request.
+        request: u64,
+        /// The answer for the client.
+        response: Response,
     },
 }
 
@@ -261,6 +273,11 @@ enum Head<'a> {
     Echo {
         sent_us: u64,
     },
+    Relay(Box<RelayedChange>),
+    RelayReply {
+        request: u64,
+        response: Response,
+    },
 }
 
 impl Head<'_> {
@@ -271,6 +288,7 @@ impl Head<'_> {
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
             Head::UseReserve => RESERVE_VERSION,
             Head::Vitals(_) => VITALS_VERSION,
+            Head::Relay(_) | Head::RelayReply { .. } => RELAY_VERSION,
             Head::Probe { .. } | Head::Echo { .. } => PROBE_VERSION,
             Head::RecordsAsk(_) | Head::Records(_) => RECORDS_VERSION,
             Head::Lineage(message) => match message.body {
@@ -366,6 +384,15 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::Echo { sent_us } => {
             let head = Head::Echo { sent_us: *sent_us };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Relay(relayed) => {
+            let head = Head::Relay(relayed.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::RelayReply { request, response } => {
+            let (request, response) = (*request, response.clone());
+            let head = Head::RelayReply { request, response };
             vec![codec::encode(head.version(), &head).into()]
         }
         PeerMessage::Report(report) => {
@@ -490,6 +517,14 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::Echo { sent_us } => {
             no_tail(tail)?;
             Ok(PeerMessage::Echo { sent_us })
+        }
+        Head::Relay(relayed) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Relay(relayed))
+        }
+        Head::RelayReply { request, response } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::RelayReply { request, response })
         }
         Head::Records(records) => {
             no_tail(tail)?;

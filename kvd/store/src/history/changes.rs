@@ -82,16 +82,16 @@ impl Store {
 
     /// Passes the keys that were changed from a revision on. A key may come more than once. Changes
     /// before [`Store::oldest_change`] may be missing.
-    pub fn for_changed_keys<'a>(&'a self, since: u64, mut take: impl FnMut(&'a [u8])) {
+    pub fn for_changed_keys<'a>(&'a self, since: u64, take: impl FnMut(&'a [u8])) {
+        self.changed_keys(since).for_each(take);
+    }
+
+    /// As [`Store::for_changed_keys`], for a caller that may stop early.
+    pub fn changed_keys(&self, since: u64) -> impl Iterator<Item = &[u8]> {
         let history = self.history.iter();
-        let changes = history.flat_map(|it| it.changes.iter_from(Bound::Included(&since)));
-        for (_, change) in changes {
-            change
-                .keys
-                .as_slice()
-                .iter()
-                .for_each(|key| take(key.borrow()));
-        }
+        let changes = history.flat_map(move |it| it.changes.iter_from(Bound::Included(&since)));
+        let keys = changes.flat_map(|(_, change)| change.keys.as_slice());
+        keys.map(Borrow::borrow)
     }
 }
 

@@ -1,0 +1,210 @@
+//! One call: who makes it, how long it may take, and its ways to the node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvd_api::access::Access;
+use kvd_api::auth::{Operation, Principal};
+use kvd_api::command::{Command, CommandResult};
+use kvd_api::etcd::EtcdChange;
+use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_api::span::Span;
+use kvd_etcd_proto::{Error, HeaderResponse, ResponseHeader};
+use kvd_store::view::{Freshness, View};
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::refusals;
+use crate::shared::Shared;
+use crate::wire::{Answer, Encoding, Wire};
+use crate::writer::Writer;
+
+/// How long one read or write waits for the cluster, as in etcd. The client then tries another
+/// node.
+const PATIENCE: Duration = Duration::from_secs(7);
+
+/// The pause before a node is asked again.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// The caller on one connection.
+pub(crate) struct User {
+    pub(crate) principal: Principal,
+    pub(crate) writer: Arc<Writer>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Call {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) user: Arc<User>,
+    pub(crate) encoding: Encoding,
+    /// When the client gives up.
+    pub(crate) deadline: Option<Instant>,
+    /// The client wants an error from a node that has lost its leader.
+    pub(crate) needs_leader: bool,
+}
+
+impl Call {
+    /// The header of an answer about this revision.
+    pub(crate) fn header(&self, revision: u64) -> Option<ResponseHeader> {
+        let standing = self.shared.node.standing();
+        Some(ResponseHeader {
+            cluster_id: standing.cluster,
+            member_id: standing.member,
+            revision: revision.cast_signed(),
+            raft_term: standing.term,
+        })
+    }
+
+    /// The header of an answer that depends on no revision.
+    pub(crate) fn present_header(&self) -> Option<ResponseHeader> {
+        self.header(self.shared.node.standing().revision)
+    }
+
+    pub(crate) fn answer(&self, message: &impl Wire) -> Answer {
+        Answer::new(self.encoding, message)
+    }
+
+    /// An answer that has only a header.
+    pub(crate) fn done(&self, revision: u64) -> Answer {
+        let header = self.header(revision);
+        self.answer(&HeaderResponse { header })
+    }
+
+    /// When a read or write that begins at this moment gives up.
+    pub(crate) fn give_up_at(&self) -> Instant {
+        let own = Instant::now() + PATIENCE;
+        self.deadline.map_or(own, |deadline| deadline.min(own))
+    }
+
+    /// How long the node may take for a request that is made at this moment.
+    pub(crate) fn timeout_ms(&self) -> u32 {
+        let left = self.give_up_at() - Instant::now();
+        u32::try_from(left.as_millis()).expect("the patience is short") + 1
+    }
+
+    /// Runs the work until the client's deadline, and while the node has the leader that the client
+    /// asks for.
+    pub(crate) async fn guard<T>(
+        &self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let deadline = async {
+            tokio::time::sleep_until(self.deadline?).await;
+            Some(())
+        };
+        let cut_off = async {
+            let mut news = self
+                .needs_leader
+                .then(|| self.shared.is_cut_off.subscribe())?;
+            news.wait_for(|is_cut_off| *is_cut_off).await.ok().map(drop)
+        };
+        tokio::select! {
+            biased;
+            Some(()) = cut_off => Err(Error::NoLeader.into()),
+            done = work => done,
+            Some(()) = deadline => Err(Status::deadline_exceeded("context deadline exceeded")),
+        }
+    }
+
+    /// Waits until the store has a revision. Clients take 0 for "not set".
+    pub(crate) async fn wait_for_first_revision(&self) -> Result<(), Status> {
+        if self.shared.node.standing().revision > 0 {
+            return Ok(());
+        }
+        match self.view_with(1).await {
+            Ok(_) => Ok(()),
+            Err(_) if self.shared.node.standing().leader.is_none() => Err(Error::NoLeader.into()),
+            Err(_) => Err(Status::unavailable(
+                "kvd: this API begins when all members have been seen with a release that has it",
+            )),
+        }
+    }
+
+    /// A view that includes every acknowledged write, or the node's own state.
+    pub(crate) async fn view(&self, is_local: bool) -> Result<Arc<View>, Status> {
+        match is_local {
+            true => self.shared.local.next().await.map_err(refusals::of_refusal),
+            false => self.linearizable_view().await,
+        }
+    }
+
+    /// Waits through an election.
+    async fn linearizable_view(&self) -> Result<Arc<View>, Status> {
+        let give_up_at = self.give_up_at();
+        loop {
+            match self.shared.linearizable.next().await {
+                Err(Refusal::NoLeader { .. })
+                    if Instant::now() < give_up_at && !self.shared.node.standing().has_diverged =>
+                {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                viewed => return viewed.map_err(refusals::of_refusal),
+            }
+        }
+    }
+
+    /// A view that has this revision.
+    pub(crate) async fn view_with(&self, revision: u64) -> Result<Arc<View>, Status> {
+        let (node, wanted) = (&self.shared.node, Freshness::Revision(revision));
+        let view = node.view(wanted, self.timeout_ms()).await.ok();
+        let view = view.filter(|view| view.store.revision() >= revision);
+        view.map(Arc::new).ok_or_else(|| Error::Timeout.into())
+    }
+
+    /// Checks the caller's right to read keys from a view.
+    pub(crate) fn may_read(&self, view: &View, span: Option<&Span>) -> Result<(), Status> {
+        let range = span.map(Span::covering);
+        self.authorize(view, Access::new(Operation::Read, range.as_ref()))
+    }
+
+    pub(crate) fn authorize(&self, view: &View, access: Access<'_>) -> Result<(), Status> {
+        let decision = view.store.authorize(self.user.principal.borrowed(), access);
+        decision.map_err(refusals::of_refusal)
+    }
+
+    /// Runs a command. A follower may hear the result before it has applied the entry.
+    pub(crate) async fn propose(&self, command: &Command) -> Result<CommandResult, Status> {
+        self.user.writer.write(command, self.timeout_ms()).await
+    }
+
+    /// Runs a command, and [catches up](Call::catch_up) with it.
+    pub(crate) async fn write(&self, command: &Command) -> Result<CommandResult, Status> {
+        let result = self.propose(command).await?;
+        self.catch_up(result.revision).await;
+        Ok(result)
+    }
+
+    /// Waits until this node has the revision of a write. A local read or a watch that follows the
+    /// answer is then not behind it.
+    pub(crate) async fn catch_up(&self, revision: u64) {
+        if self.shared.node.standing().revision < revision {
+            // The write has taken effect, so a node that stays behind must report that too.
+            let _ = self.view_with(revision).await;
+        }
+    }
+
+    /// As [`Call::write`], for a change that makes no revision.
+    pub(crate) async fn change(&self, change: EtcdChange) -> Result<CommandResult, Status> {
+        let result = self.propose(&change.into()).await?;
+        // As in `catch_up`.
+        let _ = self.view(false).await;
+        Ok(result)
+    }
+
+    /// Makes a request with the caller's rights.
+    pub(crate) async fn ask(&self, request: Request) -> Response {
+        self.user.writer.connection.ask(request).await
+    }
+
+    /// Refuses a call while an alarm that was raised by hand forbids it.
+    pub(crate) fn check_alarms(&self, needs_space: bool) -> Result<(), Status> {
+        let standing = self.shared.node.standing();
+        if standing.has_corruption_alarm {
+            return Err(Error::Corrupt.into());
+        }
+        match needs_space && standing.has_space_alarm {
+            true => Err(Error::NoSpace.into()),
+            false => Ok(()),
+        }
+    }
+}

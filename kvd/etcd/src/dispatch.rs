@@ -1,0 +1,94 @@
+//! Hands each call to its service.
+
+use kvd_etcd_proto::{Empty, Method};
+use tonic::Status;
+
+use crate::call::Call;
+use crate::service::{
+    auth, cluster, election, health, kv, lease, lock, maintenance, snapshot, watch,
+};
+use crate::wire::{Answer, Incoming, Sink};
+
+/// Runs a call that has one answer.
+///
+/// Rare calls are boxed, so that their state does not make the task of every call large.
+pub(crate) async fn unary(
+    method: Method,
+    call: &Call,
+    request: Incoming,
+) -> Result<Answer, Status> {
+    if needs_revision(method) {
+        call.wait_for_first_revision().await?;
+    }
+    match method {
+        Method::Range => kv::range(call, request.only().await?).await,
+        Method::Put => kv::put(call, request.only().await?).await,
+        _ => Box::pin(rare(method, call, request)).await,
+    }
+}
+
+async fn rare(method: Method, call: &Call, request: Incoming) -> Result<Answer, Status> {
+    match method {
+        Method::DeleteRange => kv::delete(call, request.only().await?).await,
+        Method::Txn => kv::txn(call, request.only().await?).await,
+        Method::Compact => kv::compact(call, request.only().await?).await,
+
+        Method::LeaseGrant => lease::grant(call, request.only().await?).await,
+        Method::LeaseRevoke => lease::revoke(call, request.only().await?).await,
+        Method::LeaseTimeToLive => lease::time_to_live(call, request.only().await?).await,
+        Method::LeaseLeases => lease::list(call, request.only().await?).await,
+
+        Method::Lock => lock::lock(call, request.only().await?).await,
+        Method::Unlock => lock::unlock(call, request.only().await?).await,
+        Method::Campaign => election::campaign(call, request.only().await?).await,
+        Method::Proclaim => election::proclaim(call, request.only().await?).await,
+        Method::Leader => election::leader(call, request.only().await?).await,
+        Method::Resign => election::resign(call, request.only().await?).await,
+
+        Method::MemberAdd => cluster::add(call, request.only().await?).await,
+        Method::MemberRemove => cluster::remove(call, request.only().await?).await,
+        Method::MemberUpdate => cluster::update(call, request.only().await?).await,
+        Method::MemberList => cluster::list(call, request.only().await?).await,
+        Method::MemberPromote => cluster::promote(call, request.only().await?).await,
+        Method::MoveLeader => cluster::move_leader(call, request.only().await?).await,
+
+        Method::Alarm => maintenance::alarm(call, request.only().await?).await,
+        Method::Status => maintenance::status(call, request.only().await?).await,
+        Method::Defragment => Ok(call.answer(&request.only::<Empty>().await?)),
+        Method::Hash => maintenance::hash(call, request.only().await?).await,
+        Method::HashKv => maintenance::hash_kv(call, request.only().await?).await,
+        Method::Downgrade => Err(maintenance::downgrade(&request.only().await?)),
+        Method::HealthCheck => health::check(call, &request.only().await?),
+
+        _ => auth::answer(call, method, request.only().await?),
+    }
+}
+
+/// Runs a call that [answers with a stream](Method::answers_with_stream).
+pub(crate) async fn stream(
+    method: Method,
+    call: &Call,
+    requests: Incoming,
+    sink: &mut Sink,
+) -> Result<(), Status> {
+    if needs_revision(method) {
+        call.wait_for_first_revision().await?;
+    }
+    match method {
+        Method::Watch => watch::watch(call, requests, sink).await,
+        Method::LeaseKeepAlive => lease::keep_alive(call, requests, sink).await,
+        Method::RangeStream => kv::range_stream(call, requests.only().await?, sink).await,
+        Method::Observe => election::observe(call, requests.only().await?, sink).await,
+        Method::Snapshot => snapshot::snapshot(call, requests.only().await?, sink).await,
+        Method::HealthWatch => health::watch(call, &requests.only().await?, sink).await,
+        _ => unreachable!("{method:?} has one answer"),
+    }
+}
+
+/// Operators need the other calls to find out why a cluster does not begin.
+fn needs_revision(method: Method) -> bool {
+    !matches!(
+        method,
+        Method::Status | Method::MemberList | Method::HealthCheck | Method::HealthWatch
+    )
+}

@@ -1,0 +1,335 @@
+//! Follows the node's store, and wakes the watchers whose keys have changed.
+//!
+//! A watcher is *parked* or *due*. A parked one has had every change up to the hub's latest view,
+//! and costs nothing until one of its keys changes. A due one reads the history by itself, at the
+//! pace of its client, and parks when it has caught up. So the hub keeps no events for anybody.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use kvd_api::command::KeyRange;
+use kvd_api::span::Span;
+use kvd_etcd_proto::Error;
+use kvd_store::history::WatchIndex;
+use kvd_store::store::Store;
+use kvd_store::view::{Freshness, View};
+use tokio::sync::Notify;
+use tonic::Status;
+
+use crate::node::Node;
+use crate::pace::Pace;
+use crate::refusals;
+use crate::shared::lock;
+
+/// A view is replaced after this time even without a new revision, so that it does not keep what a
+/// compaction has dropped.
+const VIEW_MS_MAX: u32 = 1_000;
+
+/// The pause while the node gets no changes.
+const CUT_OFF_PAUSE: Duration = Duration::from_millis(100);
+
+/// With more changed keys than this, all watchers are woken. They search in slices, which the index
+/// does not.
+const LOOKUPS_MAX: usize = 16_384;
+
+/// Identifies a watcher. Ids are never used again.
+pub(crate) type WatcherId = u64;
+
+pub(crate) struct Hub {
+    node: Arc<dyn Node>,
+    state: Mutex<State>,
+    /// There is a new subscription.
+    wanted: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// `None` without subscriptions, and while the node has no state that may be read.
+    latest: Option<Arc<View>>,
+    watchers: HashMap<WatcherId, Watcher>,
+    index: WatchIndex,
+    last_id: WatcherId,
+    subscriptions: usize,
+    /// Since when the node refuses to wait for changes, because it gets none.
+    stalled_since: Option<Instant>,
+}
+
+struct Watcher {
+    range: KeyRange,
+    mailbox: Arc<Mailbox>,
+    is_parked: bool,
+}
+
+#[derive(Default)]
+struct Mailbox {
+    woken: Mutex<Vec<Woken>>,
+    news: Notify,
+}
+
+/// A watcher that has become due.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Woken {
+    pub(crate) id: WatcherId,
+    /// No revision before this one has a change for it that it has not had.
+    pub(crate) from: u64,
+}
+
+/// The watchers of one call. They end when it is dropped.
+pub(crate) struct Subscription {
+    hub: Arc<Hub>,
+    mailbox: Arc<Mailbox>,
+    ids: HashSet<WatcherId>,
+}
+
+impl Hub {
+    pub(crate) fn new(node: Arc<dyn Node>) -> Hub {
+        Hub {
+            node,
+            state: Mutex::default(),
+            wanted: Notify::new(),
+        }
+    }
+
+    pub(crate) async fn subscribe(self: &Arc<Hub>) -> Result<Subscription, Status> {
+        lock(&self.state).subscriptions += 1;
+        self.wanted.notify_one();
+        let subscription = Subscription {
+            hub: self.clone(),
+            mailbox: Arc::default(),
+            ids: HashSet::new(),
+        };
+        subscription.present().await?;
+        Ok(subscription)
+    }
+
+    /// Whether there are subscriptions, and the node has got no changes for them for this long.
+    pub(crate) fn is_stalled_for(&self, time: Duration) -> bool {
+        let since = lock(&self.state).stalled_since;
+        since.is_some_and(|since| since.elapsed() > time)
+    }
+
+    pub(crate) fn watcher_count(&self) -> usize {
+        lock(&self.state).watchers.len()
+    }
+
+    /// Follows the store while there are subscriptions. It never returns.
+    pub(crate) async fn run(&self) {
+        loop {
+            let next = lock(&self.state).next_revision();
+            match next {
+                Some(next) => self.follow(next).await,
+                None => self.wanted.notified().await,
+            }
+        }
+    }
+
+    async fn follow(&self, revision: u64) {
+        let asked = self.node.view(Freshness::Revision(revision), VIEW_MS_MAX);
+        if let Ok(view) = asked.await {
+            let mut state = lock(&self.state);
+            state.stalled_since = None;
+            return state.advance(view);
+        }
+        lock(&self.state)
+            .stalled_since
+            .get_or_insert_with(Instant::now);
+        // A node that is only cut off still serves the history that it has.
+        match self.node.view(Freshness::Local, VIEW_MS_MAX).await {
+            Ok(view) => lock(&self.state).advance(view),
+            Err(_) => lock(&self.state).lose_view(),
+        }
+        tokio::time::sleep(CUT_OFF_PAUSE).await;
+    }
+}
+
+impl State {
+    /// The revision to wait for. Without subscriptions the view is released.
+    fn next_revision(&mut self) -> Option<u64> {
+        if self.subscriptions == 0 {
+            (self.latest, self.stalled_since) = (None, None);
+            return None;
+        }
+        let latest = self.latest.as_ref();
+        Some(latest.map_or(0, |view| view.store.revision()) + 1)
+    }
+
+    fn latest(&self) -> Result<Arc<View>, Status> {
+        self.latest.clone().ok_or_else(|| Error::Unhealthy.into())
+    }
+
+    fn advance(&mut self, view: View) {
+        let seen = self.latest.as_ref().map(|latest| &latest.store);
+        if seen.is_some_and(|seen| seen.applied_index() > view.store.applied_index()) {
+            return;
+        }
+        let from = seen.map_or(0, |seen| seen.revision() + 1);
+        if from <= view.store.revision() && !self.watchers.is_empty() {
+            match changed_keys(&view.store, from) {
+                Some(keys) => self.wake(self.index.concerned(keys), from),
+                None => self.wake_all(from),
+            }
+        }
+        self.latest = Some(Arc::new(view));
+    }
+
+    /// The watchers find no view, and end with an error.
+    fn lose_view(&mut self) {
+        if let Some(latest) = self.latest.take() {
+            self.wake_all(latest.store.revision() + 1);
+        }
+    }
+
+    fn wake_all(&mut self, from: u64) {
+        let all: Vec<WatcherId> = self.watchers.keys().copied().collect();
+        self.wake(all, from);
+    }
+
+    fn wake(&mut self, ids: impl IntoIterator<Item = WatcherId>, from: u64) {
+        for id in ids {
+            let parked = self.watchers.get_mut(&id).filter(|it| it.is_parked);
+            let Some(watcher) = parked else { continue };
+            watcher.is_parked = false;
+            lock(&watcher.mailbox.woken).push(Woken { id, from });
+            watcher.mailbox.news.notify_one();
+        }
+    }
+
+    fn remove(&mut self, id: WatcherId) {
+        if let Some(watcher) = self.watchers.remove(&id) {
+            self.index.remove(&watcher.range, id);
+        }
+    }
+}
+
+/// The keys that have changed from a revision on; `None` if they are too many or not kept.
+fn changed_keys(store: &Store, from: u64) -> Option<Vec<&[u8]>> {
+    let keys = (store.oldest_change() <= from).then(|| store.changed_keys(from))?;
+    let keys: Vec<&[u8]> = keys.take(LOOKUPS_MAX + 1).collect();
+    (keys.len() <= LOOKUPS_MAX).then_some(keys)
+}
+
+impl Subscription {
+    /// The hub's latest view. It may be a moment behind the node.
+    pub(crate) fn latest(&self) -> Result<Arc<View>, Status> {
+        lock(&self.hub.state).latest()
+    }
+
+    /// As [`Subscription::latest`], with all that the node has applied.
+    pub(crate) async fn present(&self) -> Result<Arc<View>, Status> {
+        let applied = self.hub.node.standing().applied;
+        let is_present = |view: &Arc<View>| view.store.applied_index() >= applied;
+        if let Some(view) = self.latest().ok().filter(is_present) {
+            return Ok(view);
+        }
+        let view = self.hub.node.view(Freshness::Local, VIEW_MS_MAX).await;
+        lock(&self.hub.state).advance(view.map_err(refusals::of_refusal)?);
+        self.latest()
+    }
+
+    /// Adds a watcher that is due.
+    pub(crate) fn add(&mut self, span: &Span) -> Result<WatcherId, Status> {
+        let mut state = lock(&self.hub.state);
+        if state.watchers.len() >= self.hub.node.standing().watchers_max {
+            return Err(Error::TooManyRequests.into());
+        }
+        state.last_id += 1;
+        let (id, range) = (state.last_id, span.covering());
+        state.index.add(&range, id);
+        let watcher = Watcher {
+            range,
+            mailbox: self.mailbox.clone(),
+            is_parked: false,
+        };
+        state.watchers.insert(id, watcher);
+        self.ids.insert(id);
+        Ok(id)
+    }
+
+    pub(crate) fn remove(&mut self, id: WatcherId) {
+        self.ids.remove(&id);
+        lock(&self.hub.state).remove(id);
+    }
+
+    /// Parks a watcher that has had all changes before `next`. Returns `false` if it stays due,
+    /// because the hub has that revision already.
+    pub(crate) fn park(&self, id: WatcherId, next: u64) -> bool {
+        let mut state = lock(&self.hub.state);
+        let latest = state.latest.as_ref();
+        let has_caught_up = latest.is_some_and(|view| view.store.revision() < next);
+        if let Some(watcher) = state.watchers.get_mut(&id) {
+            watcher.is_parked = has_caught_up;
+        }
+        has_caught_up
+    }
+
+    /// The hub's latest revision, and the watchers that have become due up to it.
+    pub(crate) fn take_woken(&self) -> Result<(u64, Vec<Woken>), Status> {
+        let state = lock(&self.hub.state);
+        let woken = std::mem::take(&mut *lock(&self.mailbox.woken));
+        Ok((state.latest()?.store.revision(), woken))
+    }
+
+    /// Waits until a watcher may have become due.
+    pub(crate) async fn news(&self) {
+        self.mailbox.news.notified().await;
+    }
+
+    /// Waits for the first revision from `from` on that changes a key of these spans. If the
+    /// history does not reach back to `from`, the latest revision counts as that one.
+    pub(crate) async fn next_change(&mut self, spans: &[Span], from: u64) -> Result<u64, Status> {
+        let ids = spans.iter().map(|span| self.add(span));
+        let ids: Vec<WatcherId> = ids.collect::<Result<_, _>>()?;
+        let mut next = from;
+        let found = loop {
+            let view = self.latest()?;
+            if let Some(found) = first_change(&view.store, spans, next).await {
+                break found;
+            }
+            next = next.max(view.store.revision() + 1);
+            drop(view);
+            if ids.iter().all(|id| self.park(*id, next)) {
+                next = next.max(self.first_woken().await?);
+            }
+        };
+        ids.into_iter().for_each(|id| self.remove(id));
+        Ok(found)
+    }
+
+    /// Waits until watchers are due, and returns the revision from which on they must look.
+    async fn first_woken(&self) -> Result<u64, Status> {
+        loop {
+            let (_, woken) = self.take_woken()?;
+            let own = woken.iter().filter(|it| self.ids.contains(&it.id));
+            match own.map(|it| it.from).min() {
+                Some(from) => return Ok(from),
+                None => self.news().await,
+            }
+        }
+    }
+}
+
+async fn first_change(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
+    let (mut pace, mut first) = (Pace::new(), None);
+    for span in spans {
+        let Ok(visits) = store.visit_events(span, from) else {
+            return Some(store.revision());
+        };
+        for (revision, event) in visits {
+            if event.is_some() {
+                first = Some(revision.min(first.unwrap_or(revision)));
+                break;
+            }
+            pace.step().await;
+        }
+    }
+    first
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut state = lock(&self.hub.state);
+        state.subscriptions -= 1;
+        self.ids.iter().for_each(|id| state.remove(*id));
+    }
+}

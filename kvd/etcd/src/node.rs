@@ -1,0 +1,60 @@
+//! What the server needs from a node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use futures_util::future::BoxFuture;
+use kvd_api::auth::Principal;
+use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_store::view::{Freshness, View};
+
+/// A running node.
+pub trait Node: Send + Sync + 'static {
+    /// The node's latest standing. It is never older than an answer or a view that has arrived.
+    fn standing(&self) -> Standing;
+
+    /// Asks for a view of the node's state.
+    fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>>;
+
+    /// Opens a connection whose requests have the rights of `principal`.
+    fn connect(&self, principal: Principal) -> Arc<dyn Connection>;
+
+    /// The node's metrics in Prometheus' text format; `None` if it has stopped.
+    fn metrics(&self) -> BoxFuture<'_, Option<String>>;
+}
+
+/// A connection to a node. Many requests may be in flight on it.
+pub trait Connection: Send + Sync {
+    /// Makes a request. If the node stops, the answer is a refusal.
+    fn ask(&self, request: Request) -> BoxFuture<'_, Response>;
+}
+
+/// The facts about a node that nearly every call needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Standing {
+    /// The id of the cluster.
+    pub cluster: u64,
+    /// The id of the node.
+    pub member: u64,
+    /// The node's term.
+    pub term: u64,
+    /// The id of the leader, if the node knows one.
+    pub leader: Option<u64>,
+    /// Index of the last entry that the node has applied.
+    pub applied: u64,
+    /// Revision of the node's store.
+    pub revision: u64,
+    /// The alarm NOSPACE was raised by hand.
+    pub has_space_alarm: bool,
+    /// The alarm CORRUPT was raised by hand.
+    pub has_corruption_alarm: bool,
+    /// The node's log has no room.
+    pub is_full: bool,
+    /// The node's state differs from that of the majority.
+    pub has_diverged: bool,
+    /// The shortest time without a leader after which the node stands for election.
+    pub election_timeout: Duration,
+    /// The most watchers.
+    pub watchers_max: usize,
+}

@@ -1,0 +1,174 @@
+//! The service `Cluster`, and the transfer of leadership.
+
+use kvd_api::members::MemberState;
+use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Refusal, Request, Response};
+use kvd_etcd_proto::{
+    Empty, Error, Member, MemberAddRequest, MemberAddResponse, MemberId, MemberListRequest,
+    MemberUpdateRequest, MembersResponse, MoveLeaderRequest,
+};
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::call::{Call, RETRY_PAUSE};
+use crate::refusals;
+use crate::wire::Answer;
+
+pub(crate) async fn list(call: &Call, request: MemberListRequest) -> Result<Answer, Status> {
+    all_members(call, !request.linearizable).await
+}
+
+/// A new member is always a learner, and becomes a voter when it has caught up. It needs a bundle
+/// from `kvctl` to start.
+pub(crate) async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer, Status> {
+    let address = free_address(call, &request.peer_urls, None).await?;
+    let new =
+        MemberAddress::named_after(&address, rand::random()).map_err(|_| Error::MemberBadUrls)?;
+    let id = new.id;
+    change(call, MemberRequest::Add(new)).await?;
+    let members = members(call, false).await?;
+    Ok(call.answer(&MemberAddResponse {
+        header: call.header(0),
+        member: members.iter().find(|member| member.id == id).cloned(),
+        members,
+    }))
+}
+
+pub(crate) async fn remove(call: &Call, request: MemberId) -> Result<Answer, Status> {
+    let name = line_of(call, request.id).await?.address.name;
+    change(call, MemberRequest::Remove { name }).await?;
+    if request.id != call.shared.node.standing().member {
+        return all_members(call, false).await;
+    }
+    // A removed node can read nothing.
+    let (header, members) = (call.header(0), Vec::new());
+    Ok(call.answer(&MembersResponse { header, members }))
+}
+
+pub(crate) async fn update(call: &Call, request: MemberUpdateRequest) -> Result<Answer, Status> {
+    let address = free_address(call, &request.peer_urls, Some(request.id)).await?;
+    let name = line_of(call, request.id).await?.address.name;
+    change(call, MemberRequest::Update { name, address }).await?;
+    all_members(call, false).await
+}
+
+pub(crate) async fn promote(call: &Call, request: MemberId) -> Result<Answer, Status> {
+    let line = line_of(call, request.id).await?;
+    if line.state == MemberState::Voter {
+        return Err(Error::MemberNotLearner.into());
+    }
+    let name = line.address.name;
+    match ask_leader(call, MemberRequest::Promote { name }).await {
+        Response::MembersChanged { .. } => all_members(call, false).await,
+        Response::Refused(
+            Refusal::MembersRefused { .. }
+            | Refusal::MembersBusy { .. }
+            | Refusal::QuorumAtRisk { .. },
+        ) => Err(Error::LearnerNotReady.into()),
+        other => Err(refusals::of_response(other)),
+    }
+}
+
+/// Answers when the target leads.
+pub(crate) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answer, Status> {
+    let leads = |member| call.shared.node.standing().leader == Some(member);
+    if !leads(call.shared.node.standing().member) {
+        return Err(Error::NotLeader.into());
+    }
+    let target = line_of(call, request.target_id).await.ok();
+    let target = target.filter(|line| line.state == MemberState::Voter);
+    let to = Some(target.ok_or(Error::BadLeaderTransferee)?.address.name);
+    if !leads(request.target_id) {
+        match call.ask(Request::TransferLeader { to }).await {
+            Response::Done => {}
+            other => return Err(refusals::of_response(other)),
+        }
+    }
+    let give_up_at = call.give_up_at();
+    while !leads(request.target_id) {
+        if Instant::now() >= give_up_at {
+            return Err(Error::Timeout.into());
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    Ok(call.answer(&Empty {}))
+}
+
+async fn change(call: &Call, change: MemberRequest) -> Result<(), Status> {
+    match ask_leader(call, change).await {
+        Response::MembersChanged { .. } => Ok(()),
+        other => Err(refusals::of_response(other)),
+    }
+}
+
+async fn ask_leader(call: &Call, change: MemberRequest) -> Response {
+    let timeout_ms = call.timeout_ms();
+    call.ask(Request::RelayMemberChange { change, timeout_ms })
+        .await
+}
+
+/// The `HOST:PORT` of the only URL, if no member but `owner` has it.
+async fn free_address(call: &Call, urls: &[String], owner: Option<u64>) -> Result<String, Status> {
+    let [url] = urls else {
+        return Err(Error::MemberBadUrls.into());
+    };
+    let address = address_of(url).ok_or(Error::MemberBadUrls)?;
+    call.view(false).await?;
+    let has_it =
+        |line: &MemberLine| line.address.address == address && Some(line.address.id) != owner;
+    match table(call).await?.iter().any(has_it) {
+        true => Err(Error::PeerUrlExists.into()),
+        false => Ok(address),
+    }
+}
+
+fn address_of(url: &str) -> Option<String> {
+    let url: http::Uri = url.trim().parse().ok()?;
+    let is_plain =
+        matches!(url.scheme_str(), Some("http" | "https")) && url.path_and_query()? == "/";
+    is_plain.then_some(format!("{}:{}", url.host()?, url.port_u16()?))
+}
+
+async fn line_of(call: &Call, id: u64) -> Result<MemberLine, Status> {
+    call.view(false).await?;
+    let line = table(call)
+        .await?
+        .into_iter()
+        .find(|line| line.address.id == id);
+    line.ok_or_else(|| Error::MemberNotFound.into())
+}
+
+/// The members as this node knows them, in the order of their ids.
+async fn table(call: &Call) -> Result<Vec<MemberLine>, Status> {
+    let response = call.ask(Request::MemberTable).await;
+    let Response::MemberTable { mut members, .. } = response else {
+        return Err(refusals::of_response(response));
+    };
+    members.retain(|line| line.state != MemberState::Removed);
+    members.sort_unstable_by_key(|line| line.address.id);
+    Ok(members)
+}
+
+async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
+    let view = call.view(is_local).await?;
+    let member = |line: MemberLine| {
+        let MemberAddress { name, id, address } = line.address;
+        let url = view.store.etcd().and_then(|table| table.url(id));
+        let is_learner = line.state != MemberState::Voter;
+        // An empty name means that the member has not started.
+        let has_started = !is_learner || line.reachable || url.is_some();
+        Member {
+            id,
+            name: if has_started { name } else { String::new() },
+            peer_urls: vec![format!("https://{address}")],
+            client_urls: url.into_iter().map(str::to_owned).collect(),
+            is_learner,
+        }
+    };
+    Ok(table(call).await?.into_iter().map(member).collect())
+}
+
+async fn all_members(call: &Call, is_local: bool) -> Result<Answer, Status> {
+    let members = members(call, is_local).await?;
+    let header = call.header(0);
+    Ok(call.answer(&MembersResponse { header, members }))
+}

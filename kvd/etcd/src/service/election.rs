@@ -1,0 +1,97 @@
+//! The service `Election`.
+
+use kvd_api::nested::Field;
+use kvd_etcd_proto::{
+    CampaignRequest, CampaignResponse, Error, LeaderKey, LeaderRequest, LeaderResponse,
+    ProclaimRequest, ResignRequest,
+};
+use tonic::Status;
+
+use super::queue;
+use crate::call::Call;
+use crate::wire::{Answer, Sink};
+
+pub(crate) async fn campaign(call: &Call, request: CampaignRequest) -> Result<Answer, Status> {
+    let won = queue::win(call, &request.name, request.lease, request.value).await?;
+    let leader = LeaderKey {
+        name: request.name,
+        key: won.key.key,
+        rev: won.key.create_revision,
+        lease: won.key.lease,
+    };
+    Ok(call.answer(&CampaignResponse {
+        header: call.header(won.revision),
+        leader: Some(leader),
+    }))
+}
+
+pub(crate) async fn proclaim(call: &Call, request: ProclaimRequest) -> Result<Answer, Status> {
+    let leader = check(request.leader)?;
+    call.check_alarms(true)?;
+    // A key that does not exist has this number, and must not be created here.
+    if leader.rev == 0 {
+        return Err(Error::ElectionNotLeader.into());
+    }
+    let put = queue::put(&leader.key, request.value, leader.lease);
+    let result =
+        queue::run_if(call, &leader.key, &[Field::CreateRevision(leader.rev)], put).await?;
+    match result.succeeded {
+        true => Ok(call.done(result.revision)),
+        false => Err(Error::ElectionNotLeader.into()),
+    }
+}
+
+pub(crate) async fn resign(call: &Call, request: ResignRequest) -> Result<Answer, Status> {
+    let leader = check(request.leader)?;
+    call.check_alarms(false)?;
+    let is_own = [Field::CreateRevision(leader.rev)];
+    let result = queue::run_if(call, &leader.key, &is_own, queue::delete(&leader.key)).await?;
+    Ok(call.done(result.revision))
+}
+
+fn check(leader: Option<LeaderKey>) -> Result<LeaderKey, Error> {
+    let leader = leader.ok_or(Error::ElectionLeaderMissing)?;
+    match leader.key.is_empty() {
+        true => Err(Error::EmptyKey),
+        false => Ok(leader),
+    }
+}
+
+pub(crate) async fn leader(call: &Call, request: LeaderRequest) -> Result<Answer, Status> {
+    call.check_alarms(false)?;
+    let (view, queue) = (call.view(false).await?, queue::participants(&request.name));
+    call.may_read(&view, Some(&queue))?;
+    let revision = view.store.revision();
+    let leader = queue::holder(&view, &queue, revision).await?;
+    Ok(call.answer(&LeaderResponse {
+        header: call.header(revision),
+        kv: Some(leader.ok_or(Error::ElectionNoLeader)?),
+    }))
+}
+
+/// Sends the present leader, and then each new leader and each of its proclamations.
+pub(crate) async fn observe(
+    call: &Call,
+    request: LeaderRequest,
+    sink: &mut Sink,
+) -> Result<(), Status> {
+    let queue = queue::participants(&request.name);
+    let mut revision = call.view(false).await?.store.revision();
+    let (mut subscription, mut told) = (call.shared.hub.subscribe().await?, None);
+    loop {
+        let view = subscription.latest()?;
+        call.may_read(&view, Some(&queue))?;
+        revision = revision.max(view.store.oldest_revision());
+        let leader = queue::holder(&view, &queue, revision).await?;
+        drop(view);
+        if leader.is_some() && leader != told {
+            let (header, kv) = (call.header(revision), leader.clone());
+            sink.send(call.answer(&LeaderResponse { header, kv }))
+                .await?;
+        }
+        told = leader;
+        revision = subscription
+            .next_change(std::slice::from_ref(&queue), revision + 1)
+            .await?;
+    }
+}

@@ -1,0 +1,133 @@
+//! The service `KV`.
+//!
+//! Every write is a nested transaction. Its result says only which branches ran and how many keys
+//! were deleted. Reads and previous values come from a view afterwards, see [`report`].
+
+mod range;
+mod report;
+mod selection;
+mod translate;
+
+use std::sync::Arc;
+
+use kvd_api::command::{Command, CommandResult, OpResult};
+use kvd_api::etcd::EtcdChange;
+use kvd_api::nested::{self, Action, NestedTxn};
+use kvd_api::span::Span;
+use kvd_etcd_proto::{
+    CompactionRequest, DeleteRangeRequest, Error, PutRequest, RangeRequest, TxnRequest,
+};
+use kvd_store::view::View;
+use prost::Message;
+use tonic::Status;
+
+use self::report::{Outcome, Report};
+use crate::call::Call;
+use crate::refusals;
+use crate::wire::{Answer, take_place};
+
+pub(crate) use range::range_stream;
+
+pub(crate) async fn range(call: &Call, request: RangeRequest) -> Result<Answer, Status> {
+    let view = range::select(call, &request).await?.view;
+    Report::new(call, Outcome::of_view(view, Vec::new()))
+        .range(&request, true)
+        .await
+}
+
+pub(crate) async fn put(call: &Call, request: PutRequest) -> Result<Answer, Status> {
+    let txn = NestedTxn::of(vec![translate::put(&request)?]);
+    let outcome = write(call, txn, request.encoded_len()).await?;
+    Report::new(call, outcome).put(&request, true).await
+}
+
+pub(crate) async fn delete(call: &Call, request: DeleteRangeRequest) -> Result<Answer, Status> {
+    let txn = NestedTxn::of(vec![translate::delete(&request)?]);
+    let outcome = write(call, txn, request.encoded_len()).await?;
+    Report::new(call, outcome).delete(&request, true).await
+}
+
+pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Status> {
+    let txn = translate::txn(&request)?;
+    let outcome = match txn.writes() {
+        true => write(call, txn, request.encoded_len()).await?,
+        false => read(call, txn, translate::is_serializable(&request)).await?,
+    };
+    Report::new(call, outcome).txn(&request, true).await
+}
+
+/// Memory is freed in the background, so `physical` changes nothing.
+pub(crate) async fn compact(call: &Call, request: CompactionRequest) -> Result<Answer, Status> {
+    call.check_alarms(false)?;
+    let revision = request.revision.try_into().map_err(|_| Error::Compacted)?;
+    let result = call.change(EtcdChange::Compact { revision }).await?;
+    Ok(call.done(result.revision))
+}
+
+/// Runs a transaction that changes nothing on a view.
+async fn read(call: &Call, txn: NestedTxn, is_local: bool) -> Result<Outcome, Status> {
+    call.check_alarms(false)?;
+    let view = call.view(is_local).await?;
+    let branches = view.store.choose_branches(&txn);
+    call.authorize(&view, Command::Nested(txn).access())?;
+    let branches = branches.map_err(|undone| refusals::of_result(&undone))?;
+    Ok(Outcome::of_view(view, branches))
+}
+
+/// `bytes`: the size of the request.
+async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Status> {
+    if bytes > nested::VALUE_BYTES {
+        return Err(Error::RequestTooLarge.into());
+    }
+    call.check_alarms(txn.actions().any(|it| matches!(it, Action::Put { .. })))?;
+    let is_wide = txn.comparisons().any(|it| !matches!(it.span, Span::Key(_)));
+    let needs_view = txn.actions().any(reveals_keys);
+    let result = match is_wide {
+        true => Box::pin(propose_wide(call, txn)).await?,
+        false => call.propose(&txn.into()).await?,
+    };
+    let view = match needs_view {
+        true => Some(call.view_with(result.revision).await?),
+        false => {
+            call.catch_up(result.revision).await;
+            None
+        }
+    };
+    outcome(result, view)
+}
+
+/// The write keeps its place even if its client leaves.
+async fn propose_wide(call: &Call, txn: NestedTxn) -> Result<CommandResult, Status> {
+    let (place, call) = (take_place(&call.shared.wide_writes).await?, call.clone());
+    let running = tokio::spawn(async move {
+        let _place = place;
+        call.propose(&txn.into()).await
+    });
+    running.await.map_err(|_| Error::Stopped)?
+}
+
+fn reveals_keys(action: &Action) -> bool {
+    match action {
+        Action::Put { want_previous, .. } | Action::Delete { want_previous, .. } => *want_previous,
+        Action::Read { .. } => true,
+        Action::Txn(_) => false,
+    }
+}
+
+fn outcome(mut result: CommandResult, view: Option<Arc<View>>) -> Result<Outcome, Status> {
+    let Some(OpResult::Ran {
+        branches,
+        deleted,
+        changed,
+    }) = result.results.pop()
+    else {
+        return Err(refusals::unexpected());
+    };
+    Ok(Outcome {
+        view,
+        before: result.revision - u64::from(changed),
+        after: result.revision,
+        branches: branches.into_iter(),
+        deleted: deleted.into_iter(),
+    })
+}

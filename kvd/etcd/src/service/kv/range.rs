@@ -1,0 +1,246 @@
+//! Filters, sorts and cuts the keys of a range.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use kvd_etcd_proto::{
+    Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
+};
+use kvd_store::history::Item;
+use prost::Message;
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+use super::selection::Selection;
+use super::translate;
+use crate::call::Call;
+use crate::pace::Pace;
+use crate::service::keys::{self, key_value};
+use crate::wire::{List, Out, Sink, take_place};
+
+/// A sort of more keys than this needs one of the places for large sorts.
+const SMALL_SORT_MAX: u64 = 4_096;
+
+/// A part of `RangeStream` ends with the key that reaches this size.
+const PART_BYTES: usize = 256 << 10;
+
+/// Checks a range, and gets a view that has its revision.
+pub(super) async fn select(call: &Call, request: &RangeRequest) -> Result<Selection, Status> {
+    let span = translate::range(request)?;
+    call.check_alarms(false)?;
+    let view = call.view(request.serializable).await?;
+    call.may_read(&view, Some(&span))?;
+    Ok(Selection {
+        revision: keys::check_kept(&view, request.revision)?,
+        view,
+        span,
+        written: None,
+    })
+}
+
+/// Sends the keys in parts. Only the last part has the header and the count.
+pub(crate) async fn range_stream(
+    call: &Call,
+    request: RangeRequest,
+    sink: &mut Sink,
+) -> Result<(), Status> {
+    let selection = select(call, &request).await?;
+    let (options, present) = (Options::of(&request), selection.view.store.revision());
+    if options.is_sorted() || options.is_filtered() {
+        return Err(Status::unimplemented(
+            "RangeStream does not support custom sort orders or revision filters",
+        ));
+    }
+    let mut pace = Pace::new();
+    let count = selection.count(&mut pace).await?;
+    let wanted = if request.count_only {
+        0
+    } else {
+        count.min(options.limit)
+    };
+    let (mut cursor, mut part, mut bytes) = (
+        selection.cursor(&mut pace).await?,
+        RangeResponse::default(),
+        0,
+    );
+    for _ in 0..wanted {
+        if bytes >= PART_BYTES {
+            send_part(call, std::mem::take(&mut part), sink).await?;
+            bytes = 0;
+        }
+        let item = cursor.next(&mut pace).await.ok_or(Error::Corrupt)?;
+        let shown = options.show(item);
+        bytes += shown.encoded_len();
+        part.kvs.push(shown);
+    }
+    part.header = call.header(present);
+    part.more = !request.count_only && wanted < count;
+    part.count = count.cast_signed();
+    send_part(call, part, sink).await
+}
+
+async fn send_part(call: &Call, part: RangeResponse, sink: &mut Sink) -> Result<(), Status> {
+    let range_response = Some(part);
+    sink.send_soon(call.answer(&RangeStreamResponse { range_response }))
+        .await
+}
+
+/// The keys that a range answers with.
+pub(super) struct Selected {
+    selection: Selection,
+    options: Options,
+    /// The places for large sorts, if this is one.
+    places: Option<Arc<Semaphore>>,
+}
+
+struct Options {
+    limit: u64,
+    order: SortOrder,
+    target: SortTarget,
+    keys_only: bool,
+    modified: RangeInclusive<i64>,
+    created: RangeInclusive<i64>,
+}
+
+/// The position of a key in a sorted range. Equal ranks are ordered by key.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank<'a> {
+    Up((u64, &'a [u8])),
+    Down(Reverse<(u64, &'a [u8])>),
+}
+
+const UNFILTERED: RangeInclusive<i64> = i64::MIN..=i64::MAX;
+
+impl Options {
+    fn of(request: &RangeRequest) -> Options {
+        let or = |given, unset| if given == 0 { unset } else { given };
+        let between = |min, max| or(min, i64::MIN)..=or(max, i64::MAX);
+        let limit = u64::try_from(request.limit).ok().filter(|limit| *limit > 0);
+        Options {
+            limit: limit.unwrap_or(u64::MAX),
+            order: SortOrder::of(request.sort_order).unwrap_or(SortOrder::None),
+            target: SortTarget::of(request.sort_target).unwrap_or(SortTarget::Key),
+            keys_only: request.keys_only,
+            modified: between(request.min_mod_revision, request.max_mod_revision),
+            created: between(request.min_create_revision, request.max_create_revision),
+        }
+    }
+
+    /// Whether the order is another than that of the store.
+    fn is_sorted(&self) -> bool {
+        self.order == SortOrder::Descend || self.target != SortTarget::Key
+    }
+
+    fn is_filtered(&self) -> bool {
+        self.modified != UNFILTERED || self.created != UNFILTERED
+    }
+
+    fn passes(&self, item: &Item<'_>) -> bool {
+        self.modified.contains(&item.mod_revision.cast_signed())
+            && self.created.contains(&item.create_revision.cast_signed())
+    }
+
+    /// The most keys that a sort looks at. With a target but no order, etcd cuts the range to one
+    /// key more than the limit before it sorts.
+    fn sorted_max(&self) -> u64 {
+        match self.order == SortOrder::None && !self.is_filtered() {
+            true => self.limit.saturating_add(1),
+            false => u64::MAX,
+        }
+    }
+
+    fn rank<'a>(&self, item: &Item<'a>) -> Rank<'a> {
+        let field = match self.target {
+            SortTarget::Key => (0, item.key),
+            SortTarget::Version => (item.version, &[][..]),
+            SortTarget::Create => (item.create_revision, &[][..]),
+            SortTarget::Mod => (item.mod_revision, &[][..]),
+            SortTarget::Value => (0, &item.value[..]),
+        };
+        match self.order {
+            SortOrder::None | SortOrder::Ascend => Rank::Up(field),
+            SortOrder::Descend => Rank::Down(Reverse(field)),
+        }
+    }
+
+    fn show(&self, item: Item<'_>) -> KeyValue {
+        let mut shown = key_value(item);
+        if self.keys_only {
+            shown.value = Bytes::new();
+        }
+        shown
+    }
+}
+
+impl Selected {
+    /// `count`: the number of keys in the selection.
+    pub(super) fn new(
+        call: &Call,
+        selection: Selection,
+        request: &RangeRequest,
+        count: u64,
+    ) -> Selected {
+        let options = Options::of(request);
+        let is_large = options.is_sorted() && count.min(options.limit) > SMALL_SORT_MAX;
+        Selected {
+            selection,
+            options,
+            places: is_large.then(|| call.shared.large_sorts.clone()),
+        }
+    }
+
+    async fn write_in_order(&self, out: &mut Out<'_>) -> Result<bool, Status> {
+        let mut cursor = self.selection.cursor(out.pace).await?;
+        let mut left = self.options.limit;
+        while let Some(item) = cursor.next(out.pace).await {
+            if !self.options.passes(&item) {
+                continue;
+            }
+            if left == 0 {
+                return Ok(true);
+            }
+            left -= 1;
+            out.push(&self.options.show(item)).await?;
+        }
+        Ok(false)
+    }
+
+    /// A tree sorts in small steps, and holds no more keys than the limit.
+    async fn write_sorted(&self, out: &mut Out<'_>) -> Result<bool, Status> {
+        let _place = match &self.places {
+            Some(places) => Some(take_place(places).await?),
+            None => None,
+        };
+        let (options, mut cursor) = (&self.options, self.selection.cursor(out.pace).await?);
+        let (mut sorted, mut passed) = (BTreeMap::new(), 0);
+        while passed < options.sorted_max()
+            && let Some(item) = cursor.next(out.pace).await
+        {
+            if options.passes(&item) {
+                passed += 1;
+                sorted.insert((options.rank(&item), item.key), item);
+            }
+            if sorted.len() as u64 > options.limit {
+                sorted.pop_last();
+            }
+        }
+        for item in sorted.into_values() {
+            out.push(&options.show(item)).await?;
+            out.pace.step().await;
+        }
+        Ok(passed > options.limit)
+    }
+}
+
+impl List for Selected {
+    fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
+        match self.options.is_sorted() {
+            true => Box::pin(self.write_sorted(out)),
+            false => Box::pin(self.write_in_order(out)),
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The service `Lease`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesOrdered;
+use kvd_api::command::Command;
+use kvd_api::lease::{LEASE_TTL_MS_MAX, LeaseChange};
+use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_api::span::Span;
+use kvd_etcd_proto::{
+    Empty, Error, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseKeepAliveResponse,
+    LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+};
+use kvd_store::view::View;
+use tokio::time::Instant;
+use tonic::{Code, Status};
+
+use crate::call::{Call, RETRY_PAUSE};
+use crate::refusals;
+use crate::wire::{Answer, Field, Incoming, List, Lister, Out, Sink};
+
+const KEYS: Field = Field::repeated(5, "keys");
+const LEASES: Field = Field::repeated(2, "leases");
+
+/// The limits of etcd for a time to live, in seconds. A shorter one is raised.
+const TTL_MIN: i64 = 2;
+const TTL_MAX: i64 = 9_000_000_000;
+
+/// The renewals of one stream that are in flight. The leader takes ten batches a second.
+const RENEWALS_MAX: usize = 1_024;
+
+/// How long one attempt of a renewal may take. It may have gone to a leader that is dead.
+const RENEWAL_TIMEOUT_MS: u32 = 1_000;
+
+pub(crate) async fn grant(call: &Call, request: LeaseGrantRequest) -> Result<Answer, Status> {
+    Ok(call.answer(&granted(call, &request).await?))
+}
+
+pub(super) async fn granted(
+    call: &Call,
+    request: &LeaseGrantRequest,
+) -> Result<LeaseGrantResponse, Status> {
+    call.check_alarms(true)?;
+    if request.ttl > TTL_MAX {
+        return Err(Error::LeaseTtlTooLarge.into());
+    }
+    let ttl_ms = LEASE_TTL_MS_MAX.min(request.ttl.max(TTL_MIN).cast_unsigned() * 1_000);
+    // The cluster would choose a small number, which another client may ask for.
+    let id = match request.id {
+        0 => rand::random_range(1..=i64::MAX),
+        id => id,
+    };
+    let change = LeaseChange::Grant {
+        id: id.cast_unsigned(),
+        ttl_ms,
+    };
+    let result = call.write(&Command::Lease(change)).await?;
+    Ok(LeaseGrantResponse {
+        header: call.header(result.revision),
+        id,
+        ttl: seconds(ttl_ms),
+        error: String::new(),
+    })
+}
+
+pub(crate) async fn revoke(call: &Call, request: LeaseId) -> Result<Answer, Status> {
+    call.check_alarms(false)?;
+    let id = request.id.cast_unsigned();
+    let result = call
+        .write(&Command::Lease(LeaseChange::Revoke { id }))
+        .await?;
+    Ok(call.done(result.revision))
+}
+
+/// Answers in the order of the requests.
+pub(crate) async fn keep_alive(
+    call: &Call,
+    mut requests: Incoming,
+    sink: &mut Sink,
+) -> Result<(), Status> {
+    let (mut renewals, mut has_more) = (FuturesOrdered::new(), true);
+    loop {
+        tokio::select! {
+            request = requests.next::<LeaseId>(), if has_more && renewals.len() < RENEWALS_MAX => {
+                let request = request?;
+                has_more = request.is_some();
+                renewals.extend(request.map(|request| renew(call, request.id)));
+            }
+            Some(renewed) = renewals.next() => sink.send(call.answer(&renewed?)).await?,
+            else => return Ok(()),
+        }
+    }
+}
+
+/// A renewal may be repeated freely, so it is tried until there is a leader.
+async fn renew(call: &Call, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
+    // The client may take this revision for one at which its lease was alive.
+    let (header, give_up_at) = (call.present_header(), call.give_up_at());
+    let request = Request::KeepLease {
+        id: id.cast_unsigned(),
+        timeout_ms: RENEWAL_TIMEOUT_MS,
+    };
+    let ttl = loop {
+        let status = match call.user.writer.renewals.ask(request.clone()).await {
+            Response::LeaseKept { ttl_ms } => break seconds(ttl_ms),
+            Response::Refused(Refusal::NoSuchLease { .. }) => break 0,
+            Response::Refused(Refusal::Stopping) => return Err(Error::Stopped.into()),
+            other => refusals::of_response(other),
+        };
+        if status.code() != Code::Unavailable || Instant::now() >= give_up_at {
+            return Err(status);
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    };
+    Ok(LeaseKeepAliveResponse { header, id, ttl })
+}
+
+pub(crate) async fn time_to_live(
+    call: &Call,
+    request: LeaseTimeToLiveRequest,
+) -> Result<Answer, Status> {
+    let (view, id) = (call.view(false).await?, request.id.cast_unsigned());
+    let all = Span::From(Bytes::new());
+    call.may_read(&view, request.keys.then_some(&all))?;
+    let times = view.store.leases().times(id, view.log_time_ms);
+    let answer = call.answer(&LeaseTimeToLiveResponse {
+        header: call.header(view.store.revision()),
+        id: request.id,
+        // A part of the present second is gone, even if log time does not show that yet.
+        ttl: times.map_or(-1, |(_, left_ms)| seconds(left_ms.saturating_sub(1))),
+        granted_ttl: times.map_or(0, |(ttl_ms, _)| seconds(ttl_ms)),
+        keys: Vec::new(),
+    });
+    if !request.keys {
+        return Ok(answer);
+    }
+    let keys = KeysOfLease { view, id };
+    Ok(answer.with_list(Lister::new(call.encoding).list(KEYS, keys).await?))
+}
+
+pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
+    let view = call.view(false).await?;
+    call.may_read(&view, None)?;
+    let answer = call.answer(&LeaseLeasesResponse {
+        header: call.header(view.store.revision()),
+        leases: Vec::new(),
+    });
+    Ok(answer.with_list(
+        Lister::new(call.encoding)
+            .list(LEASES, Leases(view))
+            .await?,
+    ))
+}
+
+/// Rounds down, so that no client counts on more time than it has.
+fn seconds(ms: u64) -> i64 {
+    (ms / 1_000).cast_signed()
+}
+
+struct KeysOfLease {
+    view: Arc<View>,
+    id: u64,
+}
+
+impl List for KeysOfLease {
+    fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
+        Box::pin(async move {
+            for key in self.view.store.leases().keys(self.id) {
+                out.push(&Bytes::copy_from_slice(key)).await?;
+                out.pace.step().await;
+            }
+            Ok(false)
+        })
+    }
+}
+
+struct Leases(Arc<View>);
+
+impl List for Leases {
+    fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
+        Box::pin(async move {
+            for id in self.0.store.leases().ids_after(0) {
+                out.push(&LeaseId {
+                    id: id.cast_signed(),
+                })
+                .await?;
+                out.pace.step().await;
+            }
+            Ok(false)
+        })
+    }
+}

@@ -1,0 +1,202 @@
+//! The service `Maintenance`: alarms, status and hashes.
+
+use bytes::Bytes;
+use kvd_api::etcd::{Alarm, EtcdChange};
+use kvd_api::protocol::{Request, Response};
+use kvd_api::span::Span;
+use kvd_api::status::NodeRole;
+use kvd_etcd_proto::{
+    AlarmAction, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DowngradeAction,
+    DowngradeInfo, DowngradeRequest, Empty, Error, HashKvRequest, HashKvResponse, HashResponse,
+    StatusResponse,
+};
+use kvd_store::etcd::EtcdTable;
+use kvd_store::view::View;
+use tonic::Status;
+
+use super::keys;
+use crate::call::Call;
+use crate::pace::Pace;
+use crate::wire::Answer;
+use crate::{ETCD_VERSION, refusals};
+
+pub(crate) async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer, Status> {
+    let named = AlarmMember {
+        member_id: request.member_id,
+        alarm: request.alarm,
+    };
+    let alarms = match AlarmAction::of(request.action) {
+        Some(AlarmAction::Get) => list_alarms(call, &named).await?,
+        Some(AlarmAction::Activate) => set_alarm(call, named, true).await?.into_iter().collect(),
+        Some(AlarmAction::Deactivate) => clear_alarms(call, &named).await?,
+        None => return Err(Status::invalid_argument("kvd: unknown action for alarms")),
+    };
+    let header = call.present_header();
+    Ok(call.answer(&AlarmResponse { header, alarms }))
+}
+
+/// A node that has diverged has no view, but still reports that.
+async fn list_alarms(call: &Call, named: &AlarmMember) -> Result<Vec<AlarmMember>, Status> {
+    let view = match call.shared.node.standing().has_diverged {
+        true => None,
+        false => Some(call.view(false).await?),
+    };
+    let mut alarms = all_alarms(call, view.as_deref());
+    alarms.retain(|it| named.alarm == AlarmType::None as i32 || it.alarm == named.alarm);
+    Ok(alarms)
+}
+
+/// Clears an alarm that was raised by hand, or all of them. The node's own alarms end by themselves.
+async fn clear_alarms(call: &Call, named: &AlarmMember) -> Result<Vec<AlarmMember>, Status> {
+    let mut alarms = raised_by_hand(&*call.view(false).await?);
+    alarms.retain(|it| it == named || *named == AlarmMember::default());
+    for alarm in &alarms {
+        set_alarm(call, alarm.clone(), false).await?;
+    }
+    Ok(alarms)
+}
+
+async fn set_alarm(
+    call: &Call,
+    named: AlarmMember,
+    raise: bool,
+) -> Result<Option<AlarmMember>, Status> {
+    let alarm = match AlarmType::of(named.alarm) {
+        Some(AlarmType::NoSpace) => Alarm::NoSpace,
+        Some(AlarmType::Corrupt) => Alarm::Corrupt,
+        Some(AlarmType::None) | None => return Ok(None),
+    };
+    let member = named.member_id;
+    call.change(EtcdChange::Alarm {
+        member,
+        alarm,
+        raise,
+    })
+    .await?;
+    Ok(Some(named))
+}
+
+/// The alarms that were raised by hand, and those of this node.
+fn all_alarms(call: &Call, view: Option<&View>) -> Vec<AlarmMember> {
+    let standing = call.shared.node.standing();
+    let mut alarms = view.map(raised_by_hand).unwrap_or_default();
+    for (is_raised, alarm) in [
+        (standing.is_full, Alarm::NoSpace),
+        (standing.has_diverged, Alarm::Corrupt),
+    ] {
+        let own = member_alarm((standing.member, alarm));
+        if is_raised && !alarms.contains(&own) {
+            alarms.push(own);
+        }
+    }
+    alarms
+}
+
+fn raised_by_hand(view: &View) -> Vec<AlarmMember> {
+    let alarms = view.store.etcd().into_iter().flat_map(EtcdTable::alarms);
+    alarms.map(member_alarm).collect()
+}
+
+fn member_alarm((member_id, alarm): (u64, Alarm)) -> AlarmMember {
+    let alarm = match alarm {
+        Alarm::NoSpace => AlarmType::NoSpace,
+        Alarm::Corrupt => AlarmType::Corrupt,
+    } as i32;
+    AlarmMember { member_id, alarm }
+}
+
+/// It needs neither a leader nor a state.
+pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
+    let response = call.ask(Request::Status).await;
+    let Response::Status(status) = response else {
+        return Err(refusals::of_response(response));
+    };
+    let (view, standing) = (call.view(true).await.ok(), call.shared.node.standing());
+    let no_leader = standing
+        .leader
+        .is_none()
+        .then(|| Error::NoLeader.text().to_owned());
+    let alarms = all_alarms(call, view.as_deref()).into_iter().map(|it| {
+        let name = if it.alarm == AlarmType::NoSpace as i32 {
+            "NOSPACE"
+        } else {
+            "CORRUPT"
+        };
+        format!("memberID:{} alarm:{name} ", it.member_id)
+    });
+    let size = view
+        .map_or(0, |view| view.store.snapshot_bytes())
+        .cast_signed();
+    Ok(call.answer(&StatusResponse {
+        header: call.present_header(),
+        version: ETCD_VERSION.to_owned(),
+        db_size: size,
+        leader: standing.leader.unwrap_or(0),
+        raft_index: status.commit_index,
+        raft_term: status.term,
+        raft_applied_index: status.last_applied,
+        errors: no_leader.into_iter().chain(alarms).collect(),
+        db_size_in_use: size,
+        is_learner: status.role == NodeRole::Learner,
+        storage_version: ETCD_VERSION.to_owned(),
+        db_size_quota: 0,
+        downgrade_info: Some(DowngradeInfo::default()),
+    }))
+}
+
+pub(crate) async fn hash(call: &Call, _: Empty) -> Result<Answer, Status> {
+    let HashKvResponse { header, hash, .. } = hash_at(call, 0).await?;
+    Ok(call.answer(&HashResponse { header, hash }))
+}
+
+pub(crate) async fn hash_kv(call: &Call, request: HashKvRequest) -> Result<Answer, Status> {
+    Ok(call.answer(&hash_at(call, request.revision).await?))
+}
+
+/// A CRC-32 of this node's keys at a revision, with their values, versions and leases.
+async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
+    let (view, all) = (call.view(true).await?, Span::From(Bytes::new()));
+    call.may_read(&view, Some(&all))?;
+    let revision = keys::check_kept(&view, revision)?;
+    let (mut crc, mut pace) = (crc32fast::Hasher::new(), Pace::new());
+    for visit in view
+        .store
+        .visit_items(&all, revision)
+        .map_err(refusals::of_lost_revision)?
+    {
+        if let Some(item) = visit {
+            let lengths = [item.key.len(), item.value.len()].map(|length| length as u64);
+            let numbers = [
+                item.create_revision,
+                item.mod_revision,
+                item.version,
+                item.lease,
+            ];
+            for number in lengths.into_iter().chain(numbers) {
+                crc.update(&number.to_le_bytes());
+            }
+            crc.update(item.key);
+            crc.update(item.value);
+        }
+        pace.step().await;
+    }
+    let compacted = view.store.etcd().and_then(EtcdTable::compacted);
+    Ok(HashKvResponse {
+        header: call.header(view.store.revision()),
+        hash: crc.finalize(),
+        compact_revision: compacted.map_or(-1, u64::cast_signed),
+        hash_revision: revision.cast_signed(),
+    })
+}
+
+/// There is no version of etcd to which a cluster could go back.
+pub(crate) fn downgrade(request: &DowngradeRequest) -> Status {
+    let numbers: Vec<&str> = request.version.split('.').collect();
+    let is_version =
+        matches!(numbers.len(), 2 | 3) && numbers.iter().all(|it| it.parse::<u32>().is_ok());
+    Status::from(match DowngradeAction::of(request.action) {
+        Some(DowngradeAction::Cancel) => Error::NoInflightDowngrade,
+        _ if is_version => Error::InvalidDowngradeTargetVersion,
+        _ => Error::WrongDowngradeVersionFormat,
+    })
+}

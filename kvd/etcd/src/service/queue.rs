@@ -1,0 +1,195 @@
+//! The queue behind locks and elections.
+//!
+//! A participant is the key `NAME/LEASE`, and the one with the lowest `create_revision` is the
+//! holder. The recipes of etcd's libraries and `kvctl lock` use the same keys.
+
+use bytes::Bytes;
+use kvd_api::command::{CmpOp, CommandResult};
+use kvd_api::nested::{Action, Comparison, Field, NestedTxn};
+use kvd_api::span::Span;
+use kvd_etcd_proto::{Error, KeyValue, LeaseGrantRequest};
+use kvd_store::history::Item;
+use kvd_store::view::View;
+use tonic::Status;
+
+use super::keys::key_value;
+use super::lease;
+use crate::call::Call;
+use crate::pace::Pace;
+use crate::refusals::of_lost_revision;
+
+/// The time to live, in seconds, of the lease for a participant that brings none.
+const TTL_DEFAULT: i64 = 60;
+
+/// A participant that has become the holder.
+pub(super) struct Won {
+    pub(super) key: KeyValue,
+    /// The revision at which it was found to be that.
+    pub(super) revision: u64,
+}
+
+/// The keys of all participants.
+pub(super) fn participants(name: &[u8]) -> Span {
+    Span::prefix([name, b"/"].concat().into())
+}
+
+/// Joins the queue, and waits until nobody is ahead. If the call ends before that, it leaves.
+pub(super) async fn win(call: &Call, name: &[u8], lease: i64, value: Bytes) -> Result<Won, Status> {
+    call.check_alarms(true)?;
+    let lease = match lease {
+        0 => {
+            lease::granted(
+                call,
+                &LeaseGrantRequest {
+                    ttl: TTL_DEFAULT,
+                    id: 0,
+                },
+            )
+            .await?
+            .id
+        }
+        lease => lease,
+    };
+    let queue = participants(name);
+    let key = key_of(&queue, lease);
+    // The task outlives a cancelled call, and its result is then dropped.
+    let joining = tokio::spawn(Waiter::join(call.clone(), key.clone(), lease, value));
+    let mut waiter = joining.await.map_err(|_| Error::Stopped)??;
+    let won = wait(call, &queue, Span::Key(key), waiter.revision).await?;
+    waiter.has_won = true;
+    Ok(won)
+}
+
+/// Go prints a negative number with its sign.
+fn key_of(queue: &Span, lease: i64) -> Bytes {
+    let sign = if lease < 0 { "-" } else { "" };
+    let id = format!("{sign}{:x}", lease.unsigned_abs());
+    [queue.start(), id.as_bytes()].concat().into()
+}
+
+/// `joined`: the revision at which the own key was put.
+async fn wait(call: &Call, queue: &Span, own: Span, joined: u64) -> Result<Won, Status> {
+    let mut subscription = call.shared.hub.subscribe().await?;
+    loop {
+        let view = call.view(false).await?;
+        call.may_read(&view, Some(queue))?;
+        let revision = view.store.revision();
+        let key = find(&view, &own, revision, |_| Some(0)).await?;
+        // A key that was created later belongs to another call.
+        let key = key.filter(|key| key.create_revision.cast_unsigned() <= joined);
+        let key = key.ok_or(Error::SessionExpired)?;
+        let created = key.create_revision.cast_unsigned();
+        let distance = |other: &Item<'_>| created.checked_sub(other.create_revision + 1);
+        let Some(ahead) = find(&view, queue, revision, distance).await? else {
+            return Ok(Won { key, revision });
+        };
+        drop(view);
+        let watched = [Span::Key(ahead.key), own.clone()];
+        subscription.next_change(&watched, revision + 1).await?;
+    }
+}
+
+/// The holder at a revision.
+pub(super) async fn holder(
+    view: &View,
+    queue: &Span,
+    revision: u64,
+) -> Result<Option<KeyValue>, Status> {
+    find(view, queue, revision, |item| Some(item.create_revision)).await
+}
+
+/// The key with the lowest rank, among those that have one.
+async fn find(
+    view: &View,
+    span: &Span,
+    revision: u64,
+    rank: impl Fn(&Item<'_>) -> Option<u64>,
+) -> Result<Option<KeyValue>, Status> {
+    let (mut pace, mut best) = (Pace::new(), None);
+    for item in view
+        .store
+        .visit_items(span, revision)
+        .map_err(of_lost_revision)?
+    {
+        let ranked = item.and_then(|item| Some((rank(&item)?, item)));
+        best = best.into_iter().chain(ranked).min_by_key(|(rank, _)| *rank);
+        pace.step().await;
+    }
+    Ok(best.map(|(_, item)| key_value(item)))
+}
+
+/// Runs an action if these fields of a key have the given values.
+pub(super) async fn run_if(
+    call: &Call,
+    key: &Bytes,
+    fields: &[Field],
+    action: Action,
+) -> Result<CommandResult, Status> {
+    let equal = |field: &Field| Comparison {
+        span: Span::Key(key.clone()),
+        op: CmpOp::Equal,
+        field: field.clone(),
+    };
+    let txn = NestedTxn::new(fields.iter().map(equal).collect(), vec![action], Vec::new());
+    call.write(&txn.into()).await
+}
+
+pub(super) fn put(key: &Bytes, value: Bytes, lease: i64) -> Action {
+    Action::Put {
+        key: key.clone(),
+        value: Some(value),
+        lease: Some(lease.cast_unsigned()),
+        want_previous: false,
+    }
+}
+
+pub(super) fn delete(key: &Bytes) -> Action {
+    Action::Delete {
+        span: Span::Key(key.clone()),
+        want_previous: false,
+    }
+}
+
+/// A call that has put its key. It removes the key when it is dropped without having won.
+struct Waiter {
+    call: Call,
+    key: Bytes,
+    revision: u64,
+    has_won: bool,
+}
+
+impl Waiter {
+    /// The key is put even if it exists. A client may repeat a call at another node, and the first
+    /// call must not remove the key after that.
+    async fn join(mut call: Call, key: Bytes, lease: i64, value: Bytes) -> Result<Waiter, Status> {
+        let result = run_if(&call, &key, &[], put(&key, value, lease)).await?;
+        call.deadline = None;
+        Ok(Waiter {
+            call,
+            key,
+            revision: result.revision,
+            has_won: false,
+        })
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        let runtime = tokio::runtime::Handle::try_current();
+        let Some(runtime) = runtime.ok().filter(|_| !self.has_won) else {
+            return;
+        };
+        let (call, key, revision) = (
+            self.call.clone(),
+            self.key.clone(),
+            self.revision.cast_signed(),
+        );
+        runtime.spawn(async move {
+            let is_own = [Field::CreateRevision(revision), Field::ModRevision(revision)];
+            if let Err(status) = run_if(&call, &key, &is_own, delete(&key)).await {
+                let (key, why) = (key.escape_ascii(), status.message());
+                tracing::info!(%key, why, "the key of a cancelled waiter stays until its lease ends");
+            }
+        });
+    }
+}

@@ -1,0 +1,61 @@
+//! The call `Snapshot`: a backup of kvd, with the ending that etcd's clients check.
+
+use bytes::Bytes;
+use kvd_api::protocol::{Consistency, Request, Response};
+use kvd_etcd_proto::{Empty, SnapshotResponse};
+use ring::digest::{Context, SHA256};
+use tonic::Status;
+
+use crate::call::Call;
+use crate::wire::{Answer, Sink};
+use crate::{ETCD_VERSION, refusals};
+
+/// The content is filled with zeros to a multiple of this size. Its SHA-256 follows.
+const BLOCK_BYTES: usize = 512;
+
+/// As in etcd, the state is that of this node, so a backup can be taken without a quorum.
+pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(), Status> {
+    let estimate = call.view(true).await?.store.snapshot_bytes();
+    // The node keeps one backup for each connection.
+    let connection = call.shared.node.connect(call.user.principal.clone());
+    let mut request = Request::Backup {
+        consistency: Consistency::Local,
+        timeout_ms: call.timeout_ms(),
+    };
+    let (mut digest, mut sent) = (Context::new(&SHA256), 0);
+    loop {
+        let response = connection
+            .ask(std::mem::replace(&mut request, Request::BackupOn))
+            .await;
+        let Response::Backup { piece, more } = response else {
+            return Err(refusals::of_response(response));
+        };
+        let piece = if more { piece } else { filled(&piece, sent) };
+        digest.update(&piece);
+        sent += piece.len();
+        // The size is not known in advance. Some clients stop reading at 0.
+        let remaining = estimate
+            .saturating_sub(sent as u64)
+            .max(SHA256.output_len() as u64);
+        sink.send_soon(part(call, piece, remaining)).await?;
+        if !more {
+            let checksum = Bytes::copy_from_slice(digest.finish().as_ref());
+            return sink.send_soon(part(call, checksum, 0)).await;
+        }
+    }
+}
+
+fn filled(last: &[u8], sent: usize) -> Bytes {
+    let mut filled = last.to_vec();
+    filled.resize((sent + last.len()).next_multiple_of(BLOCK_BYTES) - sent, 0);
+    filled.into()
+}
+
+fn part(call: &Call, blob: Bytes, remaining_bytes: u64) -> Answer {
+    call.answer(&SnapshotResponse {
+        header: None,
+        remaining_bytes,
+        blob,
+        version: ETCD_VERSION.to_owned(),
+    })
+}

@@ -1,0 +1,253 @@
+//! The service `Watch`: one stream with many watchers.
+//!
+//! A stream works in rounds. A round has a revision, and ends when every watcher has had all its
+//! events up to that revision and none after it. Progress is reported only between rounds, so it is
+//! neither above an event that is still to come nor below one that was sent.
+
+mod watcher;
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use kvd_etcd_proto::{WatchCreateRequest, WatchRequest, WatchResponse};
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
+
+use self::watcher::{Served, Watcher};
+use crate::call::Call;
+use crate::hub::{Subscription, WatcherId};
+use crate::metrics::code_name;
+use crate::wire::{Incoming, Sink};
+
+/// The time after which quiet watchers with `progress_notify` hear of the revision.
+const NOTIFY_AFTER: Duration = Duration::from_secs(5);
+
+/// The id in answers that are about no single watcher.
+const NO_WATCHER: i64 = -1;
+
+pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> Result<(), Status> {
+    let mut stream = Stream {
+        call,
+        sink,
+        requests: Some(requests),
+        subscription: call.shared.hub.subscribe().await?,
+        watchers: HashMap::new(),
+        ids: HashMap::new(),
+        next_name: 0,
+        revision: 0,
+        round: VecDeque::new(),
+        later: Vec::new(),
+        progress_from: None,
+        notify_at: Instant::now() + NOTIFY_AFTER,
+    };
+    loop {
+        stream.step().await?;
+    }
+}
+
+struct Stream<'a> {
+    call: &'a Call,
+    sink: &'a mut Sink,
+    /// `None` when the client has sent all. Its watchers go on.
+    requests: Option<Incoming>,
+    subscription: Subscription,
+    watchers: HashMap<WatcherId, Watcher>,
+    /// The watchers by the names that the client uses.
+    ids: HashMap<i64, WatcherId>,
+    next_name: i64,
+    /// The revision of the round.
+    revision: u64,
+    /// The watchers that this round has not finished. They take turns.
+    round: VecDeque<WatcherId>,
+    /// The watchers that are due in the next round.
+    later: Vec<WatcherId>,
+    /// The client has asked for progress, and must not hear of a lower revision than this.
+    progress_from: Option<u64>,
+    notify_at: Instant,
+}
+
+impl Stream<'_> {
+    async fn step(&mut self) -> Result<(), Status> {
+        tokio::task::coop::consume_budget().await;
+        if let Some(request) = next_request(&mut self.requests).now_or_never() {
+            self.handle(request?).await?;
+        }
+        if let Some(id) = self.round.pop_front() {
+            return self.serve(id).await;
+        }
+        self.report_progress().await?;
+        if self.begin_round()? {
+            return Ok(());
+        }
+        tokio::select! {
+            request = next_request(&mut self.requests) => self.handle(request?).await?,
+            () = self.subscription.news() => {}
+            () = sleep_until(self.notify_at) => {}
+        }
+        self.begin_round().map(drop)
+    }
+
+    /// Returns whether anything has happened since the last round.
+    fn begin_round(&mut self) -> Result<bool, Status> {
+        let (revision, woken) = self.subscription.take_woken()?;
+        for woken in woken {
+            if let Some(watcher) = self.watchers.get_mut(&woken.id) {
+                watcher.next = watcher.next.max(woken.from);
+                self.round.push_back(woken.id);
+            }
+        }
+        self.round.extend(self.later.drain(..));
+        let is_new = std::mem::replace(&mut self.revision, revision) != revision;
+        Ok(is_new || !self.round.is_empty())
+    }
+
+    /// Sends the next message of a watcher.
+    async fn serve(&mut self, id: WatcherId) -> Result<(), Status> {
+        // A client that does not read must not keep a view.
+        self.sink.ready().await?;
+        let Some(watcher) = self.watchers.get_mut(&id) else {
+            return Ok(());
+        };
+        let view = self.subscription.latest()?;
+        match watcher
+            .serve(self.call, view, self.revision, self.sink)
+            .await?
+        {
+            Served::Ended(response) => {
+                self.remove(id);
+                return self.send(response).await;
+            }
+            Served::Partly => self.round.push_back(id),
+            Served::Wholly if self.subscription.park(id, watcher.next) => {}
+            Served::Wholly => self.later.push(id),
+        }
+        Ok(())
+    }
+
+    async fn report_progress(&mut self) -> Result<(), Status> {
+        let revision = self.revision;
+        let has_begun = |watcher: &Watcher| watcher.start <= revision;
+        let is_due = |from: &mut u64| *from <= revision && self.watchers.values().all(has_begun);
+        if self.progress_from.take_if(is_due).is_some() {
+            self.send(self.about(NO_WATCHER, revision)).await?;
+        }
+        if Instant::now() < self.notify_at {
+            return Ok(());
+        }
+        self.notify_at = Instant::now() + NOTIFY_AFTER;
+        let watchers = self.watchers.values_mut();
+        let quiet = watchers.filter_map(|it| it.is_to_notify(revision).then_some(it.name));
+        for name in quiet.collect::<Vec<_>>() {
+            self.send(self.about(name, revision)).await?;
+        }
+        Ok(())
+    }
+
+    async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
+        let view = self.subscription.present().await?;
+        let present = view.store.revision();
+        if let Some(create) = request.create_request {
+            let mut watcher = Watcher::new(&create, present);
+            let allowed = self.call.may_read(&view, Some(&watcher.span));
+            drop(view);
+            let added = allowed.map_err(|it| reason(&it)).and_then(|()| {
+                watcher.name = self.name_for(&create, &watcher)?;
+                self.add(watcher)
+            });
+            return self.send(self.created(added, present)).await;
+        }
+        drop(view);
+        if request.progress_request.is_some() {
+            self.progress_from.get_or_insert(present);
+        }
+        match request.cancel_request {
+            Some(cancel) => self.cancel(cancel.watch_id, present).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The name of a new watcher, or the reason to refuse it.
+    fn name_for(&mut self, create: &WatchCreateRequest, watcher: &Watcher) -> Result<i64, String> {
+        if watcher.span.is_empty() {
+            return Err("mvcc: watcher range is empty".to_owned());
+        }
+        if create.watch_id != 0 {
+            return match self.ids.contains_key(&create.watch_id) {
+                true => Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned()),
+                false => Ok(create.watch_id),
+            };
+        }
+        while self.ids.contains_key(&self.next_name) {
+            self.next_name += 1;
+        }
+        self.next_name += 1;
+        Ok(self.next_name - 1)
+    }
+
+    /// Returns the name of the watcher.
+    fn add(&mut self, watcher: Watcher) -> Result<i64, String> {
+        let id = self.subscription.add(&watcher.span);
+        let (id, name) = (id.map_err(|status| reason(&status))?, watcher.name);
+        self.ids.insert(name, id);
+        self.watchers.insert(id, watcher);
+        self.round.push_back(id);
+        Ok(name)
+    }
+
+    /// etcd does not answer the cancellation of an unknown watcher.
+    async fn cancel(&mut self, name: i64, present: u64) -> Result<(), Status> {
+        let Some(&id) = self.ids.get(&name) else {
+            return Ok(());
+        };
+        self.remove(id);
+        let mut response = self.about(name, present);
+        response.canceled = true;
+        self.send(response).await
+    }
+
+    fn remove(&mut self, id: WatcherId) {
+        self.subscription.remove(id);
+        if let Some(watcher) = self.watchers.remove(&id) {
+            self.ids.remove(&watcher.name);
+        }
+    }
+
+    fn created(&self, added: Result<i64, String>, present: u64) -> WatchResponse {
+        WatchResponse {
+            created: true,
+            canceled: added.is_err(),
+            cancel_reason: added.clone().err().unwrap_or_default(),
+            ..self.about(added.unwrap_or(NO_WATCHER), present)
+        }
+    }
+
+    fn about(&self, name: i64, revision: u64) -> WatchResponse {
+        WatchResponse {
+            header: self.call.header(revision),
+            watch_id: name,
+            ..WatchResponse::default()
+        }
+    }
+
+    async fn send(&mut self, response: WatchResponse) -> Result<(), Status> {
+        self.sink.send(self.call.answer(&response)).await
+    }
+}
+
+/// Never ends after the last request.
+async fn next_request(requests: &mut Option<Incoming>) -> Result<WatchRequest, Status> {
+    if let Some(incoming) = requests
+        && let Some(request) = incoming.next().await?
+    {
+        return Ok(request);
+    }
+    *requests = None;
+    std::future::pending().await
+}
+
+/// A status as Go prints it. Clients compare this text.
+fn reason(status: &Status) -> String {
+    let (code, text) = (code_name(status.code()), status.message());
+    format!("rpc error: code = {code} desc = {text}")
+}

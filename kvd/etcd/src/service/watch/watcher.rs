@@ -1,0 +1,256 @@
+//! Reads the events of one watcher from views, a message at a time.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use kvd_api::limits::CommandLimits;
+use kvd_api::span::Span;
+use kvd_etcd_proto::{Event, EventType, FilterType, KeyValue, WatchCreateRequest, WatchResponse};
+use kvd_store::history::{self, Visits};
+use kvd_store::view::View;
+use prost::Message;
+use tonic::Status;
+
+use crate::call::Call;
+use crate::pace::Pace;
+use crate::refusals::of_lost_revision;
+use crate::service::keys::{self, key_value};
+use crate::wire::{Field, List, Lister, Out, Sink};
+
+const EVENTS: Field = Field::repeated(11, "events");
+
+/// Several revisions share a message up to this size.
+const MESSAGE_BYTES: usize = 24 << 10;
+
+/// A revision of more bytes is split, for a watcher that allows it.
+const FRAGMENT_BYTES: usize = 2 << 20;
+
+pub(super) struct Watcher {
+    /// The id that the client uses.
+    pub(super) name: i64,
+    pub(super) span: Span,
+    /// The revision that the client has asked for; 0 for none.
+    pub(super) start: u64,
+    /// The first revision that it has not had.
+    pub(super) next: u64,
+    wanted: Wanted,
+    may_fragment: bool,
+    wants_progress: bool,
+    /// It has had no event since the last notification was due.
+    is_quiet: bool,
+}
+
+/// The events that a watcher wants, and their form.
+#[derive(Clone, Copy)]
+struct Wanted {
+    puts: bool,
+    deletes: bool,
+    previous: bool,
+}
+
+/// How far a watcher has come in its round.
+pub(super) enum Served {
+    Partly,
+    Wholly,
+    /// It cannot go on. This is its last message.
+    Ended(WatchResponse),
+}
+
+/// The events of some revisions.
+struct Events {
+    view: Arc<View>,
+    span: Span,
+    revisions: RangeInclusive<u64>,
+    wanted: Wanted,
+}
+
+impl Watcher {
+    pub(super) fn new(create: &WatchCreateRequest, present: u64) -> Watcher {
+        let key = if create.key.is_empty() {
+            &[0][..]
+        } else {
+            &create.key
+        };
+        let has_filter = |filter: FilterType| create.filters.contains(&(filter as i32));
+        let start = keys::revision(create.start_revision);
+        Watcher {
+            name: create.watch_id,
+            span: keys::span(bound(key), bound(&create.range_end)),
+            start,
+            next: if create.start_revision == 0 {
+                present + 1
+            } else {
+                start
+            },
+            wanted: Wanted {
+                puts: !has_filter(FilterType::NoPut),
+                deletes: !has_filter(FilterType::NoDelete),
+                previous: create.prev_kv,
+            },
+            may_fragment: create.fragment,
+            wants_progress: create.progress_notify,
+            is_quiet: true,
+        }
+    }
+
+    /// Whether the watcher is to hear of this revision. Called once in each interval.
+    pub(super) fn is_to_notify(&mut self, revision: u64) -> bool {
+        let was_quiet = std::mem::replace(&mut self.is_quiet, true);
+        self.wants_progress && was_quiet && self.start <= revision && self.next <= revision + 1
+    }
+
+    /// Sends the next message, with events up to `last` at most.
+    pub(super) async fn serve(
+        &mut self,
+        call: &Call,
+        view: Arc<View>,
+        last: u64,
+        sink: &mut Sink,
+    ) -> Result<Served, Status> {
+        call.may_read(&view, Some(&self.span))?;
+        if self.next < view.store.oldest_change() {
+            return Ok(Served::Ended(self.compacted(call, &view)));
+        }
+        let mut events = Events {
+            view,
+            span: self.span.clone(),
+            revisions: self.next..=last,
+            wanted: self.wanted,
+        };
+        let Some(bytes) = events.shorten_to_message().await? else {
+            self.next = self.next.max(last + 1);
+            return Ok(Served::Wholly);
+        };
+        let through = *events.revisions.end();
+        let head = WatchResponse {
+            header: call.header(through),
+            watch_id: self.name,
+            ..WatchResponse::default()
+        };
+        if self.may_fragment && bytes > FRAGMENT_BYTES {
+            events.send_fragments(call, head, sink).await?;
+        } else {
+            let listed = Lister::new(call.encoding).list(EVENTS, events).await?;
+            sink.send(call.answer(&head).with_list(listed)).await?;
+        }
+        (self.next, self.is_quiet) = (through + 1, false);
+        Ok(if through < last {
+            Served::Partly
+        } else {
+            Served::Wholly
+        })
+    }
+
+    fn compacted(&self, call: &Call, view: &View) -> WatchResponse {
+        WatchResponse {
+            header: call.header(0),
+            watch_id: self.name,
+            canceled: true,
+            compact_revision: view.store.oldest_change().cast_signed(),
+            ..WatchResponse::default()
+        }
+    }
+}
+
+/// A copy that does not keep the whole request. It is cut one byte after the longest key, so that
+/// it selects the same keys.
+fn bound(given: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(&given[..given.len().min(CommandLimits::CEILING.key_bytes + 1)])
+}
+
+impl Wanted {
+    fn show(self, revision: u64, event: history::Event<'_>) -> Option<Event> {
+        let deleted = || KeyValue {
+            key: Bytes::copy_from_slice(event.key),
+            mod_revision: revision.cast_signed(),
+            ..KeyValue::default()
+        };
+        let (kind, kv) = match event.now {
+            Some(item) => self.puts.then(|| (EventType::Put, key_value(item)))?,
+            None => self.deletes.then(|| (EventType::Delete, deleted()))?,
+        };
+        Some(Event {
+            kind: kind as i32,
+            kv: Some(kv),
+            prev_kv: event.previous.filter(|_| self.previous).map(key_value),
+        })
+    }
+}
+
+impl Events {
+    /// The steps of a walk through the revisions.
+    fn visits(&self) -> Result<Visits<'_, (u64, Option<Event>)>, Status> {
+        let visits = self
+            .view
+            .store
+            .visit_events(&self.span, *self.revisions.start());
+        let visits = visits.map_err(of_lost_revision)?;
+        let inside = visits.take_while(|(revision, _)| revision <= self.revisions.end());
+        Ok(Box::new(inside.map(|(revision, event)| {
+            (
+                revision,
+                event.and_then(|it| self.wanted.show(revision, it)),
+            )
+        })))
+    }
+
+    /// Keeps the revisions of the next message, and returns about its size; `None` if there is no
+    /// event. A large revision gets a message of its own.
+    async fn shorten_to_message(&mut self) -> Result<Option<usize>, Status> {
+        let (mut pace, mut first, mut bytes) = (Pace::new(), None, 0);
+        let mut last = *self.revisions.end();
+        for (revision, event) in self.visits()? {
+            pace.step().await;
+            let Some(event) = event else { continue };
+            let size = event.encoded_len();
+            if revision > *first.get_or_insert(revision) && bytes + size > MESSAGE_BYTES {
+                last = revision - 1;
+                break;
+            }
+            bytes += size;
+        }
+        self.revisions = first.unwrap_or(last)..=last;
+        Ok(first.map(|_| bytes))
+    }
+
+    async fn send_fragments(
+        &self,
+        call: &Call,
+        mut part: WatchResponse,
+        sink: &mut Sink,
+    ) -> Result<(), Status> {
+        let (mut pace, mut bytes) = (Pace::new(), 0);
+        part.fragment = true;
+        for (_, event) in self.visits()? {
+            pace.step().await;
+            let Some(event) = event else { continue };
+            // An event needs a few bytes to announce itself.
+            let size = event.encoded_len() + 4;
+            if bytes + size > FRAGMENT_BYTES / 2 && bytes > 0 {
+                sink.send_soon(call.answer(&part)).await?;
+                part.events.clear();
+                bytes = 0;
+            }
+            bytes += size;
+            part.events.push(event);
+        }
+        part.fragment = false;
+        sink.send_soon(call.answer(&part)).await
+    }
+}
+
+impl List for Events {
+    fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
+        Box::pin(async move {
+            for (_, event) in self.visits()? {
+                if let Some(event) = event {
+                    out.push(&event).await?;
+                }
+                out.pace.step().await;
+            }
+            Ok(false)
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! What all connections of a server share.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use kvd_api::auth::Principal;
+use kvd_store::view::Freshness;
+use tokio::sync::{Semaphore, watch};
+
+use crate::hub::Hub;
+use crate::metrics::Metrics;
+use crate::node::Node;
+use crate::views::Views;
+use crate::writer::Writer;
+
+/// Long lists that are sorted at a time. Each takes about 150 bytes for every key.
+const LARGE_SORTS_MAX: usize = 2;
+
+/// Writes in flight that compare whole spans. Each may take milliseconds of every node's loop.
+const WIDE_WRITES_MAX: usize = 4;
+
+pub(crate) struct Shared {
+    pub(crate) node: Arc<dyn Node>,
+    pub(crate) linearizable: Views,
+    pub(crate) local: Views,
+    pub(crate) hub: Arc<Hub>,
+    pub(crate) metrics: Arc<Metrics>,
+    /// Whether the node has been without a leader for longer than an election takes.
+    pub(crate) is_cut_off: watch::Sender<bool>,
+    pub(crate) large_sorts: Arc<Semaphore>,
+    pub(crate) wide_writes: Arc<Semaphore>,
+    writers: Mutex<HashMap<Principal, Arc<Writer>>>,
+}
+
+impl Shared {
+    pub(crate) fn new(node: Arc<dyn Node>) -> Shared {
+        Shared {
+            linearizable: Views::new(Freshness::Linearizable),
+            local: Views::new(Freshness::Local),
+            hub: Arc::new(Hub::new(node.clone())),
+            metrics: Arc::default(),
+            is_cut_off: watch::Sender::new(false),
+            large_sorts: Arc::new(Semaphore::new(LARGE_SORTS_MAX)),
+            wide_writes: Arc::new(Semaphore::new(WIDE_WRITES_MAX)),
+            writers: Mutex::default(),
+            node,
+        }
+    }
+
+    /// The writer of a principal. It outlives connections, because some clients make one for each
+    /// request.
+    pub(crate) fn writer(&self, principal: &Principal) -> Arc<Writer> {
+        let mut writers = lock(&self.writers);
+        let create = || Arc::new(Writer::new(&*self.node, principal));
+        let writer = writers.entry(principal.clone()).or_insert_with(create);
+        writer.clone()
+    }
+
+    /// Drops the writers that have neither a connection nor a session.
+    pub(crate) fn forget_idle_writers(&self) {
+        let is_used =
+            |writer: &Arc<Writer>| writer.forget_old_sessions() || Arc::strong_count(writer) > 1;
+        lock(&self.writers).retain(|_, writer| is_used(writer));
+    }
+}
+
+/// A panic in one call must not end the others.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

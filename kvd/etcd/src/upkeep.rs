@@ -1,0 +1,82 @@
+//! The work of a server that no call asks for.
+
+use std::time::{Duration, Instant};
+
+use kvd_api::auth::{Principal, Role};
+use kvd_api::etcd::EtcdChange;
+use tonic::Status;
+
+use crate::refusals;
+use crate::shared::Shared;
+
+/// The time between two looks at the node's standing, and between the first attempts to publish.
+const LOOK_PAUSE: Duration = Duration::from_millis(50);
+
+/// The longest pause between two attempts to publish.
+const PUBLISH_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+const PUBLISH_TIMEOUT_MS: u32 = 5_000;
+
+/// Election timeouts without a leader after which the node counts as cut off, as in etcd.
+const LEADERLESS_TIMEOUTS: u32 = 3;
+
+/// An election may take several rounds. A shorter outage ends no stream, whatever the timeouts are.
+const LEADERLESS_MIN: Duration = Duration::from_secs(3);
+
+const FORGET_PAUSE: Duration = Duration::from_secs(30);
+
+/// Writes the node's URL into the log, unless it is there. The first such command of a cluster also
+/// prepares the store for this API.
+pub(crate) async fn publish(shared: &Shared, url: &str) {
+    let (mut pause, mut is_told) = (LOOK_PAUSE, false);
+    while let Err(status) = try_to_publish(shared, url).await {
+        if pause == PUBLISH_PAUSE_MAX && !std::mem::replace(&mut is_told, true) {
+            tracing::warn!(why = status.message(), "the etcd URL is not published yet");
+        }
+        tokio::time::sleep(pause).await;
+        pause = PUBLISH_PAUSE_MAX.min(pause * 2);
+    }
+}
+
+async fn try_to_publish(shared: &Shared, url: &str) -> Result<(), Status> {
+    while shared.node.standing().leader.is_none() {
+        tokio::time::sleep(LOOK_PAUSE).await;
+    }
+    let member = shared.node.standing().member;
+    let view = shared.linearizable.next().await;
+    let view = view.map_err(refusals::of_refusal)?;
+    if view.store.etcd().and_then(|table| table.url(member)) == Some(url) {
+        return Ok(());
+    }
+    drop(view);
+    let url = url.to_owned();
+    let command = EtcdChange::Publish { member, url }.into();
+    let writer = shared.writer(&Principal::new(Role::Admin, "etcd listener"));
+    writer.write(&command, PUBLISH_TIMEOUT_MS).await.map(drop)
+}
+
+/// Keeps [`Shared::is_cut_off`] up to date. It never returns.
+pub(crate) async fn watch_leader(shared: &Shared) {
+    let mut led_at = Instant::now();
+    loop {
+        let standing = shared.node.standing();
+        if standing.leader.is_some() {
+            led_at = Instant::now();
+        }
+        let patience = LEADERLESS_MIN.max(standing.election_timeout * LEADERLESS_TIMEOUTS);
+        // A node may name a leader from which it gets nothing.
+        let is_stalled = standing.leader.is_some() && shared.hub.is_stalled_for(patience);
+        let is_cut_off = is_stalled || led_at.elapsed() > patience;
+        let change = |was: &mut bool| std::mem::replace(was, is_cut_off) != is_cut_off;
+        shared.is_cut_off.send_if_modified(change);
+        tokio::time::sleep(LOOK_PAUSE).await;
+    }
+}
+
+/// It never returns.
+pub(crate) async fn forget_idle_writers(shared: &Shared) {
+    loop {
+        tokio::time::sleep(FORGET_PAUSE).await;
+        shared.forget_idle_writers();
+    }
+}

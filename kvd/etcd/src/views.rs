@@ -1,0 +1,60 @@
+//! Gets views from the node, and shares each among all calls that waited for it.
+
+use std::sync::{Arc, Mutex};
+
+use kvd_api::protocol::Refusal;
+use kvd_store::view::{Freshness, View};
+use tokio::sync::{Notify, oneshot};
+
+use crate::node::Node;
+use crate::shared::lock;
+
+/// How long the node may take for one round. Calls that have more time ask again.
+const ROUND_MS: u32 = 1_000;
+
+type Viewed = Result<Arc<View>, Refusal>;
+
+/// The calls that wait for a view of one freshness.
+///
+/// One request is in flight at a time. A call never joins it, because that view may be older than
+/// the call.
+#[derive(Debug)]
+pub(crate) struct Views {
+    freshness: Freshness,
+    waiting: Mutex<Vec<oneshot::Sender<Viewed>>>,
+    wanted: Notify,
+}
+
+impl Views {
+    pub(crate) fn new(freshness: Freshness) -> Views {
+        Views {
+            freshness,
+            waiting: Mutex::default(),
+            wanted: Notify::new(),
+        }
+    }
+
+    /// Waits for the outcome of the next round.
+    pub(crate) async fn next(&self) -> Viewed {
+        let (reply, answer) = oneshot::channel();
+        lock(&self.waiting).push(reply);
+        self.wanted.notify_one();
+        answer.await.unwrap_or(Err(Refusal::Stopping))
+    }
+
+    /// Runs the rounds. It never returns.
+    pub(crate) async fn run(&self, node: &dyn Node) {
+        loop {
+            self.wanted.notified().await;
+            let round = std::mem::take(&mut *lock(&self.waiting));
+            if round.is_empty() {
+                continue;
+            }
+            let viewed = node.view(self.freshness, ROUND_MS).await.map(Arc::new);
+            for reply in round {
+                // The send fails if the call was cancelled.
+                let _ = reply.send(viewed.clone());
+            }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Requests and answers on a connection, as gRPC or as the JSON of the gateway.
+//!
+//! tonic's own codec holds a whole message in memory, and encodes it in one piece. Here a long list
+//! is first measured, and then encoded from its view while the client reads.
+
+mod answer;
+mod body;
+mod incoming;
+mod list;
+mod response;
+mod sink;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvd_etcd_proto::Error;
+use kvd_etcd_proto::json::Json;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tonic::Status;
+
+use crate::metrics::Metrics;
+
+pub(crate) use answer::Answer;
+pub(crate) use body::Body;
+pub(crate) use incoming::Incoming;
+pub(crate) use list::{List, Lister, Out};
+pub(crate) use response::{json, refusal, stream, text, typed, unary, wrong_method};
+pub(crate) use sink::Sink;
+
+/// How long a client may stall in the middle of a large message. The server holds memory or a view
+/// meanwhile.
+const STALL_MAX: Duration = Duration::from_secs(30);
+
+/// The bytes of unfinished requests on one connection.
+const RECEIVING_BYTES_MAX: usize = 128 << 20;
+
+/// The large answers that one connection sends at a time. Each holds a few slices.
+const LARGE_ANSWERS_MAX: usize = 32;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Protobuf,
+    Json,
+}
+
+/// A message that has both encodings.
+pub(crate) trait Wire: prost::Message + Json + Default {}
+
+impl<T: prost::Message + Json + Default> Wire for T {}
+
+/// A field of a message that holds messages or bytes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Field {
+    tag: usize,
+    name: &'static str,
+    is_repeated: bool,
+}
+
+impl Field {
+    pub(crate) const fn single(tag: usize, name: &'static str) -> Field {
+        Field {
+            tag,
+            name,
+            is_repeated: false,
+        }
+    }
+
+    pub(crate) const fn repeated(tag: usize, name: &'static str) -> Field {
+        Field {
+            is_repeated: true,
+            ..Field::single(tag, name)
+        }
+    }
+
+    /// The number that announces the field in protobuf: the tag, and that a length follows.
+    fn key(self) -> usize {
+        self.tag << 3 | 2
+    }
+
+    /// Appends what comes before a value of this length in protobuf.
+    fn announce(self, length: usize, out: &mut Vec<u8>) {
+        for number in [self.key(), length] {
+            prost::encode_length_delimiter(number, out).expect("a vector grows");
+        }
+    }
+}
+
+/// What bounds the memory of one connection.
+#[derive(Debug)]
+pub(crate) struct Bounds {
+    receiving: Arc<Semaphore>,
+    large_answers: Arc<Semaphore>,
+    metrics: Arc<Metrics>,
+}
+
+impl Bounds {
+    pub(crate) fn new(metrics: Arc<Metrics>) -> Bounds {
+        Bounds {
+            receiving: Arc::new(Semaphore::new(RECEIVING_BYTES_MAX)),
+            large_answers: Arc::new(Semaphore::new(LARGE_ANSWERS_MAX)),
+            metrics,
+        }
+    }
+}
+
+/// Waits for a place, but not for longer than its holders may stall.
+pub(crate) async fn take_place(places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
+    let place = tokio::time::timeout(STALL_MAX, places.clone().acquire_owned()).await;
+    let place = place.ok().and_then(Result::ok);
+    place.ok_or_else(|| Error::TooManyRequests.into())
+}

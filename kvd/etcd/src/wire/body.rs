@@ -1,0 +1,129 @@
+//! The bodies of responses.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue};
+use http_body::{Frame, SizeHint};
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+use tonic::Status;
+
+use super::Encoding;
+
+/// What a task sends to its body.
+pub(super) enum Piece {
+    Data(Bytes),
+    End(Result<(), Status>),
+}
+
+#[derive(Default)]
+pub(crate) struct Body {
+    data: Option<Bytes>,
+    source: Option<Source>,
+    trailers: Option<HeaderMap>,
+}
+
+/// A task that makes the rest of a body. It ends when the client leaves.
+struct Source {
+    encoding: Encoding,
+    pieces: mpsc::Receiver<Piece>,
+    task: AbortHandle,
+}
+
+impl Body {
+    pub(super) fn of(data: Bytes) -> Body {
+        Body {
+            data: Some(data),
+            ..Body::default()
+        }
+    }
+
+    /// A whole answer.
+    pub(super) fn of_answer(encoding: Encoding, data: Bytes) -> Body {
+        let mut body = Body::of(data);
+        body.end(encoding, Ok(()));
+        body
+    }
+
+    pub(super) fn of_task(
+        encoding: Encoding,
+        pieces: mpsc::Receiver<Piece>,
+        task: AbortHandle,
+    ) -> Body {
+        Body {
+            source: Some(Source {
+                encoding,
+                pieces,
+                task,
+            }),
+            ..Body::default()
+        }
+    }
+
+    fn end(&mut self, encoding: Encoding, ended: Result<(), Status>) {
+        self.source = None;
+        match (encoding, ended) {
+            (Encoding::Protobuf, ended) => self.trailers = Some(trailers(ended)),
+            (Encoding::Json, Ok(())) => {}
+            (Encoding::Json, Err(status)) => {
+                let (code, message) = (status.code() as i32, status.message());
+                let error = json!({ "code": code, "grpc_code": code, "message": message });
+                self.data = Some(format!("{}\n", json!({ "error": error })).into());
+            }
+        }
+    }
+}
+
+fn trailers(ended: Result<(), Status>) -> HeaderMap {
+    let mut trailers = HeaderMap::with_capacity(1);
+    match ended {
+        Ok(()) => drop(trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"))),
+        Err(status) => status
+            .add_header(&mut trailers)
+            .expect("any text is escaped"),
+    }
+    trailers
+}
+
+impl http_body::Body for Body {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
+        if let Some(source) = &mut self.source {
+            let encoding = source.encoding;
+            match ready!(source.pieces.poll_recv(context)) {
+                Some(Piece::Data(data)) => self.data = Some(data),
+                Some(Piece::End(ended)) => self.end(encoding, ended),
+                None => return Poll::Ready(Some(Err(io::Error::other("the answer is torn")))),
+            }
+        }
+        let data = self.data.take().map(Frame::data);
+        let frame = data.or_else(|| self.trailers.take().map(Frame::trailers));
+        Poll::Ready(frame.map(Ok))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.data.is_none() && self.source.is_none() && self.trailers.is_none()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self.source.is_none() && self.trailers.is_none() {
+            true => SizeHint::with_exact(self.data.as_ref().map_or(0, Bytes::len) as u64),
+            false => SizeHint::new(),
+        }
+    }
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}

@@ -1,0 +1,216 @@
+//! Splits the body of a request into messages, and bounds their size while they arrive.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes, BytesMut};
+use http_body_util::BodyExt;
+use kvd_etcd_proto::{Error, json};
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::Status;
+
+use super::{Bounds, Encoding, STALL_MAX, Wire};
+
+/// The largest message of gRPC that is read, as in etcd. Writes have a lower limit.
+const MESSAGE_BYTES_MAX: usize = 2 << 20;
+
+/// The largest JSON that is read: such a message in base64, with room for names.
+const JSON_BYTES_MAX: usize = 3 << 20;
+
+/// A flag for compression, and the length.
+const PREFIX_BYTES: usize = 5;
+
+/// The messages of a client in one call.
+pub(crate) struct Incoming {
+    body: hyper::body::Incoming,
+    encoding: Encoding,
+    buffer: BytesMut,
+    scanner: Scanner,
+    bounds: Arc<Bounds>,
+    /// The share of the buffer in what the connection may hold.
+    charge: Option<OwnedSemaphorePermit>,
+}
+
+impl Incoming {
+    pub(crate) fn new(
+        body: hyper::body::Incoming,
+        encoding: Encoding,
+        bounds: Arc<Bounds>,
+    ) -> Incoming {
+        Incoming {
+            body,
+            encoding,
+            buffer: BytesMut::new(),
+            scanner: Scanner::default(),
+            bounds,
+            charge: None,
+        }
+    }
+
+    /// The request of a call that has one. In JSON an empty body is the empty request.
+    pub(crate) async fn only<T: Wire>(mut self) -> Result<T, Status> {
+        let whole = tokio::time::timeout(STALL_MAX, async {
+            let first = self.next_bytes().await?;
+            if first.is_some() && self.next_bytes().await?.is_some() {
+                return Err(Status::invalid_argument("kvd: this call takes one request"));
+            }
+            Ok(first)
+        });
+        let late = |_| Status::deadline_exceeded("kvd: the request did not arrive in time");
+        match (whole.await.map_err(late)??, self.encoding) {
+            (Some(bytes), _) => self.decode(bytes),
+            (None, Encoding::Json) => Ok(T::default()),
+            (None, Encoding::Protobuf) => Err(Status::internal("grpc: the request is missing")),
+        }
+    }
+
+    /// The next request; `None` when the client has sent all. No request is lost if the future is
+    /// dropped.
+    pub(crate) async fn next<T: Wire>(&mut self) -> Result<Option<T>, Status> {
+        let bytes = self.next_bytes().await?;
+        bytes.map(|bytes| self.decode(bytes)).transpose()
+    }
+
+    fn decode<T: Wire>(&self, bytes: Bytes) -> Result<T, Status> {
+        let decoded = match self.encoding {
+            Encoding::Protobuf => T::decode(bytes).map_err(|error| {
+                Status::internal(format!("grpc: error unmarshalling request: {error}"))
+            }),
+            Encoding::Json => {
+                json::decode(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))
+            }
+        };
+        // Only transactions can be nested. Both decoders name their limit only in the text.
+        decoded.map_err(
+            |status| match status.message().contains("recursion limit") {
+                true => Error::TooManyOps.into(),
+                false => status,
+            },
+        )
+    }
+
+    async fn next_bytes(&mut self) -> Result<Option<Bytes>, Status> {
+        loop {
+            let message = match self.encoding {
+                Encoding::Protobuf => split_grpc(&mut self.buffer)?,
+                Encoding::Json => self.scanner.split(&mut self.buffer)?,
+            };
+            if message.is_some() {
+                return Ok(message);
+            }
+            self.charge()?;
+            let Some(frame) = self.body.frame().await else {
+                return self.rest();
+            };
+            let frame = frame.map_err(|error| Status::cancelled(error.to_string()))?;
+            if let Some(data) = frame.data_ref() {
+                self.bounds.metrics.received_bytes.inc_by(data.len() as u64);
+                self.buffer.extend_from_slice(data);
+            }
+        }
+    }
+
+    /// Refuses instead of waiting: waiting calls would use up the window of the connection, and the
+    /// others could never finish.
+    fn charge(&mut self) -> Result<(), Status> {
+        self.charge = None;
+        if self.buffer.is_empty() {
+            // A stream must not keep the memory of its largest message.
+            self.buffer = BytesMut::new();
+            return Ok(());
+        }
+        let bytes = u32::try_from(self.buffer.len()).expect("a longer message was refused");
+        let charge = self.bounds.receiving.clone().try_acquire_many_owned(bytes);
+        self.charge = Some(charge.map_err(|_| Error::TooManyRequests)?);
+        Ok(())
+    }
+
+    /// What is left at the end of the body. The decoder of JSON says what is wrong with it.
+    fn rest(&mut self) -> Result<Option<Bytes>, Status> {
+        self.scanner = Scanner::default();
+        let rest = self.buffer.split().freeze();
+        match self.encoding {
+            Encoding::Protobuf if rest.is_empty() => Ok(None),
+            Encoding::Protobuf => Err(Status::internal("grpc: unexpected EOF")),
+            Encoding::Json => Ok(Some(rest).filter(|rest| !rest.trim_ascii().is_empty())),
+        }
+    }
+}
+
+/// Takes the first message, if it is complete. A large one is refused before it arrives.
+fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
+    let Some(mut prefix) = buffer.get(..PREFIX_BYTES) else {
+        return Ok(None);
+    };
+    let (is_compressed, bytes) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+    if is_compressed {
+        return Err(Status::unimplemented("grpc: compression is not supported"));
+    }
+    if bytes > MESSAGE_BYTES_MAX {
+        return Err(Status::resource_exhausted(format!(
+            "grpc: received message larger than max ({bytes} vs. {MESSAGE_BYTES_MAX})"
+        )));
+    }
+    if buffer.len() < PREFIX_BYTES + bytes {
+        return Ok(None);
+    }
+    buffer.advance(PREFIX_BYTES);
+    Ok(Some(buffer.split_to(bytes).freeze()))
+}
+
+/// Finds the end of a JSON object that arrives in pieces. It looks at each byte once.
+#[derive(Debug, Default)]
+struct Scanner {
+    scanned: usize,
+    depth: usize,
+    is_in_text: bool,
+    is_escaped: bool,
+}
+
+impl Scanner {
+    fn split(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
+        while let Some(&byte) = buffer.get(self.scanned) {
+            self.scanned += 1;
+            if self.scanned > JSON_BYTES_MAX {
+                return Err(Error::RequestTooLarge.into());
+            }
+            if self.ends_with(byte) {
+                let end = std::mem::take(self).scanned;
+                return Ok(Some(buffer.split_to(end).freeze()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn ends_with(&mut self, byte: u8) -> bool {
+        match (self.is_in_text, byte) {
+            (true, _) if self.is_escaped => self.is_escaped = false,
+            (true, b'\\') => self.is_escaped = true,
+            (_, b'"') => self.is_in_text = !self.is_in_text,
+            (false, b'{') => self.depth += 1,
+            (false, b'}') if self.depth <= 1 => return true,
+            (false, b'}') => self.depth -= 1,
+            _ => {}
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_are_found_however_their_bytes_arrive() {
+        let objects = [r#"{"a":{"b":"}\"{"}}"#, "\n {}", r#"{"c":"\\"}"#];
+        let text = objects.concat();
+        for piece_bytes in 1..=text.len() {
+            let (mut scanner, mut buffer) = (Scanner::default(), BytesMut::new());
+            let mut found = Vec::new();
+            for piece in text.as_bytes().chunks(piece_bytes) {
+                buffer.extend_from_slice(piece);
+                found.extend(std::iter::from_fn(|| scanner.split(&mut buffer).unwrap()));
+            }
+            assert_eq!(found, objects, "pieces of {piece_bytes}");
+        }
+    }
+}

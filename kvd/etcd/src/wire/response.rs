@@ -1,0 +1,115 @@
+//! Builds HTTP responses from answers and refusals.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{HeaderValue, Response, StatusCode, header};
+use serde_json::json;
+use tokio::sync::mpsc;
+use tonic::{Code, Status};
+
+use super::body::Piece;
+use super::{Answer, Body, Bounds, Encoding, Sink, take_place};
+
+/// A response whose body a task will fill.
+pub(crate) struct Unfilled {
+    encoding: Encoding,
+    pieces: mpsc::Receiver<Piece>,
+}
+
+impl Unfilled {
+    pub(crate) fn filled_by(
+        self,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> Response<Body> {
+        let task = tokio::spawn(task).abort_handle();
+        let body = Body::of_task(self.encoding, self.pieces, task);
+        respond(StatusCode::OK, content_type(self.encoding), body)
+    }
+}
+
+pub(crate) fn stream(encoding: Encoding, bounds: Arc<Bounds>) -> (Sink, Unfilled) {
+    let (sender, pieces) = mpsc::channel(1);
+    (Sink::new(sender, bounds), Unfilled { encoding, pieces })
+}
+
+/// The response with the only answer of a call.
+pub(crate) async fn unary(answer: Answer, bounds: &Arc<Bounds>) -> Result<Response<Body>, Status> {
+    let framed = answer.framed(false)?;
+    let encoding = framed.encoding;
+    if framed.lists.is_empty() {
+        bounds.metrics.sent_bytes.inc_by(framed.tail.len() as u64);
+        let body = Body::of_answer(encoding, framed.tail.into());
+        return Ok(respond(StatusCode::OK, content_type(encoding), body));
+    }
+    let place = take_place(&bounds.large_answers).await?;
+    let (mut sink, response) = stream(encoding, bounds.clone());
+    Ok(response.filled_by(async move {
+        let sent = sink.send_large(framed, place).await;
+        sink.end(sent).await;
+    }))
+}
+
+/// The JSON has the fields of both 3.5 and 3.6.
+pub(crate) fn refusal(encoding: Encoding, status: &Status) -> Response<Body> {
+    if encoding == Encoding::Protobuf {
+        return status.clone().into_http();
+    }
+    let (code, text) = (status.code() as i32, status.message());
+    let body = json!({ "error": text, "code": code, "message": text, "details": [] });
+    json(http_code(status.code()), body.to_string())
+}
+
+fn http_code(code: Code) -> StatusCode {
+    match code {
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+pub(crate) fn wrong_method(allowed: &'static str) -> Response<Body> {
+    let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+    let allowed = HeaderValue::from_static(allowed);
+    response.headers_mut().insert(header::ALLOW, allowed);
+    response
+}
+
+pub(crate) fn text(code: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
+    typed(code, "text/plain; charset=utf-8", text)
+}
+
+pub(crate) fn json(code: StatusCode, text: String) -> Response<Body> {
+    typed(code, content_type(Encoding::Json), text)
+}
+
+pub(crate) fn typed(
+    code: StatusCode,
+    kind: &'static str,
+    text: impl Into<Bytes>,
+) -> Response<Body> {
+    respond(code, kind, Body::of(text.into()))
+}
+
+fn content_type(encoding: Encoding) -> &'static str {
+    match encoding {
+        Encoding::Protobuf => "application/grpc",
+        Encoding::Json => "application/json",
+    }
+}
+
+fn respond(code: StatusCode, kind: &'static str, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.status_mut() = code;
+    let kind = HeaderValue::from_static(kind);
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    response
+}

@@ -1,0 +1,105 @@
+//! Runs commands in sessions, so that the node can repeat them when the leader changes.
+//!
+//! etcd's clients have no sessions. Each write borrows one from a pool, and is the only write in
+//! flight in it: the sequence of a session allows no gap.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kvd_api::auth::Principal;
+use kvd_api::command::{Command, CommandResult, command_crc};
+use kvd_api::envelope::SessionRef;
+use kvd_api::protocol::{Request, Response};
+use kvd_etcd_proto::Error;
+use tonic::Status;
+
+use crate::node::{Connection, Node};
+use crate::refusals;
+use crate::shared::lock;
+
+/// A session that was idle for longer is not used again. The cluster keeps every session for a
+/// minute, so one that is used cannot expire before its write has ended.
+const IDLE_MAX: Duration = Duration::from_secs(45);
+
+/// The connections and sessions of one principal.
+pub(crate) struct Writer {
+    pub(crate) connection: Arc<dyn Connection>,
+    /// Renewals wait for their batch, and must not take the places of writes meanwhile.
+    pub(crate) renewals: Arc<dyn Connection>,
+    /// The most recently used session is the last.
+    idle: Mutex<Vec<Session>>,
+}
+
+#[derive(Debug)]
+struct Session {
+    name: u128,
+    /// The number of writes that it has run.
+    done: u64,
+    used_at: Instant,
+}
+
+impl Writer {
+    pub(crate) fn new(node: &dyn Node, principal: &Principal) -> Writer {
+        Writer {
+            connection: node.connect(principal.clone()),
+            renewals: node.connect(principal.clone()),
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Runs a command. It goes on if the caller gives up, so that its session returns to the pool.
+    /// Otherwise cancelled calls would fill the table of sessions.
+    pub(crate) async fn write(
+        self: &Arc<Writer>,
+        command: &Command,
+        timeout_ms: u32,
+    ) -> Result<CommandResult, Status> {
+        let (writer, command) = (self.clone(), command.encode());
+        let running = tokio::spawn(async move { writer.run(command, timeout_ms).await });
+        let result = running.await.map_err(|_| Error::Stopped)??;
+        match result.results.iter().find(|result| result.is_undone()) {
+            Some(undone) => Err(refusals::of_result(undone)),
+            None => Ok(result),
+        }
+    }
+
+    async fn run(&self, command: Bytes, timeout_ms: u32) -> Result<CommandResult, Status> {
+        let mut session = self.borrow_session();
+        let request = Request::Write {
+            session: SessionRef::Named(session.name),
+            sequence: session.done + 1,
+            done_below: session.done + 1,
+            crc: command_crc(&command),
+            command,
+            timeout_ms,
+        };
+        // After a refusal the next sequence number is not certain, so the session is dropped.
+        let response = self.connection.ask(request).await;
+        let Response::Written { result, .. } = response else {
+            return Err(refusals::of_response(response));
+        };
+        session.done += 1;
+        lock(&self.idle).push(session);
+        Ok(result)
+    }
+
+    fn borrow_session(&self) -> Session {
+        let (idle, used_at) = (lock(&self.idle).pop(), Instant::now());
+        match idle.filter(|session| used_at - session.used_at < IDLE_MAX) {
+            Some(session) => Session { used_at, ..session },
+            None => Session {
+                name: rand::random(),
+                done: 0,
+                used_at,
+            },
+        }
+    }
+
+    /// Drops the sessions that were idle for too long. Returns whether any are left.
+    pub(crate) fn forget_old_sessions(&self) -> bool {
+        let mut idle = lock(&self.idle);
+        idle.retain(|session| session.used_at.elapsed() < IDLE_MAX);
+        !idle.is_empty()
+    }
+}

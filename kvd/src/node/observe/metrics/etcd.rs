@@ -1,0 +1,118 @@
+//! Metrics under the names that dashboards and alerts for etcd read.
+
+use std::fmt;
+
+use kvd_api::status::NodeRole;
+use kvd_store::store::Store;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Unit;
+
+use super::{SNAPSHOT_UNIT_US, Scrape, counter, gauge, histogram};
+
+/// What only these metrics need.
+#[derive(Debug, Default)]
+pub(crate) struct EtcdFacts {
+    bytes: u64,
+    keys: u64,
+    revision: u64,
+}
+
+impl EtcdFacts {
+    /// A node in quarantine has no store.
+    pub(crate) fn of(store: Option<&Store>) -> EtcdFacts {
+        store.map_or_else(EtcdFacts::default, |store| EtcdFacts {
+            bytes: store.snapshot_bytes(),
+            keys: store.key_count() as u64,
+            revision: store.revision(),
+        })
+    }
+}
+
+impl Scrape {
+    pub(super) fn encode_etcd(
+        &self,
+        facts: &EtcdFacts,
+        encoder: &mut DescriptorEncoder<'_>,
+    ) -> fmt::Result {
+        let (status, counted) = (&self.status, &self.counted);
+        let (has_leader, leads) = (status.leader.is_some(), status.role == NodeRole::Leader);
+        for (name, help, value) in [
+            (
+                "etcd_server_has_leader",
+                "1 if the node knows a leader",
+                has_leader.into(),
+            ),
+            ("etcd_server_is_leader", "1 if the node leads", leads.into()),
+            (
+                "etcd_server_proposals_committed_total",
+                "The last committed entry",
+                status.commit_index,
+            ),
+            (
+                "etcd_server_proposals_applied_total",
+                "The last applied entry",
+                status.last_applied,
+            ),
+            (
+                "etcd_server_proposals_pending",
+                "Entries that are proposed and not applied",
+                counted.proposals,
+            ),
+            (
+                "etcd_mvcc_db_total_size_in_bytes",
+                "Approximate size of a snapshot",
+                facts.bytes,
+            ),
+            ("etcd_debugging_mvcc_keys_total", "Keys", facts.keys),
+            (
+                "etcd_debugging_mvcc_current_revision",
+                "The revision of the store",
+                facts.revision,
+            ),
+        ] {
+            gauge(encoder, name, help, None, value)?;
+        }
+        let [_, [_, refused, unknown], _] = counted.sums.requests;
+        for (name, help, value) in [
+            (
+                "etcd_server_leader_changes_seen",
+                "Leaders after the first one",
+                counted.leader_changes,
+            ),
+            (
+                "etcd_server_proposals_failed",
+                "Writes that were refused or timed out",
+                refused + unknown,
+            ),
+        ] {
+            counter(encoder, name, help, None, value)?;
+        }
+        for (name, help, durations, unit_us) in [
+            (
+                "etcd_disk_wal_fsync_duration",
+                "Time of writes to the log",
+                &counted.syncs,
+                1,
+            ),
+            // The log is the only file that a write waits for.
+            (
+                "etcd_disk_backend_commit_duration",
+                "Time of writes to the log",
+                &counted.syncs,
+                1,
+            ),
+            (
+                "etcd_debugging_snap_save_total_duration",
+                "Time of snapshots",
+                &counted.snapshots,
+                SNAPSHOT_UNIT_US,
+            ),
+        ] {
+            let unit = Some(&Unit::Seconds);
+            let mut encoder = encoder.encode_descriptor(name, help, unit, MetricType::Histogram)?;
+            histogram(&mut encoder, durations, unit_us)?;
+        }
+        Ok(())
+    }
+}
