@@ -413,6 +413,11 @@ impl Endpoint {
         Ok(secured)
     }
 
+    /// Counts a client of a [`Foreign`] authority as seen. The caller knows its name.
+    pub fn note_foreign_client(&self, name: &str, certificate: &CertificateDer<'_>) {
+        self.shared.seen.note_as(name.to_owned(), certificate);
+    }
+
     /// Whether a client with this name or serial number has connected since the port was opened.
     #[must_use]
     pub fn has_seen_client(&self, who: &str) -> bool {

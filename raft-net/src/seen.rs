@@ -19,11 +19,15 @@ impl SeenClients {
     pub(crate) fn note(&self, certificate: &CertificateDer<'_>) {
         let owner = Identity::from_certificate(certificate);
         if let Ok(Identity::Client { name, .. } | Identity::Admin { name, .. }) = owner {
-            let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            if seen.len() < ENTRIES_MAX {
-                seen.insert(name);
-                seen.extend(serial_of(certificate));
-            }
+            self.note_as(name, certificate);
+        }
+    }
+
+    pub(crate) fn note_as(&self, name: String, certificate: &CertificateDer<'_>) {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if seen.len() < ENTRIES_MAX {
+            seen.insert(name);
+            seen.extend(serial_of(certificate));
         }
     }
 

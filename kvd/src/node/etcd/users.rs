@@ -66,6 +66,7 @@ impl Users {
         let user = match chain.first() {
             Some(own) if self.foreign.borrow().has_issued(chain) => {
                 foreign_user(own, credentials.deny_list())
+                    .inspect(|user| self.endpoint.note_foreign_client(&user.name, own))
             }
             _ => Err("it has expired, or its authority is not trusted".to_owned()),
         };
