@@ -19,7 +19,8 @@ use crate::{dispatch, probes};
 pub(crate) struct Routes {
     pub(crate) shared: Arc<Shared>,
     pub(crate) bounds: Arc<Bounds>,
-    pub(crate) user: Option<Arc<User>>,
+    /// The user, or why there is none.
+    pub(crate) user: Result<Arc<User>, Status>,
     pub(crate) is_tls: bool,
 }
 
@@ -61,11 +62,10 @@ impl Routes {
         let is_local = |host: &str| {
             host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         };
-        self.user.is_some() && (self.is_tls || host.ok().is_none_or(|it| is_local(it.host())))
+        self.user.is_ok() && (self.is_tls || host.ok().is_none_or(|it| is_local(it.host())))
     }
 
     fn call(&self, encoding: Encoding, headers: &HeaderMap) -> Result<Call, Status> {
-        let no_user = || Status::unauthenticated("kvd: this call needs a client certificate");
         let leader = match encoding {
             Encoding::Protobuf => "hasleader",
             Encoding::Json => "grpc-metadata-hasleader",
@@ -73,7 +73,7 @@ impl Routes {
         let timeout = parse_timeout(text_of(headers, "grpc-timeout"));
         Ok(Call {
             shared: self.shared.clone(),
-            user: self.user.clone().ok_or_else(no_user)?,
+            user: self.user.clone()?,
             encoding,
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             needs_leader: text_of(headers, leader) == "true",

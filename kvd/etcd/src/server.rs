@@ -9,6 +9,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use kvd_api::auth::Principal;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::Status;
 
 use crate::call::User;
 use crate::node::Node;
@@ -44,12 +45,34 @@ pub struct Caller {
     pub principal: Option<Principal>,
     /// Whether the connection is encrypted.
     pub is_tls: bool,
+    /// What calls get without a principal.
+    refusal: Status,
 }
 
 impl Caller {
     /// A caller with the rights of this principal.
     pub fn new(principal: Option<Principal>, is_tls: bool) -> Caller {
-        Caller { principal, is_tls }
+        Caller {
+            principal,
+            is_tls,
+            refusal: Status::unauthenticated("kvd: this call needs a client certificate"),
+        }
+    }
+
+    /// A caller whose certificate is refused for this reason.
+    pub fn refused(why: &str) -> Caller {
+        Caller {
+            refusal: Status::unauthenticated(format!("kvd: {why}")),
+            ..Caller::new(None, true)
+        }
+    }
+
+    /// A caller for whom this node has no room. Its calls end with a code that sends it to another.
+    pub fn beyond_limit(why: &str, is_tls: bool) -> Caller {
+        Caller {
+            refusal: Status::unavailable(format!("kvd: {why}")),
+            ..Caller::new(None, is_tls)
+        }
     }
 }
 
@@ -97,7 +120,7 @@ impl Server {
         let routes = Arc::new(Routes {
             shared: self.shared.clone(),
             bounds: Arc::new(Bounds::new(self.shared.metrics.clone())),
-            user,
+            user: user.ok_or(caller.refusal),
             is_tls: caller.is_tls,
         });
         let service = service_fn(move |request| {

@@ -24,6 +24,11 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 const TLS_REQUIRED: &[u8] = b"HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS\n";
 
+/// A connection with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
+
 /// The connections of the listener.
 pub(super) struct Reception {
     server: Server,
@@ -82,11 +87,14 @@ impl Reception {
             () = guest.seat.lost() => Err(io::Error::other("the client did not begin in time")),
         };
         match opened {
-            Ok(Opened::Plain(stream, user)) => self.serve(stream, guest, Some(user), None).await,
+            Ok(Opened::Plain(stream, user)) => {
+                self.serve(stream, guest, Caller::new(Some(user), false), &[])
+                    .await;
+            }
             Ok(Opened::Secure(stream)) => {
                 let chain = stream.chain().to_vec();
-                let user = self.identify(&chain, guest.remote);
-                self.serve(stream, guest, user, Some(&chain)).await;
+                let caller = self.identify(&chain, guest.remote);
+                self.serve(stream, guest, caller, &chain).await;
             }
             Ok(Opened::Refused(stream)) => {
                 self.log_refusal(guest.remote, "TLS is required beyond loopback");
@@ -114,45 +122,50 @@ impl Reception {
         }
     }
 
-    fn identify(&self, chain: &[CertificateDer<'static>], remote: SocketAddr) -> Option<Principal> {
+    fn identify(&self, chain: &[CertificateDer<'static>], remote: SocketAddr) -> Caller {
         if chain.is_empty() {
-            return None;
+            return Caller::new(None, true);
         }
-        let owner = self.users.owner(chain);
-        owner.inspect_err(|why| self.log_refusal(remote, why)).ok()
+        match self.users.owner(chain) {
+            Ok(user) => Caller::new(Some(user), true),
+            Err(why) => {
+                self.log_refusal(remote, &why);
+                Caller::refused(&why)
+            }
+        }
     }
 
-    /// Serves a connection to its end. `chain` is `None` without TLS.
+    /// Serves a connection to its end. `chain` is that of a caller with TLS.
     async fn serve(
         &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        mut guest: Guest,
-        user: Option<Principal>,
-        chain: Option<&[CertificateDer<'static>]>,
+        stream: impl Stream,
+        guest: Guest,
+        caller: Caller,
+        chain: &[CertificateDer<'static>],
     ) {
-        let place = user.is_some().then(|| self.places.try_acquire());
-        let Some(Ok(_place)) = place else {
-            if user.is_some() {
-                let limit = self.connections_max;
-                let why = format!("too many connections; limits.etcd_clients is {limit}");
-                self.log_refusal(guest.remote, &why);
-            }
-            return tokio::select! {
-                () = self.server.serve(stream, Caller::new(None, chain.is_some())) => {}
-                () = guest.seat.lost() => {}
-            };
+        if caller.principal.is_none() {
+            return self.serve_probes(stream, guest, caller).await;
+        }
+        let Ok(_place) = self.places.try_acquire() else {
+            let limit = self.connections_max;
+            let why = format!("too many connections; limits.etcd_clients is {limit}");
+            self.log_refusal(guest.remote, &why);
+            let caller = Caller::beyond_limit(&why, caller.is_tls);
+            return self.serve_probes(stream, guest, caller).await;
         };
         guest.seat.leave_as_client();
-        let served = self
-            .server
-            .serve(stream, Caller::new(user, chain.is_some()));
-        let Some(chain) = chain else {
-            return served.await;
-        };
+        let is_tls = caller.is_tls;
         tokio::select! {
             biased;
-            why = self.users.refusal(chain) => self.log_refusal(guest.remote, &why),
-            () = served => {}
+            why = self.users.refusal(chain), if is_tls => self.log_refusal(guest.remote, &why),
+            () = self.server.serve(stream, caller) => {}
+        }
+    }
+
+    async fn serve_probes(&self, stream: impl Stream, mut guest: Guest, caller: Caller) {
+        tokio::select! {
+            () = self.server.serve(stream, caller) => {}
+            () = guest.seat.lost() => {}
         }
     }
 

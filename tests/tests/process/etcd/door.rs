@@ -192,7 +192,13 @@ fn an_open_connection_ends_when_its_certificate_is_revoked() {
     let mut stays = good.watch().expect("a watch");
     cluster.kvctl_line("cert revoke mallory --yes").ok();
     assert_closed(open);
-    assert!(!denied.may_write());
+    let refused = denied.ask("POST", PUT).expect("an answer");
+    assert_eq!(refused.code, 401);
+    assert!(
+        refused.text().contains("certificate refused"),
+        "{}",
+        refused.text()
+    );
     cluster.kvctl_line("set quiet no").ok();
     stays.read_until("\"events\"").expect("it is open");
 }
