@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::uri::Authority;
 use http::{HeaderMap, Request, Response, StatusCode, header};
-use kvd_etcd_proto::Method;
+use kvd_etcd_proto::{Error, Method};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -87,7 +87,13 @@ impl Routes {
             let (mut sink, response) = wire::stream(encoding, self.bounds.clone());
             return response.filled_by(async move {
                 let streamed = dispatch::stream(method, &call, incoming, &mut sink);
-                let ended = call.guard(streamed).await;
+                let mut stopping = call.shared.is_stopping.subscribe();
+                let stopped = async { stopping.wait_for(|is| *is).await.map(drop) };
+                let ended = tokio::select! {
+                    biased;
+                    ended = call.guard(streamed) => ended,
+                    _ = stopped => Err(Error::Stopped.into()),
+                };
                 counted.note(&ended);
                 sink.end(ended).await;
             });

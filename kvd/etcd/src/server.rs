@@ -106,6 +106,11 @@ impl Server {
         );
     }
 
+    /// Ends all streams with the status that the server has stopped. Their connections stay open.
+    pub fn stop(&self) {
+        self.shared.is_stopping.send_replace(true);
+    }
+
     /// Serves one connection until it closes. Dropping the future closes it, and ends its calls.
     pub async fn serve(
         &self,

@@ -27,6 +27,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     /// Whether the node has been without a leader for longer than an election takes.
     pub(crate) is_cut_off: watch::Sender<bool>,
+    /// The node stops, so all streams end.
+    pub(crate) is_stopping: watch::Sender<bool>,
     pub(crate) large_sorts: Arc<Semaphore>,
     pub(crate) wide_writes: Arc<Semaphore>,
     writers: Mutex<HashMap<Principal, Arc<Writer>>>,
@@ -40,6 +42,7 @@ impl Shared {
             hub: Arc::new(Hub::new(node.clone())),
             metrics: Arc::default(),
             is_cut_off: watch::Sender::new(false),
+            is_stopping: watch::Sender::new(false),
             large_sorts: Arc::new(Semaphore::new(LARGE_SORTS_MAX)),
             wide_writes: Arc::new(Semaphore::new(WIDE_WRITES_MAX)),
             writers: Mutex::default(),

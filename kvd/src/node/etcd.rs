@@ -179,6 +179,7 @@ impl Open {
                     Some(Order::Pause(resume)) => while resume.recv().is_ok() {},
                     Some(Order::Drain(_draining)) => {
                         accepting.abort();
+                        self.server.stop();
                         // Most clients keep their connections, so the time usually runs out.
                         let closed = self.reception.all_closed();
                         let _ = tokio::time::timeout(DRAIN_PATIENCE, closed).await;
