@@ -6,6 +6,7 @@
 //! kvd-sim --operators --seeds 0..10000    # also with disks that are restored, lost, or run twice
 //! kvd-sim --coordinated --seeds 0..10000  # with watchers, leases and locks
 //! kvd-sim --leased --seeds 0..10000       # with idle times, and programs that meddle with locks
+//! kvd-sim --etcd --seeds 0..10000         # with the commands and views of etcd's API
 //! kvd-sim --scenario FILE                 # a scenario from a file
 //! ```
 
@@ -20,7 +21,7 @@ use clap::Parser;
 
 use kvd_sim::sim::campaign::{self, Campaign};
 use kvd_sim::sim::{
-    Failure, Scenario, Timeline, coordinated, leased, operators, run, shrink, swarm,
+    Failure, Scenario, Timeline, coordinated, etcd, leased, operators, run, shrink, swarm,
 };
 
 /// Simulated clusters of kvd: the real driver, store and log over simulated disks, network and
@@ -47,6 +48,9 @@ struct Arguments {
     /// Adds long idle times, and programs that delete keys of a lock and revoke leases of others.
     #[arg(long, conflicts_with_all = ["operators", "coordinated"])]
     leased: bool,
+    /// Replaces the clients by programs that use the commands and views of etcd's API.
+    #[arg(long, conflicts_with_all = ["operators", "coordinated", "leased"])]
+    etcd: bool,
     /// Stops after this number of minutes, even if seeds are left.
     #[arg(long, default_value_t = f64::INFINITY)]
     minutes: f64,
@@ -67,11 +71,16 @@ struct Arguments {
 impl Arguments {
     /// The function that generates a scenario from a seed.
     fn draw(&self) -> fn(u64) -> Scenario {
-        match (self.operators, self.coordinated, self.leased) {
-            (true, _, _) => operators,
-            (_, true, _) => coordinated,
-            (_, _, true) => leased,
-            (false, false, false) => swarm,
+        match self {
+            Arguments {
+                operators: true, ..
+            } => operators,
+            Arguments {
+                coordinated: true, ..
+            } => coordinated,
+            Arguments { leased: true, .. } => leased,
+            Arguments { etcd: true, .. } => etcd::scenario,
+            _ => swarm,
         }
     }
 }

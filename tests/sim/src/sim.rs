@@ -21,6 +21,7 @@ pub mod campaign;
 mod client;
 mod coordinated;
 mod coordination;
+pub mod etcd;
 mod fault;
 mod identity;
 pub mod judge;

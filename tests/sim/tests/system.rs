@@ -6,12 +6,13 @@ mod campaigns;
 use std::io::Write as _;
 use std::time::Duration;
 
-use kvd_sim::sim::{Scenario, coordinated, leased, operators, swarm};
+use kvd_sim::sim::{Scenario, coordinated, etcd, leased, operators, swarm};
 
 use self::campaigns::{assert_repeatable, cut_power, play};
 
 const SEEDS_SECONDS: u64 = 60;
 const LEASED_SECONDS: u64 = 20;
+const ETCD_SECONDS: u64 = 20;
 const POWER_CUTS_SECONDS: u64 = 12;
 
 fn number(name: &str, default: u64) -> u64 {
@@ -53,6 +54,14 @@ fn fresh_seeds_keep_the_promises_of_leases_and_locks() {
     let limit = Duration::from_secs(number("KVD_SIM_SECONDS", LEASED_SECONDS));
     show(&format!("KVD_SIM_FIRST={first}"));
     play_from(leased, first, limit);
+}
+
+#[test]
+fn fresh_seeds_keep_the_promises_to_clients_of_etcd() {
+    let first = number("KVD_SIM_FIRST", new_seed());
+    let limit = Duration::from_secs(number("KVD_SIM_SECONDS", ETCD_SECONDS));
+    show(&format!("KVD_SIM_FIRST={first}"));
+    play_from(etcd::scenario, first, limit);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Simulated programs that coordinate: watchers of keys and holders of a lock.
-//! [`program`](super::program) defines further kinds.
+//! [`program`](super::program) and [`etcd`](super::etcd) define further kinds.
 //!
 //! Each has one request in flight, sends it again through another node if no answer comes, and
 //! records what it was told. `verdict` compares that with the log.
@@ -13,9 +13,11 @@ use kvd::kv::history::{KeyChange, Position, WatchQuery};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Condition, Step, Transaction};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
+use kvd_store::view::{Freshness, View};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::etcd::EtcdClient;
 use super::program::{Journal, Program, Running};
 use super::{Place, Us};
 
@@ -55,6 +57,14 @@ enum Task {
     Watch(Watched),
     Hold(Held),
     Run(Running),
+    Etcd(EtcdClient),
+}
+
+/// What an actor sends to a node.
+#[derive(Debug)]
+pub(super) enum Sent {
+    Request(Request),
+    View(Freshness),
 }
 
 /// What a watcher has received.
@@ -141,6 +151,12 @@ impl Actor {
         Actor::new(rng, Task::Run(running))
     }
 
+    pub(super) fn etcd(seed: u64, new: fn(&mut StdRng) -> EtcdClient) -> Actor {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let task = Task::Etcd(new(&mut rng));
+        Actor::new(rng, task)
+    }
+
     fn new(rng: StdRng, task: Task) -> Actor {
         Actor {
             rng,
@@ -156,12 +172,12 @@ impl Actor {
 
     /// It does nothing more. A watcher goes on until it has everything.
     pub(super) fn stop(&mut self) {
-        self.is_stopped = self.watched().is_none();
+        self.is_stopped = self.awaited_revision().is_none();
     }
 
     /// It sends nothing before this time. A watcher goes on, because it adds nothing to the log.
     pub(super) fn idle(&mut self, until: Us) {
-        if self.watched().is_none() {
+        if self.awaited_revision().is_none() {
             self.idle_until = self.idle_until.max(until);
         }
     }
@@ -169,13 +185,29 @@ impl Actor {
     pub(super) fn journal(&self) -> Option<&Journal> {
         match &self.task {
             Task::Run(running) => Some(&running.journal),
-            Task::Watch(_) | Task::Hold(_) => None,
+            Task::Watch(_) | Task::Hold(_) | Task::Etcd(_) => None,
         }
     }
 
     pub(super) fn watched(&self) -> Option<&Watched> {
         match &self.task {
             Task::Watch(watched) => Some(watched),
+            Task::Hold(_) | Task::Run(_) | Task::Etcd(_) => None,
+        }
+    }
+
+    pub(super) fn etcd_client(&self) -> Option<&EtcdClient> {
+        match &self.task {
+            Task::Etcd(client) => Some(client),
+            Task::Watch(_) | Task::Hold(_) | Task::Run(_) => None,
+        }
+    }
+
+    /// The first revision that it has not seen completely, if it is a watcher.
+    pub(super) fn awaited_revision(&self) -> Option<u64> {
+        match &self.task {
+            Task::Watch(watched) => Some(watched.next.revision),
+            Task::Etcd(client) => client.awaited_revision(),
             Task::Hold(_) | Task::Run(_) => None,
         }
     }
@@ -184,32 +216,35 @@ impl Actor {
     pub(super) fn held_lease(&self, now: Us) -> Option<u64> {
         match &self.task {
             Task::Hold(held) if now < held.held_until => Some(held.lease),
-            Task::Hold(_) | Task::Watch(_) | Task::Run(_) => None,
+            Task::Hold(_) | Task::Watch(_) | Task::Run(_) | Task::Etcd(_) => None,
         }
     }
 
     /// The request that it sends now, if any, with the receiver and the request id.
-    pub(super) fn act(&mut self, now: Us, nodes: usize) -> Option<(Place, u64, Request)> {
+    pub(super) fn act(&mut self, now: Us, nodes: usize) -> Option<(Place, u64, Sent)> {
         let waits = self.attempt.is_some_and(|(_, until)| now < until);
         if waits || now < self.not_before.max(self.idle_until) || self.is_stopped {
             return None;
         }
         let is_new = self.attempt.is_none();
-        let (request, retry_us) = match &mut self.task {
-            Task::Watch(watched) => (watched.request(), WATCH_RETRY_US),
+        let is_watcher = self.awaited_revision().is_some();
+        let request = match &mut self.task {
+            Task::Watch(watched) => Sent::Request(watched.request()),
             Task::Hold(held) if now < held.sleeps_until => return None,
             Task::Hold(held) => {
                 if is_new {
                     held.asked_at = now;
                 }
-                (held.request(), RETRY_US)
+                Sent::Request(held.request())
             }
-            Task::Run(running) => (running.request(now), RETRY_US),
+            Task::Run(running) => Sent::Request(running.request(now)),
+            Task::Etcd(client) => client.request(now),
         };
+        let retry_us = if is_watcher { WATCH_RETRY_US } else { RETRY_US };
         self.attempts += 1;
         self.attempt = Some((self.attempts, now + retry_us));
         // Like the real client, a watcher stays with a node for as long as that one answers.
-        let stays = is_new && matches!(self.task, Task::Watch(_));
+        let stays = is_new && is_watcher;
         let node = self.node.filter(|_| stays);
         let node = node.unwrap_or_else(|| self.rng.random_range(0..nodes));
         self.node = Some(node);
@@ -254,6 +289,18 @@ impl Actor {
             (Task::Run(running), response) => {
                 self.not_before = now + running.answered(now, response, &mut self.rng);
             }
+            (Task::Etcd(client), response) => {
+                self.not_before = now + client.answered(now, response, &mut self.rng);
+            }
+        }
+    }
+
+    /// Handles the answer to a request for a view.
+    pub(super) fn viewed(&mut self, now: Us, id: u64, view: &View) {
+        if let Task::Etcd(client) = &mut self.task
+            && self.attempt.take_if(|(sent, _)| *sent == id).is_some()
+        {
+            self.not_before = now + client.viewed(now, &view.store, &mut self.rng);
         }
     }
 }

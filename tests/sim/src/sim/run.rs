@@ -3,6 +3,7 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use super::etcd::EtcdCounts;
 use super::promises::LeaseCounts;
 use super::scenario::Scenario;
 use super::timeline::Timeline;
@@ -36,6 +37,8 @@ pub struct Figures {
     pub counts: Counts,
     /// Leases and the lock, in runs with owners or contenders.
     pub leases: LeaseCounts,
+    /// Writes and views, in runs with clients of etcd's API.
+    pub etcd: EtcdCounts,
     /// Runs that ended because restored or wiped disks had lost an acknowledged write or a vote,
     /// and no node could have known it.
     pub excused: u64,
@@ -53,6 +56,7 @@ impl Figures {
         }
         self.counts.add(&other.counts);
         self.leases.add(&other.leases);
+        self.etcd.add(&other.etcd);
         self.excused += other.excused;
         self.without_quorum += other.without_quorum;
     }
@@ -87,6 +91,9 @@ impl fmt::Display for Figures {
         )?;
         if self.leases != LeaseCounts::default() {
             write!(f, "\n{}", self.leases)?;
+        }
+        if self.etcd != EtcdCounts::default() {
+            write!(f, "\n{}", self.etcd)?;
         }
         if restored + wiped + twins == 0 {
             return Ok(());
@@ -255,6 +262,7 @@ fn figures(world: &World) -> Figures {
         entries: world.committed().len() as u64,
         counts: world.counts(),
         leases: LeaseCounts::of(world),
+        etcd: EtcdCounts::of(world),
         ..Figures::default()
     }
 }

@@ -66,6 +66,11 @@ pub struct Scenario {
     /// Programs that delete and overwrite keys of the lock, and revoke the leases of others.
     /// Holders do not expect that, so a scenario has either these or holders.
     pub meddlers: u64,
+    /// Programs that write and read as the listener of etcd's API does. Their checker must know all
+    /// writes, so no other programs may write.
+    pub etcd_clients: u64,
+    /// Programs that watch through views.
+    pub etcd_watchers: u64,
     /// The faults, each with its time in milliseconds; ascending.
     pub faults: Vec<(u64, Fault)>,
 }
@@ -96,6 +101,8 @@ impl Scenario {
             owners: 0,
             contenders: 0,
             meddlers: 0,
+            etcd_clients: 0,
+            etcd_watchers: 0,
             faults: Vec::new(),
         }
     }
@@ -135,7 +142,7 @@ impl fmt::Display for Scenario {
 
 impl Scenario {
     /// The numeric settings with their names, without the seed.
-    fn numbers(&self) -> [(&'static str, u64); 20] {
+    fn numbers(&self) -> [(&'static str, u64); 22] {
         [
             ("nodes", self.nodes as u64),
             ("spares", self.spares as u64),
@@ -157,6 +164,8 @@ impl Scenario {
             ("owners", self.owners),
             ("contenders", self.contenders),
             ("meddlers", self.meddlers),
+            ("etcd-clients", self.etcd_clients),
+            ("etcd-watchers", self.etcd_watchers),
         ]
     }
 
@@ -183,6 +192,8 @@ impl Scenario {
             "owners" => self.owners = value,
             "contenders" => self.contenders = value,
             "meddlers" => self.meddlers = value,
+            "etcd-clients" => self.etcd_clients = value,
+            "etcd-watchers" => self.etcd_watchers = value,
             _ => return None,
         }
         Some(())
@@ -236,7 +247,7 @@ fn take_line(mut scenario: Scenario, line: &str) -> Option<Scenario> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::{coordinated, leased, operators, swarm};
+    use crate::sim::{coordinated, etcd, leased, operators, swarm};
 
     #[test]
     fn scenario_is_parsed_from_its_text() {
@@ -246,6 +257,7 @@ mod tests {
                 operators(seed),
                 coordinated(seed),
                 leased(seed),
+                etcd::scenario(seed),
             ] {
                 scenario.story = "first line\nsecond line".into();
                 assert_eq!(scenario.to_string().parse(), Ok(scenario));

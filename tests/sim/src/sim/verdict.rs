@@ -33,6 +33,7 @@ pub(super) fn check_answers(world: &World) -> Result<(), Violation> {
     check_history(&history_of(&calls, &log, world.now()))?;
     check_once(&calls, &log)?;
     super::promises::check(world)?;
+    super::etcd::check(world)?;
     super::coordination::check(world)
 }
 

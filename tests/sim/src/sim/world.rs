@@ -360,6 +360,10 @@ impl World {
                 self.actors[number].answered(self.now, id, *response);
                 Ok(())
             }
+            Due::ActorView { number, id, view } => {
+                self.actors[number].viewed(self.now, id, &view);
+                Ok(())
+            }
             Due::Links => {
                 self.plan_in(LINK_CHECK_US, Due::Links);
                 self.check_links()

@@ -2,6 +2,7 @@
 //! checkers.
 
 mod agree;
+mod etcd;
 mod histories;
 mod leases;
 mod linearizable;

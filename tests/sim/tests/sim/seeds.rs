@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_sim::sim::{Scenario, coordinated, leased, operators, swarm};
+use kvd_sim::sim::{Scenario, coordinated, etcd, leased, operators, swarm};
 
 use crate::campaigns::{assert_repeatable, cut_power, play};
 
@@ -38,6 +38,16 @@ fn scenarios_with_watchers_and_locks_keep_every_promise() {
 #[test]
 fn scenarios_with_idle_times_and_meddlers_keep_every_promise() {
     play_first_seeds(leased);
+}
+
+#[test]
+fn scenarios_with_clients_of_etcd_keep_every_promise() {
+    let totals = play(etcd::scenario, 0..SEEDS, Duration::MAX);
+    assert_eq!(totals.runs, SEEDS);
+    let counts = totals.sums.etcd;
+    assert!(counts.writes > 500 && counts.views > 500, "{counts}");
+    let rare = [counts.progress, counts.not_kept, counts.cancelled];
+    assert!(!rare.contains(&0), "{counts}");
 }
 
 #[test]

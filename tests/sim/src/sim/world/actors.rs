@@ -1,25 +1,29 @@
 //! Lets watchers and holders act, and checks that no lease ends early and no watcher is refused
 //! without cause.
 
-use kvd::driver::{ClientId, TICK_MS};
+use kvd::driver::{ClientId, Input, TICK_MS};
 use kvd::wire::client::ResponseFrame;
+use kvd_store::view::View;
 
 use super::{ANSWER_US, Due, World};
-use crate::sim::Us;
-use crate::sim::actor::{Actor, Watched};
+use crate::sim::actor::{Actor, Sent, TIMEOUT_MS, Watched};
+use crate::sim::etcd::EtcdClient;
 use crate::sim::program::{Contender, Journal, Meddler, Owner};
 use crate::sim::scenario::Scenario;
+use crate::sim::{Place, Us};
 use crate::watch::Violation;
 
 /// Their client ids begin here, above those of the clients and the probe.
 const FIRST: usize = 1 << 20;
+/// Each request for a view needs a client id of its own. It has the id of the request from this bit on.
+const VIEW_ID_SHIFT: u32 = 32;
 
 /// Makes an actor from its seed.
 type New = fn(u64) -> Actor;
 
 /// The programs of a scenario. The seed of each depends on its place in this order.
 pub(super) fn of(scenario: &Scenario) -> Vec<Actor> {
-    let kinds: [(u64, New); 5] = [
+    let kinds: [(u64, New); 7] = [
         (scenario.watchers, Actor::watcher),
         (scenario.holders, Actor::holder),
         (scenario.owners, |seed| Actor::running(seed, Owner::new)),
@@ -27,6 +31,12 @@ pub(super) fn of(scenario: &Scenario) -> Vec<Actor> {
             Actor::running(seed, Contender::new)
         }),
         (scenario.meddlers, |seed| Actor::running(seed, Meddler::new)),
+        (scenario.etcd_clients, |seed| {
+            Actor::etcd(seed, EtcdClient::writer)
+        }),
+        (scenario.etcd_watchers, |seed| {
+            Actor::etcd(seed, EtcdClient::watcher)
+        }),
     ];
     let each = kinds
         .into_iter()
@@ -53,11 +63,39 @@ impl World {
                 continue;
             };
             match self.nodes[place].is_live() {
-                true => self.ask_as(place, ClientId((FIRST + number) as u64), id, request)?,
+                true => self.send_for_actor(number, place, id, request)?,
                 false => self.actors[number].refused(self.now),
             }
         }
         Ok(())
+    }
+
+    fn send_for_actor(
+        &mut self,
+        number: usize,
+        place: Place,
+        id: u64,
+        sent: Sent,
+    ) -> Result<(), Violation> {
+        let client = (FIRST + number) as u64;
+        match sent {
+            Sent::Request(request) => self.ask_as(place, ClientId(client), id, request),
+            Sent::View(freshness) => {
+                let input = Input::View {
+                    client: ClientId(id << VIEW_ID_SHIFT | client),
+                    freshness,
+                    timeout_ms: TIMEOUT_MS,
+                };
+                self.handle(place, input)
+            }
+        }
+    }
+
+    /// The actor with this client id, and the id of its request if that asks for a view.
+    fn actor_of(&self, client: usize) -> Option<(usize, Option<u64>)> {
+        let number = (client % (1 << VIEW_ID_SHIFT)).checked_sub(FIRST)?;
+        let view_id = Some(client as u64 >> VIEW_ID_SHIFT).filter(|id| *id != 0);
+        (number < self.actors.len()).then_some((number, view_id))
     }
 
     /// A lease exists for its whole time to live after it was granted or renewed.
@@ -88,12 +126,11 @@ impl World {
 
     /// Takes an answer if it is for an actor.
     pub(super) fn answer_actor(&mut self, client: usize, frame: &ResponseFrame) -> bool {
-        let number = client.checked_sub(FIRST);
-        let Some(number) = number.filter(|number| *number < self.actors.len()) else {
+        let Some((number, view_id)) = self.actor_of(client) else {
             return false;
         };
         if self.now >= self.answers_lost_until {
-            let (id, response) = (frame.id, Box::new(frame.body.clone()));
+            let (id, response) = (view_id.unwrap_or(frame.id), Box::new(frame.body.clone()));
             let answer = Due::ActorAnswer {
                 number,
                 id,
@@ -102,6 +139,15 @@ impl World {
             self.plan_in(ANSWER_US, answer);
         }
         true
+    }
+
+    pub(super) fn hand_view(&mut self, client: usize, view: Box<View>) {
+        let Some((number, Some(id))) = self.actor_of(client) else {
+            panic!("client {client} has not asked for a view");
+        };
+        if self.now >= self.answers_lost_until {
+            self.plan_in(ANSWER_US, Due::ActorView { number, id, view });
+        }
     }
 
     pub(super) fn stop_actors(&mut self) {
@@ -120,9 +166,14 @@ impl World {
         self.actors.iter().filter_map(Actor::watched)
     }
 
+    pub(in crate::sim) fn etcd_clients(&self) -> impl Iterator<Item = &EtcdClient> {
+        self.actors.iter().filter_map(Actor::etcd_client)
+    }
+
     /// Whether all watchers have received all changes.
     pub(in crate::sim) fn watchers_are_level(&self) -> bool {
         let newest = self.replayed().revision();
-        self.watched().all(|watched| watched.next.revision > newest)
+        let mut awaited = self.actors.iter().filter_map(Actor::awaited_revision);
+        awaited.all(|revision| revision > newest)
     }
 }

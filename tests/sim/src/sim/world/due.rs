@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kvd::driver::{Input, SnapshotOrder};
 use kvd::lineage::Incarnation;
 use kvd::wire::client::Response;
+use kvd_store::view::View;
 
 use crate::sim::Place;
 use crate::sim::past::Past;
@@ -81,6 +82,12 @@ pub(super) enum Due {
         id: u64,
         response: Box<Response>,
     },
+    /// A view reaches one of them.
+    ActorView {
+        number: usize,
+        id: u64,
+        view: Box<View>,
+    },
     /// Connections are opened and closed.
     Links,
     /// A process starts, unless it is running.
@@ -109,6 +116,7 @@ impl Due {
             | Due::Answer { .. }
             | Due::Actors
             | Due::ActorAnswer { .. }
+            | Due::ActorView { .. }
             | Due::Links
             | Due::Start { .. }
             | Due::Fault { .. } => None,
@@ -134,6 +142,7 @@ impl Due {
             | Due::Answer { .. }
             | Due::Actors
             | Due::ActorAnswer { .. }
+            | Due::ActorView { .. }
             | Due::Links
             | Due::Start { .. }
             | Due::Fault { .. } => None,

@@ -61,6 +61,10 @@ impl World {
                 self.answer(client.0 as usize, frame);
                 Ok(())
             }
+            Output::View { client, view } => {
+                self.hand_view(client.0 as usize, view);
+                Ok(())
+            }
             Output::WriteSnapshot(order) => {
                 let process = self.nodes[place].process_number;
                 let us = self.rng.random_range(1_000..50_000);
