@@ -10,6 +10,7 @@ mod checks;
 mod disk;
 mod durability;
 mod ends;
+mod etcd;
 mod freeing;
 mod full_disk;
 mod hashes;

@@ -21,7 +21,7 @@ fn delete(prefix: &'static str) -> Op {
     }
 }
 
-fn run_as_admin(world: &mut World, command: impl Into<Command>) -> u64 {
+pub fn run_as_admin(world: &mut World, command: impl Into<Command>) -> u64 {
     let admin = Principal::new(Role::Admin, "root");
     let request = world.ask_as(1, admin, Write::bare(command).request());
     world.settle();

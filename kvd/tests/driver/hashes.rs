@@ -8,6 +8,7 @@ use kvd::snapshots::Divergence;
 use kvd::wire::client::{Consistency, Refusal};
 use kvd::wire::peer::PeerMessage;
 use kvd::wire::status::{NodeStatus, StorageState};
+use kvd_store::view::Freshness;
 use raft_core::{
     EntryKind, InstallSnapshot, LogIndex, Message, NodeId, SnapshotOutcome, Storage as _,
 };
@@ -92,8 +93,13 @@ fn assert_out_of_service(world: &mut World, id: u64) {
     let local = world.read(id, "cold", Consistency::Local);
     let linearizable = world.read(id, "cold", Consistency::Linearizable);
     let write = world.write(id, Write::bare(put("k", "x")));
-    world.turn(id);
-    for request in [local, linearizable, write] {
+    let views = [
+        Freshness::Local,
+        Freshness::Linearizable,
+        Freshness::Revision(1),
+    ];
+    let views = views.map(|freshness| world.view(id, freshness, ET));
+    for request in [local, linearizable, write].into_iter().chain(views) {
         assert!(
             matches!(
                 world.refusal(request),
@@ -204,6 +210,15 @@ fn follower_whose_value_rotted_leaves_service_until_it_is_rebuilt() {
         assert_eq!(store.hash(), world.node(3).driver.store().hash());
         assert!(world.node(id).quarantines.is_empty());
     }
+}
+
+#[test]
+fn waiting_view_is_refused_when_the_state_is_found_wrong() {
+    let mut world = filled(3);
+    let view = world.view(3, Freshness::Revision(1_000), ET);
+    rot(&mut world, 3);
+    write_to(&mut world, 1, EVERY + 1);
+    assert!(matches!(world.refusal(view), Refusal::NotLeader { .. }));
 }
 
 /// Its log is intact, so it counts for the quorum. This test has no quorum without it.

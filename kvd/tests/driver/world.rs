@@ -16,6 +16,7 @@ use kvd::wire::client::{
     Consistency, MemberAddress, MemberRequest, Outcome, Refusal, Request, RequestFrame, Response,
 };
 use kvd::wire::peer::PeerMessage;
+use kvd_store::view::{Freshness, View};
 use raft_core::{EntryId, Envelope, LogIndex, Message, NodeId, SnapshotMeta, Term};
 
 use crate::driver::disk::Disk;
@@ -31,6 +32,8 @@ pub const ET: u64 = 10;
 /// How long clients wait, in ticks, unless the test says otherwise.
 pub const PATIENCE: u64 = 200;
 pub const CLIENT: ClientId = ClientId(7);
+/// A request for a view has a client id of its own: this plus its number.
+const VIEWERS: u64 = 1 << 32;
 /// The most rounds that one event may cause.
 const ROUNDS_MAX: usize = 1000;
 
@@ -69,6 +72,7 @@ pub struct World {
     /// Directions in which appends are lost, and nothing else.
     no_appends: BTreeSet<(u64, u64)>,
     answers: BTreeMap<u64, Response>,
+    views: BTreeMap<u64, View>,
     last_request: u64,
     /// Every turn checks the invariants of the core, which reads the whole log.
     pub checks_invariants: bool,
@@ -103,28 +107,34 @@ impl World {
     }
 
     pub fn with(count: u64, change: impl Fn(&mut DriverOptions)) -> World {
+        let mut world = World::without_links(count, change);
+        for a in 1..=count {
+            for b in world.others(a) {
+                world.handle(a, peer_up(b, 1));
+            }
+        }
+        world
+    }
+
+    /// Nodes that have not met yet.
+    pub fn without_links(count: u64, change: impl Fn(&mut DriverOptions)) -> World {
         let mut members = BTreeMap::new();
         for id in 1..=count {
             let mut options = options(id, count);
             change(&mut options);
             members.insert(id, Member::new(id, count, options));
         }
-        let mut world = World {
+        World {
             members,
             wire: VecDeque::new(),
             held: BTreeSet::new(),
             cut: BTreeSet::new(),
             no_appends: BTreeSet::new(),
             answers: BTreeMap::new(),
+            views: BTreeMap::new(),
             last_request: 0,
             checks_invariants: true,
-        };
-        for a in 1..=count {
-            for b in (1..=count).filter(|b| *b != a) {
-                world.handle(a, peer_up(b, 1));
-            }
         }
-        world
     }
 
     /// A cluster whose leader is n1, with its first entry committed everywhere.
@@ -205,9 +215,14 @@ impl World {
             Output::Log(job) => member.disk.push(job),
             Output::Fetch(fetch) => member.fetches.push(fetch),
             Output::Answer { client, frame } => {
-                assert_eq!(client, CLIENT);
-                let before = self.answers.insert(frame.id, frame.body);
-                assert_eq!(before, None, "request {} is answered twice", frame.id);
+                let of_view = client.0.checked_sub(VIEWERS);
+                assert!(client == CLIENT || of_view.is_some(), "{client:?}");
+                let request = self.first_answer(of_view.unwrap_or(frame.id));
+                self.answers.insert(request, frame.body);
+            }
+            Output::View { client, view } => {
+                let request = self.first_answer(client.0 - VIEWERS);
+                self.views.insert(request, *view);
             }
             Output::WriteSnapshot(order) => {
                 assert!(
@@ -236,6 +251,14 @@ impl World {
             } => member.dialled.push((id, address)),
             other => panic!("no test asks for {other:?}"),
         }
+    }
+
+    fn first_answer(&self, request: u64) -> u64 {
+        assert!(
+            self.is_unanswered(request),
+            "request {request} is answered twice"
+        );
+        request
     }
 
     /// `ticks` ticks of one node's clock.
@@ -469,6 +492,25 @@ impl World {
         )
     }
 
+    /// Asks for a view, and gives the node a turn.
+    pub fn view(&mut self, id: u64, freshness: Freshness, ticks: u64) -> u64 {
+        self.last_request += 1;
+        let input = Input::View {
+            client: ClientId(VIEWERS + self.last_request),
+            freshness,
+            timeout_ms: u32::try_from(ticks * TICK_MS).unwrap(),
+        };
+        self.handle(id, input);
+        self.turn(id);
+        self.last_request
+    }
+
+    /// The revision of a view; `None` while the request waits.
+    pub fn viewed(&self, request: u64) -> Option<u64> {
+        assert_eq!(self.answer(request), None, "the view is refused");
+        self.views.get(&request).map(|view| view.store.revision())
+    }
+
     pub fn answer(&self, request: u64) -> Option<&Response> {
         self.answers.get(&request)
     }
@@ -487,7 +529,7 @@ impl World {
     }
 
     pub fn is_unanswered(&self, request: u64) -> bool {
-        self.answer(request).is_none()
+        self.answer(request).is_none() && !self.views.contains_key(&request)
     }
 
     pub fn written(&self, request: u64) -> &CommandResult {
