@@ -436,6 +436,10 @@ impl Writes {
                 );
                 continue;
             }
+            if let Some(refusal) = check::older_leader(&ticket.write, leader, replica) {
+                self.finish(id, Response::Refused(refusal), replica);
+                continue;
+            }
             let left_ms = (ticket.deadline - replica.now) * TICK_MS;
             let write = ForwardedWrite {
                 timeout_ms: u32::try_from(left_ms).unwrap_or(u32::MAX),

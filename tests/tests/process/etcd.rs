@@ -1,3 +1,10 @@
 //! Tests the etcd API.
 
+mod bad_input;
+mod calls;
 mod door;
+mod keys;
+mod locks;
+mod operation;
+mod slow_clients;
+mod watches;

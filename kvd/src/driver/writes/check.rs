@@ -6,6 +6,7 @@ use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::Applied;
+use raft_core::NodeId;
 
 use super::keyed::check_members;
 use super::{Ticket, TicketId, Writes};
@@ -100,6 +101,17 @@ fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
     };
     let is_cut = matches!(result.results[..], [OpResult::AnswerTooLarge { .. }]);
     result.refusal().filter(|_| is_cut)
+}
+
+/// The refusal of a write that the leader could not decode. It would call that a bad request.
+pub(super) fn older_leader(
+    write: &ForwardedWrite,
+    leader: NodeId,
+    replica: &Replica,
+) -> Option<Refusal> {
+    let is_newer = write.command[0] >= STRICT_VERSION;
+    let is_older = is_newer && !replica.knows_command(leader, STRICT_VERSION);
+    is_older.then(|| older_members(&[replica.name_of(leader)]))
 }
 
 pub(super) fn is_grant(command: &Command) -> bool {
