@@ -14,7 +14,7 @@ const DAEMON_ARCHIVE_BYTES_MAX: u64 = 600 << 10;
 const UNPUBLISHED: [&str; 3] = ["kvd-sim", "kvd-tests", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.
-const LIBRARIES: [(&str, [&str; 2]); 8] = [
+const LIBRARIES: [(&str, [&str; 2]); 10] = [
     ("raft-core", ["hello", "hello"]),
     ("raft-log", ["1: set x 1", "2: set x 1"]),
     (
@@ -24,6 +24,8 @@ const LIBRARIES: [(&str, [&str; 2]); 8] = [
     ("kvd-api", ["Ok(Op(Put", "Ok(Op(Put"]),
     ("kvd-store", ["0 keys", "0 keys"]),
     ("kvd-timeline", ["n1", "n1"]),
+    ("kvd-etcd-proto", ["color 5", "color 5"]),
+    ("kvd-etcd", ["etcd 3.6", "etcd 3.6"]),
     ("kvd-client", ["red, version 1", "red, version 2"]),
     ("kvd", ["red, version 1", "red, version 2"]),
 ];
