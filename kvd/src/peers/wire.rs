@@ -13,7 +13,9 @@ pub mod lineage;
 pub mod peer;
 #[cfg(feature = "node")]
 pub mod records;
+#[cfg(feature = "node")]
 pub mod relay;
+#[cfg(feature = "node")]
 pub mod report;
 #[cfg(feature = "node")]
 pub(crate) mod standing;
