@@ -67,7 +67,8 @@ fn through_snapshot(store: &Store) -> Store {
     };
     let blocks = SnapshotWriter::new(store.clone(), context);
     let bytes: Vec<u8> = blocks.flatten().collect();
-    let (_, loaded) = SnapshotReader::read(StoreLimits::default(), &bytes).unwrap();
+    let read = SnapshotReader::read(StoreLimits::default(), &bytes);
+    let (_, loaded) = read.expect("the snapshot is intact");
     assert_eq!(loaded.state_hash(), store.state_hash());
     loaded
 }
