@@ -7,6 +7,7 @@ mod addresses;
 mod browser;
 mod completion;
 mod container;
+mod etcd;
 mod etcd_upgrade;
 mod event_source;
 mod examples;

@@ -1,0 +1,8 @@
+//! The etcd v3 API, with etcd itself and with programs that were written for it.
+
+mod crowd;
+mod kubernetes;
+mod patroni;
+mod script;
+mod suites;
+mod tools;

@@ -1,0 +1,50 @@
+//! Runs two PostgreSQL servers under Patroni on three nodes with TLS.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use kvd_tests::{Cluster, EtcdAccess};
+use test_tier::{Missing, need_programs, need_root, need_success, skip};
+
+use super::{script, tools};
+
+#[test]
+fn primary_outlives_the_leader_and_fails_over() {
+    let programs = match prepare() {
+        Ok(programs) => programs,
+        Err(missing) => return skip(&missing),
+    };
+    let mut cluster = Cluster::builder().etcd(EtcdAccess::Tls).build();
+    let mut command = not_as_root("python3");
+    command.args(script::arguments("postgres.py"));
+    command.arg("--programs").arg(programs);
+    command.env("PYTHONPATH", tools::directory("patroni"));
+    script::run(&mut command, &mut cluster);
+}
+
+/// Installs Patroni, and returns the directory with the programs of PostgreSQL.
+fn prepare() -> Result<PathBuf, Missing> {
+    tools::need_long()?;
+    need_programs(&["unshare"])?;
+    need_success(&mut not_as_root("true"))?;
+    let programs = postgres_programs().ok_or_else(|| Missing::Program("postgresql".to_owned()))?;
+    tools::install_with_pip("patroni")?;
+    Ok(programs)
+}
+
+/// Debian keeps them out of `PATH`.
+fn postgres_programs() -> Option<PathBuf> {
+    let versions = std::fs::read_dir("/usr/lib/postgresql").ok()?;
+    let dirs = versions.map(|version| version.expect("an entry").path().join("bin"));
+    dirs.filter(|dir| dir.join("pg_ctl").is_file()).max()
+}
+
+/// PostgreSQL refuses to run as root. In a user namespace, root has another id but keeps its files.
+fn not_as_root(program: &str) -> Command {
+    if need_root().is_err() {
+        return Command::new(program);
+    }
+    let mut command = Command::new("unshare");
+    command.args(["--map-user=nobody", program]);
+    command
+}

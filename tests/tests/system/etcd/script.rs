@@ -1,0 +1,82 @@
+//! Runs a script of `scripts/` against a cluster, and kills and starts nodes when it asks.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use kvd_tests::Cluster;
+
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/etcd/scripts");
+
+/// A failed test prints this many lines of each log.
+const LOG_LINES: usize = 40;
+
+/// The arguments of Python that run this script, and leave no cache in the checkout.
+pub(super) fn arguments(script: &str) -> [String; 2] {
+    ["-B".to_owned(), format!("{SCRIPTS}/{script}")]
+}
+
+/// Runs a script to its successful end, and returns the directory with its files.
+pub(super) fn run(command: &mut Command, cluster: &mut Cluster) -> PathBuf {
+    let dir = cluster.home().join("script");
+    std::fs::create_dir(&dir).expect("the test owns the directory");
+    add_store(command, cluster);
+    command.current_dir(&dir).env("no_proxy", "*");
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut script = command.spawn().expect("Python is installed");
+    // After a panic the pipes close, and the script ends the programs that it has started.
+    let mut answers = script.stdin.take().expect("piped");
+    for line in BufReader::new(script.stdout.take().expect("piped")).lines() {
+        let line = line.expect("the script prints text");
+        println!("{line}");
+        if let Some(request) = line.strip_prefix("please ") {
+            serve(request, cluster);
+            writeln!(answers, "done").expect("the script waits for the answer");
+        }
+    }
+    let status = script.wait().expect("our child");
+    assert!(status.success(), "{command:?}: {status}{}", logs(&dir));
+    dir
+}
+
+fn add_store(command: &mut Command, cluster: &Cluster) {
+    let files = cluster.etcd_files();
+    command.args(["--endpoints", &cluster.etcd_urls().join(",")]);
+    command.arg("--cacert").arg(files.ca);
+    command.arg("--cert").arg(files.cert);
+    command.arg("--key").arg(files.key);
+}
+
+fn serve(request: &str, cluster: &mut Cluster) {
+    match request {
+        "kill the leader" => {
+            let leader = cluster.leader();
+            cluster.nodes[leader].kill();
+        }
+        "start all nodes" => {
+            cluster.start_all();
+            for node in &mut cluster.nodes {
+                node.wait_listening();
+            }
+            cluster.leader();
+        }
+        _ => panic!("unknown request: {request}"),
+    }
+}
+
+/// The ends of the logs in this directory.
+fn logs(dir: &Path) -> String {
+    let files = std::fs::read_dir(dir)
+        .expect("the test owns the directory")
+        .map(|it| it.expect("an entry").path());
+    let logs = files.filter(|file| file.extension().is_some_and(|it| it == "log"));
+    logs.map(|file| log_end(&file)).collect()
+}
+
+fn log_end(file: &Path) -> String {
+    let bytes = std::fs::read(file).expect("a log can be read");
+    let text = String::from_utf8_lossy(&bytes);
+    let lines: Vec<&str> = text.lines().collect();
+    let end = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
+    format!("\n--- {}\n{end}", file.display())
+}

@@ -1,0 +1,35 @@
+//! Installs the programs and libraries that were written for etcd.
+
+use std::path::PathBuf;
+
+use kvd_tests::{build_tool, long, run_build, target_dir};
+use test_tier::{Missing, need_programs};
+
+const INSTALLER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/etcd-clients");
+
+/// Checks that the long forms are selected.
+pub(super) fn need_long() -> Result<(), Missing> {
+    let why = "it runs only with KVD_TEST_LONG=1";
+    long()
+        .then_some(())
+        .ok_or_else(|| Missing::Capability(why.to_owned()))
+}
+
+/// Installs a client into its [`directory`], if the programs exist that this `needs`.
+pub(super) fn install(name: &str, needs: &[&str]) -> Result<(), Missing> {
+    need_programs(needs)?;
+    run_build(build_tool(INSTALLER).arg(name).arg(tools()));
+    Ok(())
+}
+
+pub(super) fn install_with_pip(name: &str) -> Result<(), Missing> {
+    install(name, &["python3", "pip3"])
+}
+
+pub(super) fn directory(name: &str) -> PathBuf {
+    tools().join(name)
+}
+
+fn tools() -> PathBuf {
+    target_dir().join("tools")
+}
