@@ -31,7 +31,7 @@ fn both_apis_see_the_same_keys_revisions_and_leases() {
         let found: Vec<_> = found.iter().map(facts).collect();
         assert_eq!(found, [("etcd".into(), 2, lease), ("kvd".into(), 3, 0)]);
         assert_eq!(
-            cluster.kvctl_line("get a1 --revision 2").ok().trim(),
+            cluster.kvctl_line("get a1 --rev 2").ok().trim(),
             "etcd"
         );
         cluster.kvctl_line(&format!("lease revoke {lease}")).ok();
@@ -50,7 +50,7 @@ fn keys_and_values_may_be_as_large_as_in_etcd() {
         }
         assert_eq!(range(&client, prefixed("k")).await.kvs[0].value, value);
         assert_eq!(
-            cluster.kvctl_line("export").ok().matches("vvv\"").count(),
+            cluster.kvctl_line("export").ok().matches("vvv\n").count(),
             3
         );
         let longer = put_of(&"k".repeat(65_537), "");
