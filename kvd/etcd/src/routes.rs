@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::uri::Authority;
 use http::{HeaderMap, Request, Response, StatusCode, header};
+use http_body_util::BodyExt;
 use kvd_etcd_proto::{Error, Method};
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -51,7 +52,10 @@ impl Routes {
                 let incoming = Incoming::new(body, encoding, self.bounds.clone());
                 self.run(method, call, incoming).await
             }
-            Err(status) => wire::refusal(encoding, &status),
+            Err(status) => {
+                skip(body).await;
+                wire::refusal(encoding, &status)
+            }
         }
     }
 
@@ -133,6 +137,14 @@ impl Drop for Counted {
     fn drop(&mut self) {
         self.shared.metrics.count(self.method, self.code);
     }
+}
+
+/// Reads the body of a refused request for a moment. An answer that comes before its end resets the
+/// stream, and curl then shows that instead of the refusal.
+async fn skip(mut body: hyper::body::Incoming) {
+    let all = async { while let Some(Ok(_)) = body.frame().await {} };
+    // The body of a stream has no end.
+    let _ = tokio::time::timeout(Duration::from_millis(100), all).await;
 }
 
 fn text_of<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {

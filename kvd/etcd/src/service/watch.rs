@@ -127,7 +127,7 @@ impl Stream<'_> {
 
     async fn report_progress(&mut self) -> Result<(), Status> {
         let revision = self.revision;
-        let has_begun = |watcher: &Watcher| watcher.start <= revision;
+        let has_begun = |watcher: &Watcher| watcher.has_begun(revision);
         let is_due = |from: &mut u64| *from <= revision && self.watchers.values().all(has_begun);
         if self.progress_from.take_if(is_due).is_some() {
             self.send(self.about(NO_WATCHER, revision)).await?;

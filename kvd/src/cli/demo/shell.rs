@@ -63,6 +63,7 @@ pub(super) struct Shell {
     struck: Vec<Struck>,
     /// A person has got the link to the live page, and needs another one for a new cluster.
     is_greeted: bool,
+    has_written: bool,
     /// When the last line ended.
     idle_since: Instant,
 }
@@ -81,6 +82,7 @@ impl Shell {
             lasting: Vec::new(),
             struck: Vec::new(),
             is_greeted: false,
+            has_written: false,
             idle_since: Instant::now(),
         })
     }

@@ -30,10 +30,7 @@ fn both_apis_see_the_same_keys_revisions_and_leases() {
         let facts = |kv: &KeyValue| (kv.value.clone(), kv.mod_revision, kv.lease);
         let found: Vec<_> = found.iter().map(facts).collect();
         assert_eq!(found, [("etcd".into(), 2, lease), ("kvd".into(), 3, 0)]);
-        assert_eq!(
-            cluster.kvctl_line("get a1 --rev 2").ok().trim(),
-            "etcd"
-        );
+        assert_eq!(cluster.kvctl_line("get a1 --rev 2").ok().trim(), "etcd");
         cluster.kvctl_line(&format!("lease revoke {lease}")).ok();
         assert_eq!(range(&client, prefixed("a")).await.count, 1);
     });

@@ -32,7 +32,7 @@ pub(super) struct Watcher {
     pub(super) name: i64,
     pub(super) span: Span,
     /// The revision that the client has asked for; 0 for none.
-    pub(super) start: u64,
+    start: u64,
     /// The first revision that it has not had.
     pub(super) next: u64,
     wanted: Wanted,
@@ -95,10 +95,16 @@ impl Watcher {
         }
     }
 
+    /// Whether progress to this revision may be reported. A client resumes from it, so it must not
+    /// lie before the watcher's start.
+    pub(super) fn has_begun(&self, revision: u64) -> bool {
+        self.start <= revision && self.next <= revision + 1
+    }
+
     /// Whether the watcher is to hear of this revision. Called once in each interval.
     pub(super) fn is_to_notify(&mut self, revision: u64) -> bool {
         let was_quiet = std::mem::replace(&mut self.is_quiet, true);
-        self.wants_progress && was_quiet && self.start <= revision && self.next <= revision + 1
+        self.wants_progress && was_quiet && self.has_begun(revision)
     }
 
     /// Sends the next message, with events up to `last` at most.

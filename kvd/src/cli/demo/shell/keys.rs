@@ -1,5 +1,7 @@
 //! Commands for keys and values.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use kvd_api::command::{
     CmpOp, Command, CommandResult, Compare, KeyRange, Op, OpResult, RangeQuery, Test, Txn,
@@ -7,8 +9,8 @@ use kvd_api::command::{
 use kvd_api::protocol::Consistency;
 use kvd_client::text::escape::escape;
 
-use super::Shell;
 use super::log::shown;
+use super::{PAUSE, Shell, TIMEOUT};
 use crate::cli::demo::output;
 use crate::cli::demo::text::{Text, Tone};
 
@@ -31,10 +33,31 @@ impl Shell {
         print_written(&result)
     }
 
-    fn write(&self, command: Command, via: Option<&str>) -> Result<CommandResult, String> {
+    fn write(&mut self, command: Command, via: Option<&str>) -> Result<CommandResult, String> {
+        if !std::mem::replace(&mut self.has_written, true) {
+            self.wait_for_first_revision()?;
+        }
         let client = self.client(via)?;
         let written = self.wait_for(client.write(command))?;
         written.map_err(|error| error.to_string())
+    }
+
+    /// The etcd listener takes revision 1 of an empty store just after the first election. A script
+    /// must print the same revisions in every run, so its first write lets the listener go first.
+    fn wait_for_first_revision(&self) -> Result<(), String> {
+        self.settled_leader();
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline && self.cluster.electable().next().is_some() {
+            let read = self.client.read(RangeQuery::key("any"), Consistency::Local);
+            if !self
+                .wait_for(read)?
+                .is_ok_and(|answer| answer.result.revision == 0)
+            {
+                break;
+            }
+            self.pause_for(PAUSE)?;
+        }
+        Ok(())
     }
 
     pub(super) fn get(&mut self, key: String, via: Option<&str>) -> Result<(), String> {
