@@ -1,5 +1,8 @@
 use super::*;
 use crate::DecodeError;
+use crate::codec;
+use crate::command::OpResult;
+use crate::etcd::{Alarm, EtcdChange};
 use crate::limits::{self, CommandLimits};
 
 fn put(key: &'static str) -> Action {
@@ -93,4 +96,36 @@ fn bytes_of_a_transaction_stay() {
         \x01\x03\x00\x01\x00\x01p\x01\x00\x01\x00\x00\x01\x01\x02\x01d\x00\
         \x01\x02\x00\x01k\x07";
     assert_eq!(Command::Nested(txn).encode(), expected[..]);
+}
+
+#[test]
+fn bytes_of_the_other_changes_stay() {
+    let bytes = |change| Command::Etcd(change).encode().to_vec();
+    let (member, url) = (2, "u".to_owned());
+    let alarm = EtcdChange::Alarm {
+        member,
+        alarm: Alarm::Corrupt,
+        raise: true,
+    };
+    let publish = EtcdChange::Publish { member, url };
+    assert_eq!(bytes(publish), [6, 12, 0, 2, 1, b'u']);
+    assert_eq!(bytes(EtcdChange::Compact { revision: 7 }), [6, 12, 1, 7]);
+    assert_eq!(bytes(alarm), [6, 12, 2, 2, 1, 1]);
+    assert_eq!(bytes(EtcdChange::RaiseRevision { to: 7 }), [6, 12, 3, 7]);
+}
+
+/// The sessions in a snapshot contain them.
+#[test]
+fn bytes_of_the_results_stay() {
+    let bytes = |result: OpResult| codec::extend(Vec::new(), &result);
+    let ran = OpResult::Ran {
+        branches: vec![true, false],
+        deleted: vec![7],
+        changed: true,
+    };
+    assert_eq!(bytes(ran), [16, 2, 1, 0, 1, 7, 1]);
+    assert_eq!(bytes(OpResult::NoSuchKey), [17]);
+    assert_eq!(bytes(OpResult::Compacted), [18]);
+    assert_eq!(bytes(OpResult::FutureRevision), [19]);
+    assert_eq!(bytes(OpResult::TooManyCompared { limit: 7 }), [20, 7]);
 }

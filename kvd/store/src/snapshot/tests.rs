@@ -1,11 +1,13 @@
 use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{Command, KeyRange, Op, command_crc};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
+use kvd_api::etcd::{Alarm, EtcdChange};
 use kvd_api::golden;
 use kvd_api::history::HistoryChange;
 use kvd_api::lease::LeaseChange;
 use kvd_api::limits::StoreLimits;
 use kvd_api::members::{MemberEdit, MemberState, MemberUpdate};
+use kvd_api::nested::NestedTxn;
 use kvd_api::transaction::{Step, Transaction};
 use proptest::prelude::*;
 
@@ -108,6 +110,7 @@ fn golden_bytes() {
             ("members".into(), encode(&with_members())),
             ("machines".into(), encode(&with_machines())),
             ("history".into(), encode(&with_history())),
+            ("etcd".into(), encode(&with_etcd())),
         ],
     );
 }
@@ -192,22 +195,63 @@ fn with_history() -> Store {
         }
         .into(),
     ] {
-        let command = command.encode();
-        let payload = CommandEnvelope {
-            principal: Principal::new(Role::Internal, "n1").borrowed(),
-            session: SessionRef::None,
-            sequence: 0,
-            done_below: 0,
-            log_time_ms: 20,
-            command_crc: command_crc(&command),
-            command: &command,
-        }
-        .encode();
-        let index = store.applied_index() + 1;
-        let applied = store.apply(index, &payload);
-        assert!(matches!(applied, Applied::Done { .. }), "{applied:?}");
+        run(&mut store, &command);
     }
     store
+}
+
+/// Runs a command of the cluster itself.
+fn run(store: &mut Store, command: &Command) {
+    let command = command.encode();
+    let payload = CommandEnvelope {
+        principal: Principal::new(Role::Internal, "n1").borrowed(),
+        session: SessionRef::None,
+        sequence: 0,
+        done_below: 0,
+        log_time_ms: 20,
+        command_crc: command_crc(&command),
+        command: &command,
+    }
+    .encode();
+    let index = store.applied_index() + 1;
+    let applied = store.apply(index, &payload);
+    assert!(matches!(applied, Applied::Done { .. }), "{applied:?}");
+}
+
+/// A store with something in each part of the table of etcd's API.
+fn with_etcd() -> Store {
+    let mut store = with_history();
+    let (member, url) = (2, "http://n2:2379".to_owned());
+    let alarm = |alarm| EtcdChange::Alarm {
+        member,
+        alarm,
+        raise: true,
+    };
+    for change in [
+        EtcdChange::Publish { member, url },
+        alarm(Alarm::NoSpace),
+        alarm(Alarm::Corrupt),
+        EtcdChange::Compact { revision: 4 },
+    ] {
+        run(&mut store, &change.into());
+    }
+    store
+}
+
+/// An older program reports such a snapshot as newer. A cluster with such a program has no table.
+#[test]
+fn only_snapshots_with_the_table_of_etcd_are_of_version_5() {
+    let mut store = with_history();
+    assert_eq!(encode(&store)[8..12], 4_u32.to_le_bytes());
+    run(&mut store, &NestedTxn::default().into());
+    for store in [store, with_etcd()] {
+        let bytes = encode(&store);
+        assert_eq!(bytes[8..12], 5_u32.to_le_bytes());
+        let (_, restored) = read(&bytes).unwrap();
+        assert_eq!(restored.etcd(), store.etcd());
+        assert_eq!(restored.state_hash(), store.state_hash());
+        assert_eq!(encode(&restored), bytes);
+    }
 }
 
 /// An older program reports such a snapshot as newer. A cluster with such a program has no history.
@@ -416,7 +460,7 @@ fn a_newer_version_is_named_and_a_length_takes_no_memory() {
     let newer = prelude(SNAPSHOT_VERSION + 1);
     assert_eq!(
         read(&newer).unwrap_err(),
-        SnapshotError::NewerVersion { found: 5, known: 4 }
+        SnapshotError::NewerVersion { found: 6, known: 5 }
     );
 
     let mut reader = SnapshotReader::new(StoreLimits::default());

@@ -10,6 +10,7 @@ use super::super::snapshot::{SnapshotContext, SnapshotReader, SnapshotWriter};
 use super::*;
 
 mod agreed;
+mod etcd;
 mod history;
 mod leases;
 mod machines;

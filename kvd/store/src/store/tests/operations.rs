@@ -417,7 +417,16 @@ fn limits_are_checked_when_a_command_is_applied() {
         })
     };
     let long: Bytes = vec![b'k'; 9].into();
-    let accepted: [Command; 4] = [
+    // A page may end with a key that was written under a higher limit.
+    let ceiling = CommandLimits::CEILING.key_bytes;
+    let page_after = |key: usize| {
+        Command::Op(Op::Range(RangeQuery {
+            after: Some(vec![b'k'; key].into()),
+            ..RangeQuery::key("a")
+        }))
+    };
+    let accepted: [Command; 5] = [
+        page_after(ceiling),
         sized(1, 0).into(),
         sized(8, 16).into(),
         then(vec![sized(8, 16); 2]),
@@ -442,6 +451,11 @@ fn limits_are_checked_when_a_command_is_applied() {
         size: 3,
         limit: 2,
     };
+    let beyond_ceiling = LimitError::TooLarge {
+        what: "key",
+        size: ceiling as u64 + 1,
+        limit: ceiling as u64,
+    };
     let rejected: [(Command, LimitError); 13] = [
         (sized(0, 1).into(), LimitError::EmptyKey),
         (sized(9, 1).into(), key(9)),
@@ -462,19 +476,12 @@ fn limits_are_checked_when_a_command_is_applied() {
         (
             delete(KeyRange::Between {
                 start: "a".into(),
-                end: long.clone(),
+                end: long,
             })
             .into(),
             key(9),
         ),
-        (
-            Op::Range(RangeQuery {
-                after: Some(long),
-                ..RangeQuery::key("a")
-            })
-            .into(),
-            key(9),
-        ),
+        (page_after(ceiling + 1), beyond_ceiling),
         (then(vec![sized(1, 1); 3]), steps),
         (then(vec![sized(1, 1), sized(1, 17)]), value),
         (

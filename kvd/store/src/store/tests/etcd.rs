@@ -1,0 +1,205 @@
+//! Nested transactions at their limits, and the table of etcd's API. The tests of the simulator
+//! compare random transactions and reads with a model.
+
+use kvd_api::etcd::{Alarm, EtcdChange, HISTORY_LIMITS, REVISION_MAX};
+use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
+use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
+use kvd_api::span::Span;
+
+use super::*;
+
+fn set(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Action {
+    Action::Put {
+        key: key.into(),
+        value: Some(value.into()),
+        lease: Some(0),
+        want_previous: false,
+    }
+}
+
+fn equals(span: Span, field: Field) -> Comparison {
+    let op = CmpOp::Equal;
+    Comparison { span, op, field }
+}
+
+fn publish(member: u64, url: &str) -> EtcdChange {
+    let url = url.to_owned();
+    EtcdChange::Publish { member, url }
+}
+
+fn alarm(member: u64, raise: bool) -> EtcdChange {
+    EtcdChange::Alarm {
+        member,
+        alarm: Alarm::NoSpace,
+        raise,
+    }
+}
+
+impl Cluster {
+    fn change(&mut self, change: EtcdChange) -> CommandResult {
+        done(self.send(&Write::internal(change))).1
+    }
+
+    /// A cluster at revision 3, with something in each part of the table.
+    fn with_table() -> Cluster {
+        let mut cluster = Cluster::new();
+        for value in ["old", "new"] {
+            cluster.run(NestedTxn::of(vec![set("k", value)]));
+        }
+        let compact = EtcdChange::Compact { revision: 2 };
+        for change in [publish(1, "http://n1"), alarm(1, true), compact] {
+            assert!(cluster.change(change).succeeded);
+        }
+        cluster
+    }
+}
+
+#[test]
+fn empty_store_begins_at_revision_1_and_another_one_keeps_its_revision() {
+    let mut cluster = Cluster::new();
+    assert_eq!(cluster.run(NestedTxn::default()).revision, 1);
+    cluster.restart();
+    assert_eq!(cluster.run(NestedTxn::of(vec![set("k", "v")])).revision, 2);
+
+    let mut cluster = Cluster::new();
+    cluster.run(put("k", "v"));
+    assert_eq!(cluster.run(NestedTxn::default()).revision, 1);
+    assert_eq!(cluster.run(put("k", "v")).revision, 2);
+}
+
+#[test]
+fn first_command_lengthens_the_history_unless_its_limits_were_set() {
+    let chosen = HistoryLimits {
+        max_age_ms: 1_000,
+        max_bytes: 0,
+    };
+    for (before, after) in [(HistoryLimits::default(), HISTORY_LIMITS), (chosen, chosen)] {
+        let mut cluster = Cluster::new();
+        let keep = Command::History(HistoryChange::Keep(before));
+        done(cluster.send(&Write::internal(keep)));
+        cluster.run(NestedTxn::default());
+        assert_eq!(cluster.replicas[0].history_limits(), after);
+    }
+}
+
+#[test]
+fn nested_comparison_does_not_see_an_earlier_write() {
+    let mut cluster = Cluster::new();
+    let is_absent = equals(Span::Key("a".into()), Field::Version(0));
+    let inner = NestedTxn::new(
+        vec![is_absent],
+        vec![set("b", "before")],
+        vec![set("b", "after")],
+    );
+    cluster.run(NestedTxn::of(vec![set("a", "v"), Action::Txn(inner)]));
+    assert_eq!(cluster.value("b").unwrap(), "before");
+}
+
+/// Runs comparisons that cost `each` keys, up to the limit, and then one more key on another level.
+fn assert_limit(cluster: &mut Cluster, comparison: Comparison, each: u64) {
+    let up_to_limit = vec![comparison; usize::try_from(COMPARED_KEYS_MAX / each).unwrap()];
+    let txn = |then| NestedTxn::new(up_to_limit.clone(), then, Vec::new());
+    let at_limit = cluster.run(txn(vec![set("a", "at the limit")]));
+    assert!(at_limit.succeeded, "{at_limit:?}");
+
+    let one_more = equals(Span::Key("a".into()), Field::Version(1));
+    let inner = NestedTxn::new(vec![one_more], Vec::new(), Vec::new());
+    let beyond = cluster.run(txn(vec![set("a", "beyond"), Action::Txn(inner)]));
+    let limit = COMPARED_KEYS_MAX;
+    assert_eq!(beyond.results, [OpResult::TooManyCompared { limit }]);
+    assert_eq!(
+        (beyond.succeeded, beyond.revision),
+        (false, at_limit.revision)
+    );
+    assert_eq!(cluster.value("a").unwrap(), "at the limit");
+}
+
+fn with_512_keys(value: &Bytes) -> Cluster {
+    let mut cluster = Cluster::new();
+    let puts = (0..512).map(|number| set(format!("k{number}"), value.clone()));
+    cluster.run(NestedTxn::of(puts.collect()));
+    cluster
+}
+
+#[test]
+fn comparisons_of_all_levels_share_one_limit_of_keys() {
+    let all = equals(Span::From("k".into()), Field::Version(1));
+    assert_limit(&mut with_512_keys(&Bytes::new()), all, 512);
+}
+
+#[test]
+fn each_compared_kib_counts_as_one_more_key() {
+    let value = Bytes::from(vec![7; 3 << 10]);
+    let all = equals(Span::From("k".into()), Field::Value(value.clone()));
+    assert_limit(&mut with_512_keys(&value), all, 4 * 512);
+}
+
+#[test]
+fn revision_is_raised_but_never_lowered_and_stays_signed() {
+    let mut cluster = Cluster::with_table();
+    let mut raise = |to| cluster.change(EtcdChange::RaiseRevision { to });
+    assert_eq!(raise(REVISION_MAX + 1).results, [OpResult::Overflow]);
+    assert_eq!([2, 50, 40].map(|to| raise(to).revision), [3, 50, 50]);
+    cluster.restart();
+    assert_eq!(cluster.replicas[1].oldest_revision(), 50);
+    assert_eq!(cluster.run(put("k", "v")).revision, 51);
+}
+
+#[test]
+fn table_has_room_for_as_many_members_as_a_cluster() {
+    let mut cluster = Cluster::new();
+    let beyond = MEMBERS_CEILING as u64;
+    for member in 0..=beyond {
+        for change in [publish(member, "http://old"), alarm(member, true)] {
+            assert_eq!(cluster.change(change).succeeded, member < beyond);
+        }
+    }
+    for change in [
+        publish(0, "http://new"),
+        alarm(0, false),
+        alarm(beyond, true),
+    ] {
+        assert!(cluster.change(change).succeeded);
+    }
+    cluster.restart();
+    let table = cluster.replicas[1].etcd().unwrap();
+    assert_eq!(
+        [0, beyond].map(|id| table.url(id)),
+        [Some("http://new"), None]
+    );
+    assert!(table.alarms().map(|(member, _)| member).eq(1..=beyond));
+}
+
+#[test]
+fn state_hash_covers_the_table() {
+    let store = &Cluster::with_table().replicas[0];
+    let mut damaged = store.clone();
+    damaged.etcd = Some(Arc::default());
+    assert_ne!(damaged.state_hash(), store.state_hash());
+}
+
+#[test]
+fn restored_and_recovered_clusters_forget_the_members_but_keep_the_table() {
+    let now_us = 1_797_000_000_000_000;
+    let old = || Cluster::with_table().replicas.remove(0);
+    let founder = MemberAddress {
+        name: "n1".into(),
+        id: 1,
+        address: "h:1".into(),
+    };
+    let recovered = old().into_recovered(1, vec![founder], now_us).unwrap();
+    for store in [old().into_first_state(now_us), recovered] {
+        let (_, store) = SnapshotReader::read(StoreLimits::default(), &snapshot(&store)).unwrap();
+        let table = store.etcd().unwrap();
+        assert_eq!((table.url(1), table.alarms().count()), (None, 0));
+        assert_eq!(table.compacted(), Some(2));
+        assert_eq!(store.history_limits(), HISTORY_LIMITS);
+
+        let all = Span::From(Bytes::new());
+        let items = store.visit_items(&all, now_us).unwrap().flatten();
+        assert!(items.map(|item| item.value).eq(["new"]));
+        assert!(store.visit_items(&all, 3).is_err());
+        assert!(store.visit_events(&all, now_us).is_err());
+        assert_eq!(store.visit_events(&all, now_us + 1).unwrap().count(), 0);
+    }
+}
