@@ -24,7 +24,8 @@ pub(crate) use cert::{CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
 pub(crate) use files::{
-    ExportArgs, FileFormat, ImportArgs, ImportFormat, ReadingArgs, TextEncoding, Treatment,
+    EtcdArgs, ExportArgs, FileFormat, ImportArgs, ImportFormat, ReadingArgs, TextEncoding,
+    Treatment,
 };
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
@@ -42,7 +43,7 @@ pub(crate) struct Cli {
 }
 
 /// Flags that every command takes.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
     /// Addresses of nodes, HOST:PORT or unix:PATH, separated by commas; one reachable node is
@@ -186,7 +187,7 @@ pub(crate) enum Verb {
     Lock(LockArgs),
     /// Lead among several clients until stopped.
     Elect(ElectArgs),
-    /// Write many keys from a file.
+    /// Write many keys from a file, or from etcd.
     Import(ImportArgs),
     /// Print many keys.
     Export(ExportArgs),

@@ -89,6 +89,9 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Lease(verb) => locks::lease::run(verb, &session()?).await,
         Verb::Lock(args) => locks::lock::lock(args, global.has_timeout, &session()?).await,
         Verb::Elect(args) => locks::lock::elect(args, &session()?).await,
+        Verb::Import(args) if args.file.is_none() => {
+            keys::from_etcd::run(&args, global, &session()?).await
+        }
         Verb::Import(args) if args.dry_run => keys::import::dry_run(&args),
         Verb::Import(args) => keys::import::run(args, &session()?).await,
         Verb::Export(args) => keys::export::run(args, &session()?).await,

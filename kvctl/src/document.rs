@@ -9,6 +9,7 @@ pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod failure;
 pub(crate) mod files;
+pub(crate) mod from_etcd;
 pub(crate) mod keys;
 pub(crate) mod leases;
 pub(crate) mod members;

@@ -37,6 +37,8 @@ struct Facts {
     circumstances: Circumstances,
     /// The command has printed its complete result.
     has_result: bool,
+    /// The error is about an etcd that is imported, not about the cluster.
+    is_about_etcd: bool,
 }
 
 impl Fault {
@@ -50,12 +52,24 @@ impl Fault {
                 kind: code.into(),
                 circumstances: Circumstances::default(),
                 has_result: false,
+                is_about_etcd: false,
             }),
         }
     }
 
     pub(crate) fn usage(what: impl fmt::Display) -> Fault {
         Fault::new(ExitCode::Usage, what)
+    }
+
+    /// The etcd of an import does not answer.
+    pub(crate) fn etcd_unreachable(what: impl fmt::Display) -> Fault {
+        let mut fault = Fault::new(ExitCode::Unreachable, what);
+        fault.facts.is_about_etcd = true;
+        fault
+    }
+
+    pub(crate) fn is_cluster_unreachable(&self) -> bool {
+        self.code == ExitCode::Unreachable && !self.facts.is_about_etcd
     }
 
     /// An error with exit code 1: the answer is no.

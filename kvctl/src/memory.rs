@@ -7,7 +7,6 @@ use kvd_api::names::check_address;
 use kvd_client::client::Seeds;
 use kvd_client::contexts::{self, KnownContext};
 
-use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::Printer;
 
@@ -62,7 +61,7 @@ impl Memory {
     pub(crate) fn advise(&self, fault: Fault) -> Fault {
         match self.0.get() {
             Some(Origin { name, seeds, .. })
-                if fault.code == ExitCode::Unreachable && !seeds.addresses().is_empty() =>
+                if fault.is_cluster_unreachable() && !seeds.addresses().is_empty() =>
             {
                 fault.with_help(format_args!(
                     "check that kvd runs there. If the members were replaced since context {name} was last used, give the \

@@ -38,6 +38,7 @@ const EXAMPLES: &[&str] = &[
     "kvctl elect scheduler host7",
     "kvctl import words.tsv",
     "kvctl import words.tsv --dry-run",
+    "kvctl import --from-etcd 127.0.0.1:2379 --follow",
     "kvctl export > all.tsv",
     "kvctl export user/ --format jsonl",
     "kvctl export --format csv > all.csv",

@@ -11,13 +11,16 @@ use clap::{Args, ValueEnum};
 #[command(
     after_help = "A file is checked to its end before the first key is written. If it can be read
 in two ways, the error names the option that decides. Input from a pipe is
-written as it arrives."
+written as it arrives.
+
+--from-etcd copies the keys of one revision, with their leases, and raises the
+cluster's revision above etcd's. It needs an administrator's certificate."
 )]
 pub(crate) struct ImportArgs {
     /// The file; `-` reads standard input.
-    #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
-    pub(crate) file: PathBuf,
-    /// Write nothing; print the first pairs and how the file was read.
+    #[arg(required_unless_present = "from_etcd", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub(crate) file: Option<PathBuf>,
+    /// Write nothing; print the first pairs and how the file was read, or count etcd's keys.
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Keys per write; each write is atomic.
@@ -31,6 +34,42 @@ pub(crate) struct ImportArgs {
     pub(crate) resume: bool,
     #[command(flatten)]
     pub(crate) reading: ReadingArgs,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdArgs,
+}
+
+/// The options of an import from etcd.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Copying from etcd")]
+#[group(conflicts_with_all = ["file", "resume", "ReadingArgs"])]
+pub(crate) struct EtcdArgs {
+    /// Copy a running etcd: its client addresses, HOST:PORT or URLs.
+    #[arg(long, value_delimiter = ',', value_name = "ADDR,...")]
+    pub(crate) from_etcd: Vec<String>,
+    /// Then apply etcd's changes until Ctrl-C or TERM, and show the lag.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) follow: bool,
+    /// Only keys with this prefix, and their leases.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: Option<OsString>,
+    /// Delete the keys that etcd does not have; with --prefix, only below it.
+    #[arg(long)]
+    pub(crate) prune: bool,
+    /// CA certificates of etcd, PEM; turns on TLS.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) etcd_ca: Option<PathBuf>,
+    /// Client certificate for etcd, PEM.
+    #[arg(long, value_name = "FILE", requires_all = ["etcd_ca", "etcd_key"])]
+    pub(crate) etcd_cert: Option<PathBuf>,
+    /// Private key of that certificate, PEM.
+    #[arg(long, value_name = "FILE", requires = "etcd_cert")]
+    pub(crate) etcd_key: Option<PathBuf>,
+    /// User of etcd. The password may also be in KVCTL_ETCD_PASSWORD.
+    #[arg(long, value_name = "NAME[:PASSWORD]")]
+    pub(crate) etcd_user: Option<String>,
+    /// A file with the password of that user.
+    #[arg(long, value_name = "FILE", requires = "etcd_user")]
+    pub(crate) etcd_password_file: Option<PathBuf>,
 }
 
 /// The options that decide how a file is read.

@@ -5,6 +5,7 @@ pub(super) mod compact;
 pub(super) mod del;
 pub(super) mod edit;
 pub(super) mod export;
+pub(super) mod from_etcd;
 pub(super) mod get;
 pub(super) mod import;
 pub(super) mod incr;

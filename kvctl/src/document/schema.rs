@@ -7,7 +7,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::failure::Failure;
-use super::{FORMAT_VERSION, access, checks, cluster, files, keys, leases, members, records};
+use super::{
+    FORMAT_VERSION, access, checks, cluster, files, from_etcd, keys, leases, members, records,
+};
 
 /// One kind of output of a command.
 #[derive(Clone, Copy)]
@@ -118,7 +120,13 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("history", &[list::<keys::History, Change>()]),
     (
         "import",
-        &[one::<files::Imported>(), one::<files::WouldImport>()],
+        &[
+            one::<files::Imported>(),
+            one::<files::WouldImport>(),
+            one::<from_etcd::ImportedFromEtcd>(),
+            one::<from_etcd::WouldImportFromEtcd>(),
+            one::<from_etcd::EtcdLag>(),
+        ],
     ),
     ("incr", &[one::<keys::Incremented>()]),
     ("init", &[one::<cluster::ClusterCreated>()]),

@@ -25,6 +25,7 @@ mod event_source;
 mod examples;
 mod first_steps;
 mod formats;
+mod from_etcd;
 mod group_access;
 mod health;
 mod hosts;

@@ -12,6 +12,7 @@ mod etcd_upgrade;
 mod event_source;
 mod examples;
 mod expiry;
+mod from_etcd;
 mod full_disk;
 mod install;
 mod keys;

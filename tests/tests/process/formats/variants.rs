@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kvd_tests::{Background, Cluster};
+use kvd_tests::{Background, Cluster, EtcdAccess};
 
 /// Like the lines for all formats. `gone` is written before each, and deleted by some.
 pub(super) const LINES: &[&str] = &[
@@ -46,6 +46,23 @@ pub(super) fn run_all(cluster: &Cluster, take: &mut impl FnMut(&str, &str, &str)
         take(line, "json", &Background::start(command).line());
     }
     take("member update --local", "json", &update_local(cluster));
+    import_from_etcd(cluster, take);
+}
+
+/// It drops the history of the cluster, so it runs last.
+fn import_from_etcd(cluster: &Cluster, take: &mut impl FnMut(&str, &str, &str)) {
+    let source = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
+    let url = source.etcd_url(0);
+    for line in ["import --from-etcd URL", "import --from-etcd URL --dry-run"] {
+        let ran = super::run(cluster, &line.replace("URL", &url), "json", 0);
+        take(line, "json", &ran.ok());
+    }
+    let follow = cluster.kvctl_command(&["-ojson", "import", "--from-etcd", &url, "--follow"]);
+    take(
+        "import --from-etcd URL --follow",
+        "json",
+        &Background::start(follow).line(),
+    );
 }
 
 /// Writes what the lines need. Returns the first revision of the key `deleted`.

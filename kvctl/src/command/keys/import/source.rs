@@ -24,12 +24,16 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn open(args: &ImportArgs) -> Result<Source, Fault> {
-        let name = args.file.display();
+        let file = args
+            .file
+            .as_deref()
+            .expect("an import without a file is from etcd");
+        let name = file.display();
         let fault = |error: io::Error| Fault::usage(format!("{name}: {error}"));
-        let mut handle = if args.file == Path::new("-") {
+        let mut handle = if file == Path::new("-") {
             File::from(io::stdin().as_fd().try_clone_to_owned().map_err(fault)?)
         } else {
-            File::open(&args.file).map_err(fault)?
+            File::open(file).map_err(fault)?
         };
         let metadata = handle.metadata().map_err(fault)?;
         if metadata.is_dir() {
@@ -46,7 +50,7 @@ impl Source {
             length: metadata.is_file().then_some(length),
             options: ReadOptions {
                 given: args.reading.clone(),
-                format_by_name: format_by_name(&args.file),
+                format_by_name: format_by_name(file),
                 is_pipe: !metadata.is_file(),
             },
         })

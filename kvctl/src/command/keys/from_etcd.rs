@@ -1,0 +1,194 @@
+//! `kvctl import --from-etcd`: copies a running etcd at one revision, and can follow its changes.
+//!
+//! Every step can be repeated, so a second run after an interruption needs no record of the first.
+
+mod access;
+mod batch;
+mod copy;
+mod follow;
+mod lag;
+mod leases;
+mod listing;
+mod mirror;
+mod report;
+mod revisions;
+mod source;
+mod watch;
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kvd_client::client::{Client, ClientOptions};
+
+use self::access::Access;
+use self::copy::Copier;
+use self::follow::{Follower, Stop};
+use self::leases::Leases;
+use self::listing::Listing;
+use self::mirror::Mirror;
+use self::report::Others;
+use self::source::Source;
+use crate::cli::{EtcdArgs, Global, ImportArgs};
+use crate::command::confirm::{confirm, name_cluster};
+use crate::command::{Answer, argument, shown};
+use crate::connect::Session;
+use crate::document::from_etcd::ImportedFromEtcd;
+use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::output::Printer;
+use crate::signals::Signals;
+
+/// How long either cluster may be away unless `--timeout` is given: a change of its leader must not
+/// end the import.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The parts of one import.
+struct Import<'a> {
+    args: &'a ImportArgs,
+    source: &'a Source,
+    client: &'a Client,
+    printer: Printer,
+    stop: Stop,
+}
+
+pub(crate) async fn run(
+    args: &ImportArgs,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let mut signals = Signals::listen()?;
+    let timeout = session.options.timeout;
+    let patience = if global.has_timeout {
+        timeout
+    } else {
+        PATIENCE
+    };
+    let access = Access::new(&args.etcd)?;
+    let source = Source::new(access, prefix(&args.etcd)?, patience, session.printer);
+    // Renewals have their own connection, so that they do not wait behind large values.
+    let [client, lease_client] = [(); 2].map(|()| {
+        session.client_with(ClientOptions {
+            timeout: timeout.max(PATIENCE),
+            prefer_leader: true,
+            retry_overloaded: true,
+            ..session.options.clone()
+        })
+    });
+    let import = Import {
+        args,
+        source: &source,
+        client: &client,
+        printer: session.printer,
+        stop: Stop::default(),
+    };
+    let leases = Leases::new(&source, &lease_client, session.printer);
+    let mut mirror = Mirror::new(&source, &client, &leases);
+    let result = tokio::select! {
+        result = import.run(&mut mirror, &leases, global) => result,
+        fault = leases.keep_alive() => Err(fault),
+        fault = import.stop.listen(&mut signals, session.printer) => Err(fault),
+    };
+    tokio::join!(client.close(), lease_client.close());
+    result.map_err(|fault| explain(fault, &mirror))
+}
+
+impl Import<'_> {
+    async fn run(
+        &self,
+        mirror: &mut Mirror<'_>,
+        leases: &Leases<'_>,
+        global: &Global,
+    ) -> Result<Answer, Fault> {
+        self.source.revision().await?;
+        if self.args.dry_run {
+            return self.dry_run().await;
+        }
+        leases.refuse_same_cluster().await?;
+        self.confirm_pruning(global).await?;
+        let summary = report::summary(self.transfer(mirror, leases).await?, &self.args.etcd);
+        Ok(Answer::confirmed(summary, &self.printer))
+    }
+
+    async fn dry_run(&self) -> Result<Answer, Fault> {
+        let revision = self.source.revision().await?;
+        let mut listing = Listing::new(self.source, self.client, revision);
+        let (mut keys, mut others) = (0, Others::new(self.args.etcd.prune));
+        while let Some(page) = listing.next().await? {
+            keys += page.of_etcd.len() as u64;
+            others.count(&page.others);
+        }
+        Ok(Answer::done(report::preview(revision, keys, &others)))
+    }
+
+    async fn confirm_pruning(&self, global: &Global) -> Result<(), Fault> {
+        let keys = match self.source.prefix() {
+            prefix if prefix.is_empty() => "all keys".to_owned(),
+            prefix => format!("the keys with the prefix {}", shown(prefix)),
+        };
+        let what = format!("importing {keys} from etcd");
+        let cluster = name_cluster(self.client, &self.printer, &what).await?;
+        if !self.args.etcd.prune {
+            return Ok(());
+        }
+        let question = format!("Delete from cluster {cluster} {keys} that etcd does not have?");
+        let global = global.clone();
+        // This thread must go on hearing signals.
+        let asked = tokio::task::spawn_blocking(move || confirm(&question, &global));
+        asked.await.expect("asking does not panic")
+    }
+
+    async fn transfer(
+        &self,
+        mirror: &mut Mirror<'_>,
+        leases: &Leases<'_>,
+    ) -> Result<ImportedFromEtcd, Fault> {
+        let began = Instant::now();
+        let mut revision = self.source.revision().await?;
+        mirror.begin(revision).await?;
+        let listing = Listing::new(self.source, self.client, revision);
+        let copier = Copier::new(self.source, self.args, self.printer);
+        let copied = copier.run(listing, mirror).await?;
+        let mut changes = 0;
+        if self.args.etcd.follow {
+            let follower = Follower::new(self.source, revision, self.printer);
+            self.stop.expect_signal();
+            self.printer.note(report::following(copied.keys, revision));
+            (revision, changes) = follower.run(mirror, &self.stop).await?;
+        }
+        let (etcd_revision, kvd_revision) = mirror.finish().await?;
+        Ok(ImportedFromEtcd {
+            keys: copied.keys,
+            bytes: copied.bytes,
+            changes,
+            leases: leases.count(),
+            expired: leases.expired_keys(),
+            kept: copied.others.kept(),
+            pruned: copied.others.pruned(),
+            revision,
+            etcd_revision,
+            kvd_revision,
+            seconds: began.elapsed().as_secs_f64(),
+        })
+    }
+}
+
+/// Empty for all keys.
+fn prefix(args: &EtcdArgs) -> Result<Bytes, Fault> {
+    match args.prefix.clone().map(argument) {
+        // It may be a variable that is not set, and `--prune` would then apply to all keys.
+        Some(prefix) if prefix.is_empty() => {
+            Err(Fault::usage("the prefix is empty").with_help("omit --prefix to copy all keys"))
+        }
+        prefix => Ok(prefix.unwrap_or_default()),
+    }
+}
+
+/// Adds to an error what the import has done before it.
+fn explain(mut fault: Fault, mirror: &Mirror<'_>) -> Fault {
+    fault.known.retain(|known| known != NOTHING_WRITTEN);
+    match mirror.written() {
+        None => fault.with_known("no key was written"),
+        Some(written) => fault.with_written(written).with_known(
+            "the import is incomplete; run it again, with --prune to delete what etcd has deleted since",
+        ),
+    }
+}

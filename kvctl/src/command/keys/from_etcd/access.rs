@@ -1,0 +1,166 @@
+//! Turns the options into the addresses of etcd and the credentials for it.
+
+use std::path::Path;
+
+use kvd_etcd_proto::AuthenticateRequest;
+use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+
+use crate::cli::EtcdArgs;
+use crate::command::shown;
+use crate::fault::Fault;
+
+const PASSWORD_VARIABLE: &str = "KVCTL_ETCD_PASSWORD";
+const DEFAULT_PORT: u16 = 2379;
+
+/// How etcd is reached.
+pub(super) struct Access {
+    /// At least one.
+    pub(super) members: Vec<Member>,
+    pub(super) login: Option<AuthenticateRequest>,
+}
+
+/// One address of etcd.
+pub(super) struct Member {
+    /// As the user wrote it.
+    pub(super) address: String,
+    pub(super) endpoint: Endpoint,
+}
+
+impl Access {
+    pub(super) fn new(args: &EtcdArgs) -> Result<Access, Fault> {
+        let tls = tls(args)?;
+        let members = args.from_etcd.iter();
+        let members = members.map(|address| member(address.trim(), tls.as_ref()));
+        let members: Vec<Member> = members.collect::<Result<_, _>>()?;
+        if members.is_empty() {
+            return Err(Fault::usage("these options need --from-etcd ADDR,..."));
+        }
+        Ok(Access {
+            members,
+            login: login(args)?,
+        })
+    }
+}
+
+/// The message of the innermost error; those around it say only "transport error".
+pub(super) fn root_cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    shown(error.to_string().as_bytes())
+}
+
+fn member(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Member, Fault> {
+    let wrong = |why| {
+        Fault::usage(format!(
+            "--from-etcd '{}': {why}",
+            shown(address.as_bytes())
+        ))
+    };
+    let url = url(address, tls.is_some()).map_err(wrong)?;
+    let endpoint = Endpoint::from_shared(url).map_err(|_| wrong("expected HOST:PORT"))?;
+    let endpoint = match tls {
+        Some(tls) => endpoint.tls_config(tls.clone()).map_err(|error| {
+            Fault::usage(format!("TLS for etcd: {}", root_cause(&error)))
+                .with_help("check --etcd-ca, --etcd-cert and --etcd-key")
+        })?,
+        None => endpoint,
+    };
+    Ok(Member {
+        address: address.to_owned(),
+        endpoint,
+    })
+}
+
+fn url(address: &str, has_tls: bool) -> Result<String, &'static str> {
+    let scheme = if has_tls { "https" } else { "http" };
+    let place = match address.split_once("://") {
+        None => address,
+        Some((given, place)) if given == scheme => place.trim_end_matches('/'),
+        Some(("https", _)) => return Err("https needs --etcd-ca"),
+        Some(("http", _)) => return Err("--etcd-ca needs https"),
+        Some(_) => return Err("expected http:// or https://"),
+    };
+    let (host, port) = match place.rsplit_once(':') {
+        Some((host, port)) if !place.ends_with(']') => (host, port.parse().ok()),
+        _ => (place, Some(DEFAULT_PORT)),
+    };
+    match port {
+        Some(port) if !host.is_empty() && !host.contains(['/', '@', '?', '#']) => {
+            Ok(format!("{scheme}://{host}:{port}"))
+        }
+        _ => Err("expected HOST:PORT"),
+    }
+}
+
+fn tls(args: &EtcdArgs) -> Result<Option<ClientTlsConfig>, Fault> {
+    let Some(ca) = &args.etcd_ca else {
+        return Ok(None);
+    };
+    let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read_pem(ca)?));
+    Ok(Some(match (&args.etcd_cert, &args.etcd_key) {
+        (Some(cert), Some(key)) => {
+            tls.identity(Identity::from_pem(read_pem(cert)?, read_pem(key)?))
+        }
+        _ => tls,
+    }))
+}
+
+fn login(args: &EtcdArgs) -> Result<Option<AuthenticateRequest>, Fault> {
+    let Some(user) = &args.etcd_user else {
+        return Ok(None);
+    };
+    let (name, password) = match (user.split_once(':'), &args.etcd_password_file) {
+        (Some(_), Some(_)) => {
+            return Err(Fault::usage(
+                "both --etcd-user and --etcd-password-file give a password",
+            ));
+        }
+        (Some((name, password)), None) => (name, password.to_owned()),
+        (None, Some(file)) => (&user[..], read(file)?.trim_end_matches(['\r', '\n']).into()),
+        (None, None) => (&user[..], password_variable()?),
+    };
+    Ok(Some(AuthenticateRequest {
+        name: name.to_owned(),
+        password,
+    }))
+}
+
+fn password_variable() -> Result<String, Fault> {
+    std::env::var(PASSWORD_VARIABLE).map_err(|_| {
+        Fault::usage("--etcd-user needs a password").with_help(format!(
+            "give --etcd-password-file, or set {PASSWORD_VARIABLE}"
+        ))
+    })
+}
+
+fn read_pem(file: &Path) -> Result<String, Fault> {
+    let text = read(file)?;
+    match text.contains("-----BEGIN ") {
+        true => Ok(text),
+        false => Err(Fault::usage(format!("{} is not PEM", file.display()))),
+    }
+}
+
+fn read(file: &Path) -> Result<String, Fault> {
+    std::fs::read_to_string(file)
+        .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_gets_its_scheme_and_port() {
+        for (address, has_tls, expected) in [
+            ("db", false, "http://db:2379"),
+            ("db:1", true, "https://db:1"),
+            ("https://db:1/", true, "https://db:1"),
+            ("[::1]", false, "http://[::1]:2379"),
+            ("http://[::1]:7", false, "http://[::1]:7"),
+        ] {
+            assert_eq!(url(address, has_tls).as_deref(), Ok(expected));
+        }
+    }
+}

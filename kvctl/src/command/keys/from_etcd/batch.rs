@@ -1,0 +1,154 @@
+//! Puts and deletes that are written together.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use kvd_api::command::{Command, TXN_LIST_CEILING};
+use kvd_api::nested::{Action, NestedTxn, PARTS_MAX};
+use kvd_api::span::Span;
+use kvd_etcd_proto::KeyValue;
+
+/// The most changes of a batch. The transactions that group them count as parts too.
+const CHANGES_MAX: usize = PARTS_MAX - PARTS_MAX / TXN_LIST_CEILING;
+/// The most bytes of keys and values: twice etcd's largest request, and less than one of kvd.
+const BYTES_MAX: usize = 3 << 20;
+
+/// The new state of one key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Change {
+    pub(super) key: Bytes,
+    /// `None` deletes the key.
+    value: Option<Bytes>,
+    /// 0 for none.
+    pub(super) lease: i64,
+}
+
+/// Changes of different keys that fit into one write.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    changes: Vec<Change>,
+    keys: HashSet<Bytes>,
+    bytes: usize,
+}
+
+impl Change {
+    pub(super) fn put(item: KeyValue) -> Change {
+        Change {
+            key: item.key,
+            value: Some(item.value),
+            lease: item.lease,
+        }
+    }
+
+    pub(super) fn delete(key: Bytes) -> Change {
+        Change {
+            key,
+            value: None,
+            lease: 0,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+
+    fn action(&self) -> Action {
+        match &self.value {
+            Some(value) => Action::Put {
+                key: self.key.clone(),
+                value: Some(value.clone()),
+                lease: Some(self.lease.cast_unsigned()),
+                want_previous: false,
+            },
+            None => Action::Delete {
+                span: Span::Key(self.key.clone()),
+                want_previous: false,
+            },
+        }
+    }
+}
+
+impl Batch {
+    /// Batches of at most `keys_max` changes.
+    pub(super) fn split(changes: impl IntoIterator<Item = Change>, keys_max: usize) -> Vec<Batch> {
+        let (mut batches, mut open) = (Vec::new(), Batch::default());
+        for change in changes {
+            batches.extend(open.push(change));
+            if open.changes.len() >= keys_max {
+                batches.push(std::mem::take(&mut open));
+            }
+        }
+        batches.extend((!open.changes.is_empty()).then_some(open));
+        batches
+    }
+
+    /// Adds a change. If it does not fit, it begins the next batch, and the full one is returned.
+    pub(super) fn push(&mut self, change: Change) -> Option<Batch> {
+        // etcd can put and delete a key in one revision, and kvd cannot. The last change counts.
+        if self.keys.contains(&change.key) {
+            let earlier = self.changes.extract_if(.., |it| it.key == change.key);
+            self.bytes -= earlier.map(|it| it.bytes()).sum::<usize>();
+        }
+        let fits = self.changes.len() < CHANGES_MAX && self.bytes + change.bytes() <= BYTES_MAX;
+        let full = (!fits && !self.changes.is_empty()).then(|| std::mem::take(self));
+        self.bytes += change.bytes();
+        self.keys.insert(change.key.clone());
+        self.changes.push(change);
+        full
+    }
+
+    pub(super) fn changes(&self) -> &[Change] {
+        &self.changes
+    }
+
+    /// The size of the keys and values.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// One list of a transaction is too short for a batch, so the changes are nested in groups.
+    pub(super) fn command(&self) -> Command {
+        let groups = self.changes.chunks(TXN_LIST_CEILING);
+        let groups = groups.map(|group| NestedTxn::of(group.iter().map(Change::action).collect()));
+        NestedTxn::of(groups.map(Action::Txn).collect()).into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvd_api::limits::{CommandLimits, check};
+
+    use super::*;
+
+    fn put(key: &'static str, bytes: usize) -> Change {
+        Change::put(KeyValue {
+            key: key.into(),
+            value: vec![0; bytes].into(),
+            ..KeyValue::default()
+        })
+    }
+
+    #[test]
+    fn a_full_batch_is_within_the_limits_of_a_node() {
+        let deletes = (0..=CHANGES_MAX).map(|number| Change::delete(number.to_string().into()));
+        let batches = Batch::split(deletes, usize::MAX);
+        assert_eq!(batches.len(), 2);
+        let command = Command::decode(&batches[0].command().encode()).unwrap();
+        assert_eq!(check(&CommandLimits::default(), &command), Ok(()));
+    }
+
+    #[test]
+    fn a_batch_ends_at_its_size_in_bytes() {
+        let puts = ["a", "b", "c"].map(|key| put(key, BYTES_MAX / 2 - 1));
+        let sizes = Batch::split(puts, 16).into_iter().map(|it| it.bytes());
+        assert_eq!(Vec::from_iter(sizes), [BYTES_MAX, BYTES_MAX / 2]);
+    }
+
+    #[test]
+    fn the_last_change_of_a_key_counts() {
+        let delete = Change::delete("a".into());
+        let batches = Batch::split([put("a", 5), put("b", 5), delete.clone()], 16);
+        assert_eq!(batches[0].changes(), [put("b", 5), delete]);
+        assert_eq!(batches[0].bytes(), 7);
+    }
+}

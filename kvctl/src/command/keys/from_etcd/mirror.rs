@@ -1,0 +1,184 @@
+//! Writes to the cluster, with many batches in flight.
+//!
+//! All batches are writes of one session. So they take effect once and in order, also when the
+//! leader changes.
+
+use std::collections::VecDeque;
+
+use kvd_api::command::{CommandResult, RangeQuery};
+use kvd_api::etcd::EtcdChange;
+use kvd_api::protocol::{Consistency, Refusal};
+use kvd_client::client::{Client, ClientError, PendingWrite};
+
+use super::batch::{Batch, Change};
+use super::leases::Leases;
+use super::source::Source;
+use crate::command::shown;
+use crate::fault::Fault;
+
+const BATCHES_IN_FLIGHT_MAX: usize = 128;
+const BYTES_IN_FLIGHT_MAX: usize = 8 << 20;
+
+pub(super) struct Mirror<'a> {
+    source: &'a Source,
+    client: &'a Client,
+    leases: &'a Leases<'a>,
+    in_flight: VecDeque<(Batch, PendingWrite)>,
+    bytes_in_flight: usize,
+    /// Changes that have certainly taken effect; `None` until the import begins.
+    written: Option<u64>,
+}
+
+impl<'a> Mirror<'a> {
+    pub(super) fn new(
+        source: &'a Source,
+        client: &'a Client,
+        leases: &'a Leases<'a>,
+    ) -> Mirror<'a> {
+        Mirror {
+            source,
+            client,
+            leases,
+            in_flight: VecDeque::new(),
+            bytes_in_flight: 0,
+            written: None,
+        }
+    }
+
+    pub(super) fn written(&self) -> Option<u64> {
+        self.written
+    }
+
+    /// Makes every later write newer than the keys that etcd has at this revision.
+    pub(super) async fn begin(&mut self, revision: u64) -> Result<(), Fault> {
+        self.raise_revision(revision).await?;
+        self.written = Some(0);
+        Ok(())
+    }
+
+    /// Creates the leases that these changes need.
+    pub(super) async fn prepare(
+        &self,
+        changes: impl IntoIterator<Item = &Change>,
+    ) -> Result<(), Fault> {
+        let ids = changes.into_iter().map(|change| change.lease);
+        self.leases.hold(ids.collect()).await
+    }
+
+    /// Sends a prepared batch. It waits only while too much is in flight.
+    pub(super) async fn write(&mut self, batch: Batch) -> Result<(), Fault> {
+        while self.in_flight.len() >= BATCHES_IN_FLIGHT_MAX
+            || self.bytes_in_flight >= BYTES_IN_FLIGHT_MAX
+        {
+            self.wait_for_oldest().await?;
+        }
+        let write = self.client.submit(batch.command()).await;
+        let write = write.map_err(|error| failure(error, &batch))?;
+        self.bytes_in_flight += batch.bytes();
+        self.in_flight.push_back((batch, write));
+        Ok(())
+    }
+
+    pub(super) async fn flush(&mut self) -> Result<(), Fault> {
+        while !self.in_flight.is_empty() {
+            self.wait_for_oldest().await?;
+        }
+        Ok(())
+    }
+
+    /// Brings the leases up to date. The cluster has etcd's revision `applied`.
+    pub(super) async fn compare_leases(&mut self, applied: u64) -> Result<(), Fault> {
+        self.flush().await?;
+        self.leases.compare(applied).await?;
+        for id in self.leases.take_emptied() {
+            self.restore_keys(id).await?;
+        }
+        self.flush().await
+    }
+
+    /// Hands the cluster over to etcd's clients. Returns the revisions of etcd and of the cluster.
+    pub(super) async fn finish(&mut self) -> Result<(u64, u64), Fault> {
+        self.compare_leases(u64::MAX).await?;
+        let of_etcd = self.source.revision().await?;
+        let read = self
+            .client
+            .read(RangeQuery::key("\0"), Consistency::Linearizable);
+        let of_cluster = read.await?.result.revision;
+        // A client that resumes its watch after a revision of etcd would get the writes of the
+        // import as if they were new. Without this history it is told to read everything again.
+        let raised = of_cluster.max(of_etcd + 1) + 1;
+        self.raise_revision(raised).await?;
+        self.leases.renew_all().await?;
+        Ok((of_etcd, raised))
+    }
+
+    async fn raise_revision(&self, to: u64) -> Result<(), Fault> {
+        let raise = EtcdChange::RaiseRevision { to };
+        Ok(checked(self.client.write(raise.into()).await)?)
+    }
+
+    async fn wait_for_oldest(&mut self) -> Result<(), Fault> {
+        let Some((batch, write)) = self.in_flight.pop_front() else {
+            return Ok(());
+        };
+        self.bytes_in_flight -= batch.bytes();
+        match checked(write.result().await) {
+            Err(ClientError::Refused(Refusal::NoSuchLease { .. })) => self.repeat(batch).await,
+            result => self.count(result, &batch),
+        }
+    }
+
+    /// Writes a batch again that has missed its lease, and all later ones, which have overtaken it.
+    async fn repeat(&mut self, first: Batch) -> Result<(), Fault> {
+        let later = self.in_flight.drain(..).map(|(batch, _)| batch);
+        let batches: Vec<Batch> = [first].into_iter().chain(later).collect();
+        self.bytes_in_flight = 0;
+        for batch in batches {
+            let mut result = checked(self.client.write(batch.command()).await);
+            while let Err(ClientError::Refused(Refusal::NoSuchLease { id })) = result {
+                self.leases.recreate(id.cast_signed()).await?;
+                result = checked(self.client.write(batch.command()).await);
+            }
+            self.count(result, &batch)?;
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, result: Result<(), ClientError>, batch: &Batch) -> Result<(), Fault> {
+        result.map_err(|error| failure(error, batch))?;
+        *self.written.get_or_insert(0) += batch.changes().len() as u64;
+        Ok(())
+    }
+
+    /// Copies the present keys of a lease. Changes that are still to come lead to the same state.
+    async fn restore_keys(&mut self, id: i64) -> Result<(), Fault> {
+        let mut keys = self.source.lease(id, true).await?.unwrap_or_default().keys;
+        keys.retain(|key| key.starts_with(self.source.prefix()));
+        for key in keys {
+            let item = self.source.get(key).await?.filter(|item| item.lease == id);
+            for batch in Batch::split(item.map(Change::put), 1) {
+                self.write(batch).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Turns a write that was undone into an error.
+fn checked(result: Result<CommandResult, ClientError>) -> Result<(), ClientError> {
+    let refusal = result?.refusal();
+    refusal.map_or(Ok(()), |refusal| Err(ClientError::Refused(refusal)))
+}
+
+/// Names the key that is too large: etcd's limit can be configured higher than the cluster's.
+fn failure(error: ClientError, batch: &Batch) -> Fault {
+    let is_too_large = matches!(error, ClientError::Refused(Refusal::TooLarge { .. }));
+    let largest = batch.changes().iter().max_by_key(|change| change.bytes());
+    match largest.filter(|_| is_too_large) {
+        Some(Change { key, .. }) => {
+            let beginning = shown(&key[..key.len().min(200)]);
+            Fault::from(error).with_known(format!("the largest key of this write is {beginning}"))
+        }
+        None => error.into(),
+    }
+}
