@@ -14,7 +14,8 @@ use super::{Ran, eventually, free_port, http_request, run_command, scratch_root,
 pub struct RealEtcd {
     /// Where it serves clients, without TLS.
     pub address: SocketAddr,
-    peer_address: SocketAddr,
+    name: String,
+    peer_url: String,
     flags: Vec<String>,
     child: Option<Child>,
     dir: TempDir,
@@ -45,15 +46,29 @@ impl RealEtcd {
     /// It is not [installed](RealEtcd::installed), or does not start.
     #[must_use]
     pub fn start_with(flags: &[&str]) -> RealEtcd {
-        let mut etcd = RealEtcd {
-            address: (Ipv4Addr::LOCALHOST, free_port()).into(),
-            peer_address: (Ipv4Addr::LOCALHOST, free_port()).into(),
-            flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
-            child: None,
-            dir: tempfile::tempdir_in(scratch_root()).expect("a temporary directory"),
-        };
+        let mut etcd = RealEtcd::new("etcd");
+        etcd.flags
+            .push(initial_cluster(std::slice::from_ref(&etcd)));
+        etcd.flags
+            .extend(flags.iter().map(|flag| (*flag).to_owned()));
         etcd.restart();
         etcd
+    }
+
+    /// Starts a cluster whose members have these names, and waits until all of them serve.
+    ///
+    /// # Panics
+    /// It is not [installed](RealEtcd::installed), or does not start.
+    #[must_use]
+    pub fn start_cluster(names: &[&str]) -> Vec<RealEtcd> {
+        let mut members = Vec::from_iter(names.iter().copied().map(RealEtcd::new));
+        let flag = initial_cluster(&members);
+        for member in &mut members {
+            member.flags.push(flag.clone());
+            member.spawn();
+        }
+        members.iter_mut().for_each(RealEtcd::wait_serving);
+        members
     }
 
     /// Kills it if it runs, starts it with the same data and ports, and waits until it serves.
@@ -62,14 +77,8 @@ impl RealEtcd {
     /// It does not start.
     pub fn restart(&mut self) {
         self.kill();
-        let log = File::create(self.log_file()).expect("a file for the log");
-        let child = self.command().stdin(Stdio::null()).stderr(log).spawn();
-        let child = self.child.insert(child.expect("etcd starts"));
-        eventually("etcd to serve", || {
-            assert_eq!(child.try_wait().expect("our child"), None, "etcd has ended");
-            let health = http_request(self.address, "GET", "/health", &[], b"");
-            health.is_ok_and(|answer| answer.code == 200)
-        });
+        self.spawn();
+        self.wait_serving();
     }
 
     /// Kills it if it runs.
@@ -93,18 +102,44 @@ impl RealEtcd {
         run_command(etcdctl_command(&self.url(), words), b"")
     }
 
+    fn new(name: &str) -> RealEtcd {
+        RealEtcd {
+            address: (Ipv4Addr::LOCALHOST, free_port()).into(),
+            name: name.to_owned(),
+            peer_url: format!("http://127.0.0.1:{}", free_port()),
+            flags: Vec::new(),
+            child: None,
+            dir: tempfile::tempdir_in(scratch_root()).expect("a temporary directory"),
+        }
+    }
+
+    fn spawn(&mut self) {
+        let log = File::create(self.log_file()).expect("a file for the log");
+        let child = self.command().stdin(Stdio::null()).stderr(log).spawn();
+        self.child = Some(child.expect("etcd starts"));
+    }
+
+    fn wait_serving(&mut self) {
+        let child = self.child.as_mut().expect("etcd was started");
+        eventually("etcd to serve", || {
+            assert_eq!(child.try_wait().expect("our child"), None, "etcd has ended");
+            let health = http_request(self.address, "GET", "/health", &[], b"");
+            health.is_ok_and(|answer| answer.code == 200)
+        });
+    }
+
     fn command(&self) -> Command {
-        let (clients, peers) = (self.url(), format!("http://{}", self.peer_address));
+        let (clients, peers) = (self.url(), &self.peer_url);
         let mut command = Command::new(program("etcd"));
         command
             .env_clear()
             .current_dir(self.dir.path())
-            .args(["--name=etcd", "--unsafe-no-fsync", "--log-level=error"])
+            .args(["--unsafe-no-fsync", "--log-level=error"])
             .arg(format!("--listen-client-urls={clients}"))
             .arg(format!("--advertise-client-urls={clients}"))
             .arg(format!("--listen-peer-urls={peers}"))
             .arg(format!("--initial-advertise-peer-urls={peers}"))
-            .arg(format!("--initial-cluster=etcd={peers}"))
+            .arg(format!("--name={}", self.name))
             .args(&self.flags);
         command
     }
@@ -135,6 +170,13 @@ pub fn etcdctl_command(endpoints: &str, words: &[&str]) -> Command {
         .args(["--dial-timeout=60s", "--command-timeout=60s"])
         .args(words);
     command
+}
+
+fn initial_cluster(members: &[RealEtcd]) -> String {
+    let members = members
+        .iter()
+        .map(|it| format!("{}={}", it.name, it.peer_url));
+    format!("--initial-cluster={}", Vec::from_iter(members).join(","))
 }
 
 fn program(name: &str) -> PathBuf {

@@ -1,0 +1,69 @@
+//! Runs the commands of `etcdctl` against a real etcd and against kvd, and compares their output
+//! and exit codes.
+//!
+//! [`output`] says what may differ. `snapshot status` and `snapshot restore` are left out: they ask
+//! no server, and read only etcd's file format.
+
+mod cluster;
+mod keys;
+mod output;
+mod session;
+
+use kvd_tests::{Cluster, EtcdAccess, RealEtcd, long};
+use test_tier::skip;
+
+use session::Session;
+
+#[test]
+fn commands_for_keys_print_what_they_print_with_etcd() {
+    compare(&["n1"], |session| {
+        keys::reads_and_writes(session);
+        keys::transactions(session);
+        keys::history(session);
+        keys::leases(session);
+        keys::locks(session);
+        keys::elections(session);
+        keys::mirror(session);
+        if long() {
+            keys::checks(session);
+        }
+    });
+}
+
+#[test]
+fn commands_for_clusters_print_what_they_print_with_etcd() {
+    compare(&["n1", "n2", "n3"], |session| {
+        cluster::state(session);
+        cluster::maintenance(session);
+        cluster::alarms(session);
+        cluster::leadership(session);
+        cluster::members(session);
+    });
+}
+
+/// Runs the script on both sides at the same time.
+fn compare(names: &[&str], script: fn(&mut Session)) {
+    if let Err(missing) = RealEtcd::installed() {
+        return skip(&missing);
+    }
+    let run = |urls| {
+        let mut session = Session::new(urls);
+        script(&mut session);
+        session.transcript
+    };
+    let (etcd, kvd) = std::thread::scope(|scope| {
+        let etcd = scope.spawn(|| {
+            let members = RealEtcd::start_cluster(names);
+            run(members.iter().map(RealEtcd::url).collect())
+        });
+        let cluster = Cluster::builder().nodes(names.len());
+        let cluster = cluster.etcd(EtcdAccess::Plain).build();
+        let kvd = run(cluster.etcd_urls());
+        (etcd.join().expect("the script runs on etcd"), kvd)
+    });
+    println!("{} outputs compared", etcd.len());
+    for ((line, etcd), (_, kvd)) in etcd.iter().zip(&kvd).filter(|(one, other)| one != other) {
+        println!("mismatch in etcdctl {line}\n--- etcd\n{etcd}\n--- kvd\n{kvd}\n");
+    }
+    assert!(etcd == kvd, "etcdctl does not print the same");
+}
