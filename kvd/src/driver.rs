@@ -434,6 +434,10 @@ impl Driver {
         self.replica.is_quarantined
     }
 
+    pub(crate) fn is_drained(&self) -> bool {
+        self.replica.is_drained
+    }
+
     pub(crate) fn watchers_max(&self) -> usize {
         self.replica.watchers_max
     }

@@ -68,6 +68,12 @@ impl Foreign {
         roots.is_some_and(|roots| verify_at(roots, chain, UnixTime::now()).is_ok())
     }
 
+    /// The certificate that is shown instead of the node's, if there is one.
+    #[must_use]
+    pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
+        self.own.as_ref()?.chain.first()
+    }
+
     /// The configuration of a server with TLS 1.2 and 1.3, whose clients may show no certificate.
     pub(crate) fn server(&self, node: &Credentials) -> Result<rustls::ServerConfig, String> {
         let mut roots = RootCertStore::clone(&node.roots());

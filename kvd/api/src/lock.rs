@@ -79,10 +79,16 @@ impl Participant {
     }
 }
 
-/// The lease that the end of a key names, in the one way in which participants write it.
+/// The lease that the end of a key names, in the one way in which participants write it. Clients of
+/// etcd hold ids in signed numbers, and write a negative one with its sign.
 #[must_use]
 pub fn lease_named(hex: &[u8]) -> Option<u64> {
     let hex = std::str::from_utf8(hex).ok()?;
-    let lease = u64::from_str_radix(hex, 16).ok()?;
-    (lease != 0 && format!("{lease:x}") == hex).then_some(lease)
+    let digits = hex.strip_prefix('-').unwrap_or(hex);
+    let number = u64::from_str_radix(digits, 16).ok()?;
+    let lease = match digits == hex {
+        true => number,
+        false => 0_i64.checked_sub_unsigned(number)?.cast_unsigned(),
+    };
+    (lease != 0 && format!("{number:x}") == digits).then_some(lease)
 }

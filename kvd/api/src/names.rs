@@ -33,12 +33,13 @@ pub fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that a text has the form of a client's name or of a serial number.
+/// Checks that a text has the form of a client's name or of a serial number. Names from other
+/// authorities may have colons, as those of Kubernetes do.
 ///
 /// # Errors
 /// A sentence that says so.
 pub fn check_client_or_serial(who: &str) -> Result<(), String> {
-    let is_in_name = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || "-_.@:".contains(c);
     let is_in_serial = |c: char| c.is_ascii_hexdigit() || c == ':';
     let is_name = (1..=CLIENT_NAME_BYTES_MAX).contains(&who.len()) && who.chars().all(is_in_name);
     let is_serial = who.contains(':') && who.chars().all(is_in_serial);

@@ -78,8 +78,9 @@ impl Call {
 
     /// How long the node may take for a request that is made at this moment.
     pub(crate) fn timeout_ms(&self) -> u32 {
-        let left = self.give_up_at() - Instant::now();
-        u32::try_from(left.as_millis()).expect("the patience is short") + 1
+        // The node counts in ticks, and must not give up before the client's deadline.
+        let left = self.give_up_at() - Instant::now() + RETRY_PAUSE;
+        u32::try_from(left.as_millis()).expect("the patience is short")
     }
 
     /// Runs the work until the client's deadline, and while the node has the leader that the client
@@ -103,6 +104,20 @@ impl Call {
             Some(()) = cut_off => Err(Error::NoLeader.into()),
             done = work => done,
             Some(()) = deadline => Err(Status::deadline_exceeded("context deadline exceeded")),
+        }
+    }
+
+    /// Runs work that may wait for any time, until the server stops.
+    pub(crate) async fn until_stopped<T>(
+        &self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let mut stopping = self.shared.is_stopping.subscribe();
+        let stopped = async { stopping.wait_for(|is| *is).await.map(drop) };
+        tokio::select! {
+            biased;
+            ended = work => ended,
+            _ = stopped => Err(Error::Stopped.into()),
         }
     }
 

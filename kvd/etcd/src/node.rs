@@ -53,6 +53,10 @@ pub struct Standing {
     pub is_full: bool,
     /// The node's state differs from that of the majority.
     pub has_diverged: bool,
+    /// An administrator has drained the node.
+    pub is_drained: bool,
+    /// The node was removed from the cluster.
+    pub is_removed: bool,
     /// The shortest time without a leader after which the node stands for election.
     pub election_timeout: Duration,
     /// The most watchers.

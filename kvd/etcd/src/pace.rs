@@ -1,24 +1,38 @@
 //! Divides long work into slices, so that the other calls on the thread go on.
+//!
+//! Yielding alone is not enough: a short call would wait for one slice of every long one, at each
+//! of its steps. So all long work shares one slice, and queues for the next.
 
+use std::cell::Cell;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a task may keep the thread.
+use tokio::sync::Mutex;
+
+/// How long such work may keep the thread.
 const SLICE: Duration = Duration::from_micros(500);
 
 /// Steps between two looks at the clock. A step takes at most a few microseconds.
 const STEPS_PER_LOOK: u32 = 64;
 
+thread_local! {
+    /// The part of the present slice that is used.
+    static USED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    /// The queue for the next slice. The lock is fair.
+    static QUEUE: Arc<Mutex<()>> = Arc::default();
+}
+
 /// Counts the steps of one piece of work.
 #[derive(Debug)]
 pub(crate) struct Pace {
-    since: Instant,
+    looked_at: Instant,
     steps: u32,
 }
 
 impl Pace {
     pub(crate) fn new() -> Pace {
         Pace {
-            since: Instant::now(),
+            looked_at: Instant::now(),
             steps: 0,
         }
     }
@@ -26,16 +40,55 @@ impl Pace {
     /// Counts a step, and lets other tasks run if the slice is over.
     pub(crate) async fn step(&mut self) {
         self.steps += 1;
-        if self.steps.is_multiple_of(STEPS_PER_LOOK) {
+        if self.steps == STEPS_PER_LOOK {
             self.long_step().await;
         }
     }
 
     /// As [`Pace::step`], after work that may have taken a whole slice.
     pub(crate) async fn long_step(&mut self) {
-        if self.since.elapsed() >= SLICE {
-            tokio::task::yield_now().await;
-            *self = Pace::new();
+        USED.set(USED.get() + self.looked_at.elapsed());
+        if USED.get() >= SLICE {
+            // Boxed, because the state of every call would otherwise have room for the queue.
+            Box::pin(next_slice()).await;
         }
+        *self = Pace::new();
+    }
+}
+
+/// Waits for a slice. Work that cannot be divided calls it first.
+pub(crate) async fn next_slice() {
+    let _first = QUEUE.with(Arc::clone).lock_owned().await;
+    tokio::task::yield_now().await;
+    USED.set(Duration::ZERO);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn short_task_does_not_wait_for_a_slice_of_each_long_one() {
+        let slices = Arc::new(AtomicUsize::new(0));
+        for _ in 0..50 {
+            let slices = slices.clone();
+            tokio::spawn(async move {
+                let mut pace = Pace::new();
+                loop {
+                    std::thread::sleep(SLICE);
+                    pace.long_step().await;
+                    slices.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+        }
+        for _ in 0..20 {
+            tokio::task::yield_now().await;
+        }
+        assert!(
+            (1..=20).contains(&slices.load(Ordering::Relaxed)),
+            "{slices:?}"
+        );
     }
 }

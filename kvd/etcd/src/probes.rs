@@ -15,9 +15,9 @@ use crate::wire::{self, Body};
 pub(crate) async fn respond(shared: &Shared, head: &Parts, is_known: bool) -> Response<Body> {
     let query = head.uri.query().unwrap_or_default();
     let has = |parameter: &str| query.split('&').any(|given| given == parameter);
-    let path = head.uri.path();
+    let (path, check) = split_check(head.uri.path());
     if !["/health", "/livez", "/readyz", "/version", "/metrics"].contains(&path) {
-        return wire::text(StatusCode::NOT_FOUND, "404 page not found\n");
+        return not_found();
     }
     if ![Method::GET, Method::HEAD].contains(&head.method) {
         return wire::wrong_method("GET, HEAD");
@@ -27,7 +27,15 @@ pub(crate) async fn respond(shared: &Shared, head: &Parts, is_known: bool) -> Re
         "/version" => version(),
         "/metrics" if is_known => metrics(shared).await,
         "/metrics" => wire::text(StatusCode::UNAUTHORIZED, "a client certificate is needed\n"),
-        _ => checks(shared, path == "/readyz", has).await,
+        _ => checks(shared, path == "/readyz", check, has).await,
+    }
+}
+
+/// Each check of a probe also has a path of its own.
+fn split_check(path: &str) -> (&str, Option<&str>) {
+    match path.rsplit_once('/') {
+        Some((probe @ ("/livez" | "/readyz"), check)) => (probe, Some(check)),
+        _ => (path, None),
     }
 }
 
@@ -65,7 +73,12 @@ async fn health(shared: &Shared, has: impl Fn(&str) -> bool) -> Response<Body> {
 
 /// A node is alive while its loop answers. Other nodes do not matter for that, or an outage would
 /// make a supervisor restart healthy nodes.
-async fn checks(shared: &Shared, is_readiness: bool, has: impl Fn(&str) -> bool) -> Response<Body> {
+async fn checks(
+    shared: &Shared,
+    is_readiness: bool,
+    only: Option<&str>,
+    has: impl Fn(&str) -> bool,
+) -> Response<Body> {
     let is_corrupt = |(alarm, _)| alarm == AlarmType::Corrupt;
     let has_diverged = shared.node.standing().has_diverged;
     let is_alive = shared.local.next().await.is_ok() || has_diverged;
@@ -73,10 +86,15 @@ async fn checks(shared: &Shared, is_readiness: bool, has: impl Fn(&str) -> bool)
     if is_readiness {
         let is_sound = !alarms(&shared.node.standing()).any(is_corrupt);
         checks.push(("data_corruption", is_sound));
+        checks.push(("not_drained", !shared.node.standing().is_drained));
         checks.push((
             "linearizable_read",
             shared.linearizable.next().await.is_ok(),
         ));
+    }
+    checks.retain(|(name, _)| only.is_none_or(|only| only == *name));
+    if checks.is_empty() {
+        return not_found();
     }
     checks.retain(|(name, _)| !has(&format!("exclude={name}")));
     let is_ok = checks.iter().all(|(_, passed)| *passed);
@@ -89,6 +107,10 @@ async fn checks(shared: &Shared, is_readiness: bool, has: impl Fn(&str) -> bool)
     }
     text.extend(is_ok.then_some("ok\n"));
     wire::text(code_of(is_ok), text)
+}
+
+fn not_found() -> Response<Body> {
+    wire::text(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
 fn code_of(is_healthy: bool) -> StatusCode {

@@ -11,6 +11,8 @@ use tonic::Status;
 
 pub(crate) fn of_refusal(refusal: Refusal) -> Status {
     let error = match refusal {
+        // The cluster has a leader, but no room for a renewal.
+        Refusal::NoQuorum { reachable: 0, .. } => return Status::unavailable(own(&refusal)),
         Refusal::NotLeader { .. } | Refusal::NoLeader { .. } | Refusal::NoQuorum { .. } => {
             Error::NoLeader
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::uri::Authority;
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
-use kvd_etcd_proto::{Error, Method};
+use kvd_etcd_proto::Method;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -91,13 +91,7 @@ impl Routes {
             let (mut sink, response) = wire::stream(encoding, self.bounds.clone());
             return response.filled_by(async move {
                 let streamed = dispatch::stream(method, &call, incoming, &mut sink);
-                let mut stopping = call.shared.is_stopping.subscribe();
-                let stopped = async { stopping.wait_for(|is| *is).await.map(drop) };
-                let ended = tokio::select! {
-                    biased;
-                    ended = call.guard(streamed) => ended,
-                    _ = stopped => Err(Error::Stopped.into()),
-                };
+                let ended = call.until_stopped(call.guard(streamed)).await;
                 counted.note(&ended);
                 sink.end(ended).await;
             });

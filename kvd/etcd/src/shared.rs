@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::views::Views;
 use crate::writer::Writer;
 
-/// Long lists that are sorted at a time. Each takes about 150 bytes for every key.
+/// Long lists that are sorted at a time. Each takes a tree of a few MiB.
 const LARGE_SORTS_MAX: usize = 2;
 
 /// Writes in flight that compare whole spans. Each may take milliseconds of every node's loop.

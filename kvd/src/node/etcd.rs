@@ -16,9 +16,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvd_etcd::Server;
-use raft_net::Endpoint;
+use raft_net::{Endpoint, Foreign};
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 pub(super) use self::backend::{Backend, Board};
 use self::foreign::ForeignFiles;
@@ -50,6 +50,8 @@ pub(super) struct Service {
 pub(super) struct Listener {
     pub(super) address: SocketAddr,
     pub(super) board: Board,
+    /// The certificates of other authorities that are in use.
+    pub(super) foreign: watch::Receiver<Foreign>,
     orders: mpsc::UnboundedSender<Order>,
     /// `None` only during the drop.
     thread: Option<JoinHandle<()>>,
@@ -85,9 +87,11 @@ impl Listener {
             .name(format!("kvd-etcd-{node}"))
             .spawn(move || run(service, tell_opened, ordered))
             .map_err(|error| Failure::start("a thread", &error))?;
-        let opened = opened.await;
+        let ended = |_| Failure::start("etcd listener", &"its thread ended");
+        let (address, foreign) = opened.await.map_err(ended)??;
         Ok(Listener {
-            address: opened.map_err(|_| Failure::start("etcd listener", &"its thread ended"))??,
+            address,
+            foreign,
             board,
             orders,
             thread: Some(thread),
@@ -127,7 +131,7 @@ impl Drop for Listener {
 
 fn run(
     service: Service,
-    opened: oneshot::Sender<Result<SocketAddr, Failure>>,
+    opened: oneshot::Sender<Result<(SocketAddr, watch::Receiver<Foreign>), Failure>>,
     orders: mpsc::UnboundedReceiver<Order>,
 ) {
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -139,7 +143,7 @@ fn run(
     runtime.block_on(async {
         match Open::new(service) {
             Ok(open) => {
-                drop(opened.send(Ok(open.address)));
+                drop(opened.send(Ok((open.address, open.foreign.subscribe()))));
                 open.serve(orders).await;
             }
             Err(failure) => drop(opened.send(Err(failure))),

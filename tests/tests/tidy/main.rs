@@ -126,7 +126,8 @@ fn only_one_file_has_unsafe_code() {
     {
         for (number, line) in text.lines().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
-            let mut words = code.split(|c: char| !(c.is_alphanumeric() || c == '_' || c == '"'));
+            // A dash makes the word a part of another program's flag.
+            let mut words = code.split(|c: char| !(c.is_alphanumeric() || "_-\"".contains(c)));
             if words.any(|word| word == keyword) {
                 found.push(format!("{file}:{}: {line}", number + 1));
             }

@@ -182,7 +182,8 @@ async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault 
         lock: args.name.clone(),
         holder: holder.as_ref().map(|it| it.value[..].into()),
     });
-    match holder {
+    // Clients of etcd do not say who they are.
+    match holder.filter(|holder| !holder.value.is_empty()) {
         Some(holder) => fault.with_known(format!("held by {}", shown(&holder.value))),
         None => fault,
     }

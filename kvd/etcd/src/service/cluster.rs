@@ -35,12 +35,25 @@ pub(crate) async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer
 
 pub(crate) async fn remove(call: &Call, request: MemberId) -> Result<Answer, Status> {
     let name = line_of(call, request.id).await?.address.name;
-    change(call, MemberRequest::Remove { name }).await?;
+    let removal = change(call, MemberRequest::Remove { name });
     if request.id != call.shared.node.standing().member {
+        removal.await?;
         return all_members(call, false).await;
     }
-    // A removed node can read nothing.
-    let (header, members) = (call.header(0), Vec::new());
+    // A removed node can read nothing, and the leader's answer may not reach it.
+    let mut members = members(call, true).await?;
+    members.retain(|member| member.id != request.id);
+    let is_removed = async {
+        while !call.shared.node.standing().is_removed {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = is_removed => {}
+        removed = removal => removed?,
+    }
+    let header = call.header(0);
     Ok(call.answer(&MembersResponse { header, members }))
 }
 

@@ -1,6 +1,6 @@
 //! The service `Election`.
 
-use kvd_api::nested::Field;
+use kvd_api::nested::{Comparison, Field};
 use kvd_etcd_proto::{
     CampaignRequest, CampaignResponse, Error, LeaderKey, LeaderRequest, LeaderResponse,
     ProclaimRequest, ResignRequest,
@@ -33,8 +33,7 @@ pub(crate) async fn proclaim(call: &Call, request: ProclaimRequest) -> Result<An
         return Err(Error::ElectionNotLeader.into());
     }
     let put = queue::put(&leader.key, request.value, leader.lease);
-    let result =
-        queue::run_if(call, &leader.key, &[Field::CreateRevision(leader.rev)], put).await?;
+    let result = queue::run_if(call, is_own(&leader), put).await?;
     match result.succeeded {
         true => Ok(call.done(result.revision)),
         false => Err(Error::ElectionNotLeader.into()),
@@ -44,9 +43,16 @@ pub(crate) async fn proclaim(call: &Call, request: ProclaimRequest) -> Result<An
 pub(crate) async fn resign(call: &Call, request: ResignRequest) -> Result<Answer, Status> {
     let leader = check(request.leader)?;
     call.check_alarms(false)?;
-    let is_own = [Field::CreateRevision(leader.rev)];
-    let result = queue::run_if(call, &leader.key, &is_own, queue::delete(&leader.key)).await?;
+    let result = queue::run_if(call, is_own(&leader), queue::delete(&leader.key)).await?;
     Ok(call.done(result.revision))
+}
+
+/// Holds while the key of a campaign exists.
+fn is_own(leader: &LeaderKey) -> Vec<Comparison> {
+    vec![queue::equals(
+        &leader.key,
+        Field::CreateRevision(leader.rev),
+    )]
 }
 
 fn check(leader: Option<LeaderKey>) -> Result<LeaderKey, Error> {

@@ -23,10 +23,13 @@ use tonic::Status;
 
 use self::report::{Outcome, Report};
 use crate::call::Call;
-use crate::refusals;
 use crate::wire::{Answer, take_place};
+use crate::{pace, refusals};
 
 pub(crate) use range::range_stream;
+
+/// Up to this many comparisons of single keys take no time to speak of.
+const FEW_COMPARISONS: usize = 128;
 
 pub(crate) async fn range(call: &Call, request: RangeRequest) -> Result<Answer, Status> {
     let view = range::select(call, &request).await?.view;
@@ -68,6 +71,9 @@ pub(crate) async fn compact(call: &Call, request: CompactionRequest) -> Result<A
 async fn read(call: &Call, txn: NestedTxn, is_local: bool) -> Result<Outcome, Status> {
     call.check_alarms(false)?;
     let view = call.view(is_local).await?;
+    if is_wide(&txn) {
+        pace::next_slice().await;
+    }
     let branches = view.store.choose_branches(&txn);
     call.authorize(&view, Command::Nested(txn).access())?;
     let branches = branches.map_err(|undone| refusals::of_result(&undone))?;
@@ -80,9 +86,8 @@ async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Sta
         return Err(Error::RequestTooLarge.into());
     }
     call.check_alarms(txn.actions().any(|it| matches!(it, Action::Put { .. })))?;
-    let is_wide = txn.comparisons().any(|it| !matches!(it.span, Span::Key(_)));
     let needs_view = txn.actions().any(reveals_keys);
-    let result = match is_wide {
+    let result = match is_wide(&txn) {
         true => Box::pin(propose_wide(call, txn)).await?,
         false => call.propose(&txn.into()).await?,
     };
@@ -104,6 +109,12 @@ async fn propose_wide(call: &Call, txn: NestedTxn) -> Result<CommandResult, Stat
         call.propose(&txn.into()).await
     });
     running.await.map_err(|_| Error::Stopped)?
+}
+
+/// Whether the comparisons may take milliseconds.
+fn is_wide(txn: &NestedTxn) -> bool {
+    let mut comparisons = txn.comparisons().enumerate();
+    comparisons.any(|(count, it)| count == FEW_COMPARISONS || !matches!(it.span, Span::Key(_)))
 }
 
 fn reveals_keys(action: &Action) -> bool {

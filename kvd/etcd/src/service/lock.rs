@@ -21,6 +21,6 @@ pub(crate) async fn unlock(call: &Call, request: UnlockRequest) -> Result<Answer
         return Err(Error::EmptyKey.into());
     }
     call.check_alarms(false)?;
-    let result = queue::run_if(call, &request.key, &[], queue::delete(&request.key)).await?;
+    let result = queue::run_if(call, Vec::new(), queue::delete(&request.key)).await?;
     Ok(call.done(result.revision))
 }

@@ -53,9 +53,9 @@ pub(super) async fn win(call: &Call, name: &[u8], lease: i64, value: Bytes) -> R
     let queue = participants(name);
     let key = key_of(&queue, lease);
     // The task outlives a cancelled call, and its result is then dropped.
-    let joining = tokio::spawn(Waiter::join(call.clone(), key.clone(), lease, value));
+    let joining = tokio::spawn(Waiter::join(call.clone(), key, lease, value));
     let mut waiter = joining.await.map_err(|_| Error::Stopped)??;
-    let won = wait(call, &queue, Span::Key(key), waiter.revision).await?;
+    let won = call.until_stopped(wait(call, &queue, &mut waiter)).await?;
     waiter.has_won = true;
     Ok(won)
 }
@@ -67,8 +67,8 @@ fn key_of(queue: &Span, lease: i64) -> Bytes {
     [queue.start(), id.as_bytes()].concat().into()
 }
 
-/// `joined`: the revision at which the own key was put.
-async fn wait(call: &Call, queue: &Span, own: Span, joined: u64) -> Result<Won, Status> {
+async fn wait(call: &Call, queue: &Span, waiter: &mut Waiter) -> Result<Won, Status> {
+    let (own, joined) = (Span::Key(waiter.key.clone()), waiter.revision);
     let mut subscription = call.shared.hub.subscribe().await?;
     loop {
         let view = call.view(false).await?;
@@ -84,6 +84,10 @@ async fn wait(call: &Call, queue: &Span, own: Span, joined: u64) -> Result<Won, 
             return Ok(Won { key, revision });
         };
         drop(view);
+        if created < joined {
+            let is_ahead = Field::CreateRevision(ahead.create_revision);
+            waiter.is_not_holder = equals(&ahead.key, is_ahead);
+        }
         let watched = [Span::Key(ahead.key), own.clone()];
         subscription.next_change(&watched, revision + 1).await?;
     }
@@ -118,20 +122,22 @@ async fn find(
     Ok(best.map(|(_, item)| key_value(item)))
 }
 
-/// Runs an action if these fields of a key have the given values.
+/// Runs an action if all comparisons hold.
 pub(super) async fn run_if(
     call: &Call,
-    key: &Bytes,
-    fields: &[Field],
+    when: Vec<Comparison>,
     action: Action,
 ) -> Result<CommandResult, Status> {
-    let equal = |field: &Field| Comparison {
+    let txn = NestedTxn::new(when, vec![action], Vec::new());
+    call.write(&txn.into()).await
+}
+
+pub(super) fn equals(key: &Bytes, field: Field) -> Comparison {
+    Comparison {
         span: Span::Key(key.clone()),
         op: CmpOp::Equal,
-        field: field.clone(),
-    };
-    let txn = NestedTxn::new(fields.iter().map(equal).collect(), vec![action], Vec::new());
-    call.write(&txn.into()).await
+        field,
+    }
 }
 
 pub(super) fn put(key: &Bytes, value: Bytes, lease: i64) -> Action {
@@ -155,6 +161,9 @@ struct Waiter {
     call: Call,
     key: Bytes,
     revision: u64,
+    /// While it holds, no call has been told that this key is the holder: this call has created the
+    /// key, or another participant is still ahead.
+    is_not_holder: Comparison,
     has_won: bool,
 }
 
@@ -162,9 +171,11 @@ impl Waiter {
     /// The key is put even if it exists. A client may repeat a call at another node, and the first
     /// call must not remove the key after that.
     async fn join(mut call: Call, key: Bytes, lease: i64, value: Bytes) -> Result<Waiter, Status> {
-        let result = run_if(&call, &key, &[], put(&key, value, lease)).await?;
+        let result = run_if(&call, Vec::new(), put(&key, value, lease)).await?;
         call.deadline = None;
+        let is_creator = Field::CreateRevision(result.revision.cast_signed());
         Ok(Waiter {
+            is_not_holder: equals(&key, is_creator),
             call,
             key,
             revision: result.revision,
@@ -179,14 +190,11 @@ impl Drop for Waiter {
         let Some(runtime) = runtime.ok().filter(|_| !self.has_won) else {
             return;
         };
-        let (call, key, revision) = (
-            self.call.clone(),
-            self.key.clone(),
-            self.revision.cast_signed(),
-        );
+        let (call, key) = (self.call.clone(), self.key.clone());
+        let is_last_call = equals(&key, Field::ModRevision(self.revision.cast_signed()));
+        let when = vec![is_last_call, self.is_not_holder.clone()];
         runtime.spawn(async move {
-            let is_own = [Field::CreateRevision(revision), Field::ModRevision(revision)];
-            if let Err(status) = run_if(&call, &key, &is_own, delete(&key)).await {
+            if let Err(status) = run_if(&call, when, delete(&key)).await {
                 let (key, why) = (key.escape_ascii(), status.message());
                 tracing::info!(%key, why, "the key of a cancelled waiter stays until its lease ends");
             }

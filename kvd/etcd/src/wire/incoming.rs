@@ -3,18 +3,25 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+use http_body::Frame;
 use http_body_util::BodyExt;
 use kvd_etcd_proto::{Error, json};
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::{Bounds, Encoding, STALL_MAX, Wire};
+use crate::pace;
 
 /// The largest message of gRPC that is read, as in etcd. Writes have a lower limit.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 /// The largest JSON that is read: such a message in base64, with room for names.
 const JSON_BYTES_MAX: usize = 3 << 20;
+
+/// A longer request may take more than a slice to decode.
+const SHORT_BYTES: usize = 16 << 10;
 
 /// A flag for compression, and the length.
 const PREFIX_BYTES: usize = 5;
@@ -28,6 +35,8 @@ pub(crate) struct Incoming {
     bounds: Arc<Bounds>,
     /// The share of the buffer in what the connection may hold.
     charge: Option<OwnedSemaphorePermit>,
+    /// When the message that has begun must be complete.
+    complete_by: Option<Instant>,
 }
 
 impl Incoming {
@@ -43,6 +52,7 @@ impl Incoming {
             scanner: Scanner::default(),
             bounds,
             charge: None,
+            complete_by: None,
         }
     }
 
@@ -55,9 +65,13 @@ impl Incoming {
             }
             Ok(first)
         });
-        let late = |_| Status::deadline_exceeded("kvd: the request did not arrive in time");
         match (whole.await.map_err(late)??, self.encoding) {
-            (Some(bytes), _) => self.decode(bytes),
+            (Some(bytes), _) => {
+                if bytes.len() > SHORT_BYTES {
+                    pace::next_slice().await;
+                }
+                self.decode(bytes)
+            }
             (None, Encoding::Json) => Ok(T::default()),
             (None, Encoding::Protobuf) => Err(Status::internal("grpc: the request is missing")),
         }
@@ -95,18 +109,35 @@ impl Incoming {
                 Encoding::Json => self.scanner.split(&mut self.buffer)?,
             };
             if message.is_some() {
+                self.complete_by = None;
                 return Ok(message);
             }
             self.charge()?;
-            let Some(frame) = self.body.frame().await else {
+            let Some(frame) = self.next_frame().await? else {
                 return self.rest();
             };
-            let frame = frame.map_err(|error| Status::cancelled(error.to_string()))?;
             if let Some(data) = frame.data_ref() {
                 self.bounds.metrics.received_bytes.inc_by(data.len() as u64);
                 self.buffer.extend_from_slice(data);
             }
         }
+    }
+
+    /// A stream may be silent between its messages, but not within one.
+    async fn next_frame(&mut self) -> Result<Option<Frame<Bytes>>, Status> {
+        let has_begun = match self.encoding {
+            Encoding::Protobuf => !self.buffer.is_empty(),
+            Encoding::Json => self.scanner.depth > 0,
+        };
+        let frame = match has_begun {
+            true => {
+                let end = self.complete_by.get_or_insert(Instant::now() + STALL_MAX);
+                timeout_at(*end, self.body.frame()).await.map_err(late)?
+            }
+            false => self.body.frame().await,
+        };
+        let broken = |error: hyper::Error| Status::cancelled(error.to_string());
+        frame.transpose().map_err(broken)
     }
 
     /// Refuses instead of waiting: waiting calls would use up the window of the connection, and the
@@ -134,6 +165,10 @@ impl Incoming {
             Encoding::Json => Ok(Some(rest).filter(|rest| !rest.trim_ascii().is_empty())),
         }
     }
+}
+
+fn late(_: Elapsed) -> Status {
+    Status::deadline_exceeded("kvd: the request did not arrive in time")
 }
 
 /// Takes the first message, if it is complete. A large one is refused before it arrives.

@@ -48,6 +48,8 @@ impl Board {
         standing.has_corruption_alarm = has_alarm(Alarm::Corrupt);
         standing.is_full = driver.is_full();
         standing.has_diverged = driver.is_quarantined();
+        standing.is_drained = driver.is_drained();
+        standing.is_removed = driver.is_removed();
         standing.election_timeout = Duration::from_micros(driver.election_timeout_us());
         standing.watchers_max = driver.watchers_max();
     }

@@ -32,9 +32,11 @@ impl EventLoop {
         let certificate_ends = shared.endpoint.credentials().expires();
         let facts = self.disk.facts.find(certificate_ends);
         shared.driver.step(Input::Facts(facts));
+        let foreign = self.etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone());
+        let warnings = self.certificates.warnings(foreign.as_ref());
         shared
             .driver
-            .step(Note::CertificateWarnings(self.certificates.warnings()).into());
+            .step(Note::CertificateWarnings(warnings).into());
         links::note_held(shared);
         if self.stopping.is_none() {
             self.disk.freshness.ask(shared);

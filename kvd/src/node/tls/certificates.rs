@@ -143,8 +143,9 @@ impl Certificates {
 
     /// Warnings about certificates that end soon, which the log repeats once a day, and about files
     /// that cannot be loaded.
-    pub(crate) fn warnings(&mut self) -> Vec<String> {
+    pub(crate) fn warnings(&mut self, foreign: Option<&raft_net::Foreign>) -> Vec<String> {
         let mut warnings = expiry::warnings(&self.endpoint.credentials(), SystemTime::now());
+        warnings.extend(foreign.and_then(|it| expiry::foreign_warning(it, SystemTime::now())));
         if warnings.is_empty() {
             self.warned = None;
         } else if self

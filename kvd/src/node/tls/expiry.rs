@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use kvd_api::wording::counted;
-use raft_net::Credentials;
 use raft_net::pki::Validity;
+use raft_net::{Credentials, Foreign};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -34,6 +34,14 @@ pub(crate) fn warnings(credentials: &Credentials, now: SystemTime) -> Vec<String
         Some(format!("{what} {when}: {command}"))
     };
     own.chain(authorities).filter_map(warning).collect()
+}
+
+/// The warning about the certificate of `etcd.cert`, which kvd cannot renew.
+pub(crate) fn foreign_warning(foreign: &Foreign, now: SystemTime) -> Option<String> {
+    let when = end(Validity::of(foreign.certificate()?).ok()?, now)?;
+    Some(format!(
+        "the certificate of etcd.cert {when}: replace its files"
+    ))
 }
 
 /// `ends in 12 days`, if the end is near enough for a warning.

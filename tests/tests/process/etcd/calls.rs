@@ -10,7 +10,7 @@ use kvd_etcd_proto::{
     PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest,
     TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use kvd_tests::{Cluster, EtcdAccess, PATIENCE, open_runtime};
+use kvd_tests::{Cluster, EtcdAccess, PATIENCE, http_request, open_runtime};
 use tokio::sync::mpsc;
 
 /// Runs a test on a cluster whose plain callers are administrators.
@@ -113,6 +113,15 @@ pub(super) async fn grant(client: &Client) -> i64 {
         .await
         .expect("a lease");
     granted.id
+}
+
+/// A metric of the first node, without labels.
+pub(super) fn metric(cluster: &Cluster, name: &str) -> u64 {
+    let text = http_request(cluster.nodes[0].etcd(), "GET", "/metrics", &[], b"")
+        .expect("metrics")
+        .text();
+    let value = text.lines().find_map(|line| line.strip_prefix(name));
+    value.map_or(0, |value| value.trim().parse().expect("a number"))
 }
 
 /// A stream of the service `Watch`.

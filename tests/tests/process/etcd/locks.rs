@@ -109,6 +109,34 @@ fn cancelled_call_leaves_the_key_to_its_repetition() {
 }
 
 #[test]
+fn key_leaves_with_the_last_of_its_calls() {
+    with_cluster(1, async |cluster| {
+        let client = cluster.etcd_client(0);
+        lock(&client, 0).await.unwrap().unwrap();
+        let lease = grant(&client).await;
+        let calls = [lock(&client, lease), lock(&client, lease)];
+        // Each call watches its own key and the one ahead.
+        let both_wait = async || metric(cluster, "etcd_debugging_mvcc_watcher_total") == 4;
+        soon("both calls", both_wait).await;
+        calls.iter().for_each(JoinHandle::abort);
+        wait_for_participants(&client, 1).await;
+    });
+}
+
+#[test]
+fn holder_with_a_negative_lease_keeps_kvctl_out() {
+    with_cluster(1, async |cluster| {
+        let client = cluster.etcd_client(0);
+        let request = kvd_etcd_proto::LeaseGrantRequest { ttl: 600, id: -26 };
+        let _: HeaderResponse = client.call(Method::LeaseGrant, request).await.unwrap();
+        assert_eq!(lock(&client, -26).await.unwrap().unwrap().key, "job/-1a");
+        cluster
+            .kvctl_line("lock job --no-wait -- true")
+            .expect_code(4);
+    });
+}
+
+#[test]
 fn observer_hears_every_leader_and_a_former_leader_cannot_proclaim() {
     with_cluster(1, async |cluster| {
         let client = cluster.etcd_client(0);

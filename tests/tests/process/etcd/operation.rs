@@ -80,6 +80,20 @@ fn follower_takes_changes_of_members_and_only_the_leader_moves() {
 }
 
 #[test]
+fn follower_answers_its_own_removal() {
+    with_cluster(3, async |cluster| {
+        let follower = (cluster.leader() + 1) % 3;
+        let client = cluster.etcd_client(follower);
+        let id = status(&client).await.header.unwrap().member_id;
+        let left: MembersResponse = client
+            .call(Method::MemberRemove, MemberId { id })
+            .await
+            .unwrap();
+        assert_eq!(left.members.len(), 2);
+    });
+}
+
+#[test]
 fn client_without_an_administrators_rights_compacts_but_does_not_operate() {
     let mut cluster = Cluster::builder().etcd(EtcdAccess::Tls).build();
     let follower = (cluster.leader() + 1) % 3;
@@ -157,6 +171,10 @@ fn probes_tell_a_living_node_from_a_ready_one() {
                 .1
                 .contains("\netcd_server_has_leader 1\n")
         );
+        cluster.kvctl_line("node drain n1").ok();
+        let paths = ["/readyz", "/readyz/linearizable_read", "/readyz/unknown"];
+        assert_eq!(paths.map(|path| probe(cluster, path).0), [503, 200, 404]);
+        cluster.kvctl_line("node undrain n1").ok();
         cluster.nodes[1].kill();
         let codes = [
             "/readyz",

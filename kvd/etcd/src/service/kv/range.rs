@@ -25,6 +25,9 @@ use crate::wire::{List, Out, Sink, take_place};
 /// A sort of more keys than this needs one of the places for large sorts.
 const SMALL_SORT_MAX: u64 = 4_096;
 
+/// The most keys that a sort holds at a time.
+const BATCH_KEYS: u64 = 32_768;
+
 /// A part of `RangeStream` ends with the key that reaches this size.
 const PART_BYTES: usize = 256 << 10;
 
@@ -209,30 +212,52 @@ impl Selected {
         Ok(false)
     }
 
-    /// A tree sorts in small steps, and holds no more keys than the limit.
+    /// Sends the keys in batches, each of which takes a walk through the range. So a slow client
+    /// holds one batch, and no place for a sort.
     async fn write_sorted(&self, out: &mut Out<'_>) -> Result<bool, Status> {
+        let (mut left, mut last) = (self.options.limit, None);
+        loop {
+            let (batch, has_more) = self
+                .next_batch(last, left.min(BATCH_KEYS), out.pace)
+                .await?;
+            left -= batch.len() as u64;
+            last = batch.last().copied();
+            for item in batch {
+                out.push(&self.options.show(item)).await?;
+                out.pace.step().await;
+            }
+            if !has_more || left == 0 {
+                return Ok(has_more);
+            }
+        }
+    }
+
+    /// The first keys after `last` in the wanted order, and whether more follow. A tree sorts them
+    /// in small steps.
+    async fn next_batch<'a>(
+        &'a self,
+        last: Option<Item<'a>>,
+        count: u64,
+        pace: &mut Pace,
+    ) -> Result<(Vec<Item<'a>>, bool), Status> {
         let _place = match &self.places {
             Some(places) => Some(take_place(places).await?),
             None => None,
         };
-        let (options, mut cursor) = (&self.options, self.selection.cursor(out.pace).await?);
-        let (mut sorted, mut passed) = (BTreeMap::new(), 0);
-        while passed < options.sorted_max()
-            && let Some(item) = cursor.next(out.pace).await
-        {
-            if options.passes(&item) {
-                passed += 1;
-                sorted.insert((options.rank(&item), item.key), item);
+        let (options, mut cursor) = (&self.options, self.selection.cursor(pace).await?);
+        let position = |item: &Item<'a>| (options.rank(item), item.key);
+        let after = last.as_ref().map(position);
+        let (mut sorted, mut has_more) = (BTreeMap::new(), false);
+        for _ in 0..options.sorted_max() {
+            let Some(item) = cursor.next(pace).await else {
+                break;
+            };
+            if options.passes(&item) && Some(position(&item)) > after {
+                sorted.insert(position(&item), item);
             }
-            if sorted.len() as u64 > options.limit {
-                sorted.pop_last();
-            }
+            has_more |= sorted.len() as u64 > count && sorted.pop_last().is_some();
         }
-        for item in sorted.into_values() {
-            out.push(&options.show(item)).await?;
-            out.pace.step().await;
-        }
-        Ok(passed > options.limit)
+        Ok((sorted.into_values().collect(), has_more))
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::{Duration, SystemTime};
 
 use kvd::durable_file;
 use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, wait_for};
-use raft_net::pki::Authority;
+use raft_net::pki::{Authority, Validity, read_certificate};
 
 use super::{Client, assert_closed};
 
@@ -65,6 +66,8 @@ fn the_common_name_is_the_user_and_only_root_is_an_administrator() {
     cluster.kvctl_line("cert revoke app --yes").ok();
     assert_closed(open);
     assert!(!app.may_write());
+    // Names of other authorities may have colons.
+    cluster.kvctl_line("cert revoke system:app --yes").ok();
 }
 
 #[test]
@@ -103,4 +106,22 @@ fn a_file_that_cannot_be_used_is_named_at_the_start() {
         "{}",
         checked.stderr
     );
+}
+
+#[test]
+fn health_warns_of_the_end_of_the_certificate() {
+    let (mut cluster, foreign) = prepared();
+    let text = std::fs::read_to_string(cluster.nodes[0].dir.join("etcd.pem")).unwrap();
+    let (now, day) = (SystemTime::now(), Duration::from_secs(24 * 3_600));
+    let validity = Validity {
+        not_before: now - 9 * day,
+        not_after: now - 3 * day,
+    };
+    let ended = foreign.renew(&read_certificate(&text).unwrap(), validity);
+    write(&cluster, "etcd.pem", &ended.unwrap());
+    cluster.start_all();
+    eventually("the warning", || {
+        let ran = cluster.kvctl_line("health");
+        (ran.text() + &ran.stderr).contains("etcd.cert ended 3 days ago")
+    });
 }
