@@ -100,6 +100,10 @@ mod tests {
             .chain([
                 Request::PrepareRenewal { new_key: true },
                 Request::HasMet { member: 7 },
+                Request::RelayMemberChange {
+                    change: crate::protocol::MemberRequest::Remove { name: "n4".into() },
+                    timeout_ms: 300,
+                },
             ])
             .map(|body| {
                 (

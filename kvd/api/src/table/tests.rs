@@ -43,7 +43,8 @@ Line             Status  5 Nothing      Driver       Other false 0
 Vitals           Status  5 Nothing      Survey       Other false 0
 Survey           Status  5 Nothing      Survey       Other false 0
 PrepareRenewal   Operate 5 Nothing      Certificates Other false 0
-HasMet           Operate 5 Nothing      Survey       Other false 0";
+HasMet           Operate 5 Nothing      Survey       Other false 0
+RelayMemberChange Operate 5 ClusterState Driver      Other true  0";
 
 fn write(command: &Command) -> Request {
     Request::Write {

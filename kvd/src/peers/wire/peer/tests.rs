@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use kvd_api::golden;
-use kvd_api::protocol::{Concern, Refusal};
+use kvd_api::protocol::{Concern, MemberRequest, Refusal};
 use kvd_api::status::NodeStatus;
 use proptest::prelude::*;
 use raft_core::*;
@@ -180,6 +180,16 @@ fn samples() -> Vec<PeerMessage> {
     samples.extend(records_samples());
     samples.push(PeerMessage::Probe { sent_us: 300 });
     samples.push(PeerMessage::Echo { sent_us: 300 });
+    samples.push(PeerMessage::Relay(Box::new(RelayedChange {
+        request: 7,
+        principal: Principal::new(kvd_api::auth::Role::Admin, "ops"),
+        change: MemberRequest::Remove { name: "n4".into() },
+        timeout_ms: 300,
+    })));
+    samples.push(PeerMessage::RelayReply {
+        request: 7,
+        response: Response::Done,
+    });
     samples
 }
 
@@ -377,6 +387,8 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::Vitals(_)
             | PeerMessage::Probe { .. }
             | PeerMessage::Echo { .. }
+            | PeerMessage::Relay(_)
+            | PeerMessage::RelayReply { .. }
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_)
             | PeerMessage::UseReserve => 0,
@@ -427,6 +439,8 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Vitals(_)
             | PeerMessage::Probe { .. }
             | PeerMessage::Echo { .. }
+            | PeerMessage::Relay(_)
+            | PeerMessage::RelayReply { .. }
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_) => 5,
             PeerMessage::StateHash(_) | PeerMessage::StateAsk { .. } => 2,
