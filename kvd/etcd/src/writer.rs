@@ -3,7 +3,6 @@
 //! etcd's clients have no sessions. Each write borrows one from a pool, and is the only write in
 //! flight in it: the sequence of a session allows no gap.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -13,7 +12,6 @@ use kvd_api::command::{Command, CommandResult, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::{Request, Response};
 use kvd_etcd_proto::Error;
-use tokio::sync::Notify;
 use tonic::Status;
 
 use crate::node::{Connection, Node};
@@ -24,9 +22,6 @@ use crate::shared::lock;
 /// minute, so one that is used cannot expire before its write has ended.
 const IDLE_MAX: Duration = Duration::from_secs(45);
 
-/// While this many writes are in flight, further ones wait for the next answer.
-const BUSY_WRITES: usize = 16;
-
 /// The connections and sessions of one principal.
 pub(crate) struct Writer {
     pub(crate) connection: Arc<dyn Connection>,
@@ -34,8 +29,6 @@ pub(crate) struct Writer {
     pub(crate) renewals: Arc<dyn Connection>,
     /// The most recently used session is the last.
     idle: Mutex<Vec<Session>>,
-    in_flight: AtomicUsize,
-    answered: Notify,
 }
 
 #[derive(Debug)]
@@ -52,8 +45,6 @@ impl Writer {
             connection: node.connect(principal.clone()),
             renewals: node.connect(principal.clone()),
             idle: Mutex::default(),
-            in_flight: AtomicUsize::new(0),
-            answered: Notify::new(),
         }
     }
 
@@ -74,7 +65,6 @@ impl Writer {
     }
 
     async fn run(&self, command: Bytes, timeout_ms: u32) -> Result<CommandResult, Status> {
-        self.wait_for_company().await;
         let mut session = self.borrow_session();
         let request = Request::Write {
             session: SessionRef::Named(session.name),
@@ -85,26 +75,13 @@ impl Writer {
             timeout_ms,
         };
         // After a refusal the next sequence number is not certain, so the session is dropped.
-        self.in_flight.fetch_add(1, Ordering::Relaxed);
         let response = self.connection.ask(request).await;
-        self.in_flight.fetch_sub(1, Ordering::Relaxed);
-        self.answered.notify_waiters();
         let Response::Written { result, .. } = response else {
             return Err(refusals::of_response(response));
         };
         session.done += 1;
         lock(&self.idle).push(session);
         Ok(result)
-    }
-
-    /// Lets writes reach the node together. Each batch costs every node a sync and a message, and
-    /// the loop would otherwise make one for each few requests that this thread has decoded.
-    async fn wait_for_company(&self) {
-        let answered = self.answered.notified();
-        if self.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES {
-            answered.await;
-        }
-        tokio::task::yield_now().await;
     }
 
     fn borrow_session(&self) -> Session {

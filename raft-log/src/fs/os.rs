@@ -27,7 +27,7 @@ pub struct OsFile(std::fs::File);
 /// An exclusive `flock`. The kernel releases it when the file is closed, also after `kill -9`.
 #[derive(Debug)]
 pub struct OsLock {
-    _file: std::fs::File,
+    file: std::fs::File,
 }
 
 impl Fs for OsFs {
@@ -128,7 +128,16 @@ impl Fs for OsFs {
 impl OsLock {
     pub(super) fn take(file: std::fs::File) -> io::Result<OsLock> {
         rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
-        Ok(OsLock { _file: file })
+        Ok(OsLock { file })
+    }
+}
+
+impl Drop for OsLock {
+    /// Closing is not enough: a child that another thread is starting shares the descriptor until
+    /// it runs its program.
+    fn drop(&mut self) {
+        // If this fails, closing releases the lock.
+        let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
     }
 }
 
@@ -212,5 +221,21 @@ impl File for OsFile {
 
     fn map(&self, bytes: u64) -> io::Result<ReadMap> {
         ReadMap::new(&self.0, bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lock_ends_even_while_its_descriptor_is_shared() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || std::fs::File::create(dir.path().join("lock")).unwrap();
+        let shared = open();
+        let lock = OsLock::take(shared.try_clone().unwrap()).unwrap();
+        assert!(OsLock::take(open()).is_err());
+        drop(lock);
+        OsLock::take(open()).unwrap();
     }
 }

@@ -80,7 +80,7 @@ const GROUPS: [Group; 7] = [
             usage(
                 "addresses",
                 "",
-                "the live page, and commands for kvctl, etcdctl and curl",
+                "the live page; commands for kvctl, etcdctl, curl",
             ),
         ],
     },

@@ -73,7 +73,7 @@ impl Script {
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let unknown = "writes are comments with `outcome unknown`: the state before them is not in \
                        this directory, so they may have had no effect";
-        let left_out = "commands are comments with `left out`: they need a lease, a state machine \
+        let left_out = "commands are comments with `left out`: they need a lease, the etcd API, a state machine \
                         or a newer program";
         let counts = [(self.unknown, unknown), (self.left_out, left_out)].into_iter();
         let found = counts.filter(|(count, _)| *count > 0);
@@ -115,7 +115,7 @@ impl Script {
         let head = format!("# entry {index} by {client}");
         let comment = |remark| format!("{head}, {remark}: {}\n", text_of(&command));
         let Some(written) = transaction_of(&command) else {
-            if let Command::Custom(_) = command {
+            if let Command::Custom(_) | Command::Nested(_) = command {
                 self.left_out += 1;
                 return comment("left out");
             }

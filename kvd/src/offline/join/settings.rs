@@ -25,7 +25,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// `etcd` is the address for the etcd API in the bundle. `former` is the configuration file that is in the way.
+    /// `etcd` is the address for the etcd API in the bundle. `former` is the configuration file that
+    /// is in the way.
     pub(super) fn new(
         bundle: &Bundle,
         etcd: Option<SocketAddr>,
@@ -49,7 +50,8 @@ impl Settings {
         let mut made = load(&Table::new())?;
         let mut notes = Vec::new();
         let mut more = Table::new();
-        let inherited = inherited(former.unwrap_or_default());
+        let mut inherited = inherited(former.unwrap_or_default());
+        notes.extend(inherited.as_mut().and_then(drop_client_authorities));
         match inherited.and_then(|table| Some((load(&table).ok()?, table))) {
             Some((with, table)) => (made, more) = (with, table),
             None => {
@@ -98,6 +100,18 @@ fn inherited(former: &str) -> Option<Table> {
         table.insert("node".to_owned(), node.into());
     }
     Some(table)
+}
+
+/// The deny list does not stay, so revoked clients of these authorities would be served again.
+/// Returns the note about it.
+fn drop_client_authorities(settings: &mut Table) -> Option<String> {
+    let etcd = settings.get_mut("etcd")?.as_table_mut()?;
+    let file = etcd
+        .remove("client_ca")
+        .filter(|it| it.as_str() != Some(""))?;
+    Some(format!(
+        "etcd.client_ca = {file} was not taken over: revoke its former clients again if needed, and then set it"
+    ))
 }
 
 fn describe(section: &str) -> String {

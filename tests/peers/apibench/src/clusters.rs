@@ -115,18 +115,20 @@ impl Clusters {
     /// Makes this many connections to the leader of these nodes.
     pub async fn connect_to_leader(&self, nodes: [u16; 3], count: usize) -> Result<Vec<Client>> {
         let leads = |it: StatusResponse| it.header.is_some_and(|own| own.member_id == it.leader);
-        for node in nodes.into_iter().cycle().take(300) {
-            if self
+        let mut failure = None;
+        for node in nodes.into_iter().cycle().take(100) {
+            match self
                 .connect(node)?
                 .call(Method::Status, Empty {})
                 .await
-                .is_ok_and(leads)
+                .map(leads)
             {
-                return (0..count).map(|_| self.connect(node)).collect();
+                Ok(true) => return (0..count).map(|_| self.connect(node)).collect(),
+                other => failure = other.err(),
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        bail!("the nodes {nodes:?} have no leader")
+        bail!("the nodes {nodes:?} have no leader; last error: {failure:?}")
     }
 }
 

@@ -18,7 +18,11 @@ fn cut_of_one_link_is_told_and_stays_in_the_lanes() {
     let output = BufReader::new(running.0.stdout.take().expect("piped"));
     let mut lines = output.lines().map_while(Result::ok);
     let n3 = lines.find(|line| line.contains("n3  quic")).expect("n3");
-    let http = n3.split_whitespace().last().expect("an address");
+    let http = n3
+        .split_whitespace()
+        .skip_while(|word| *word != "http")
+        .nth(1);
+    let http = http.expect("an address");
     let page_with = |what: &str, passes: &dyn Fn(&Value) -> bool| {
         wait_for(what, PATIENCE, || {
             let answer = http_request(http.parse().expect(http), "GET", "/page.json", &[], b"");

@@ -46,13 +46,14 @@ pub(super) fn run_all(cluster: &Cluster, take: &mut impl FnMut(&str, &str, &str)
         take(line, "json", &Background::start(command).line());
     }
     take("member update --local", "json", &update_local(cluster));
-    import_from_etcd(cluster, take);
+    import_from_etcd(take);
 }
 
-/// It drops the history of the cluster, so it runs last.
-fn import_from_etcd(cluster: &Cluster, take: &mut impl FnMut(&str, &str, &str)) {
+/// It needs a cluster whose members have all started.
+fn import_from_etcd(take: &mut impl FnMut(&str, &str, &str)) {
     let source = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
     let url = source.etcd_url(0);
+    let cluster = &Cluster::builder().nodes(1).build();
     for line in ["import --from-etcd URL", "import --from-etcd URL --dry-run"] {
         let ran = super::run(cluster, &line.replace("URL", &url), "json", 0);
         take(line, "json", &ran.ok());

@@ -5,6 +5,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op};
 use kvd_api::envelope::CommandEnvelope;
+use kvd_api::etcd::EtcdChange;
 use kvd_api::history::HistoryChange;
 use kvd_api::protocol::Request;
 use kvd_api::wording::counted;
@@ -125,6 +126,17 @@ fn command(payload: &[u8]) -> String {
         Ok(Command::Lease(_)) => "a change of leases".into(),
         Ok(Command::History(HistoryChange::Keep(_))) => "limits of the history".into(),
         Ok(Command::History(_)) => "compact the history".into(),
+        Ok(Command::Nested(txn)) => {
+            format!("an etcd transaction of {}", counted(txn.then.len(), "step"))
+        }
+        Ok(Command::Etcd(EtcdChange::Publish { url, .. })) => {
+            format!("etcd clients may use {}", url.escape_debug())
+        }
+        Ok(Command::Etcd(EtcdChange::Alarm { .. })) => "a change of etcd's alarms".into(),
+        Ok(Command::Etcd(EtcdChange::Compact { .. })) => "compact the history".into(),
+        Ok(Command::Etcd(EtcdChange::RaiseRevision { to })) => {
+            format!("raise the revision to {to}")
+        }
         Ok(_) => "a command of a newer release".into(),
         Err(error) => error.to_string(),
     }

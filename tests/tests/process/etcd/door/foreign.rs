@@ -125,3 +125,18 @@ fn health_warns_of_the_end_of_the_certificate() {
         (ran.text() + &ran.stderr).contains("etcd.cert ended 3 days ago")
     });
 }
+
+/// A join writes a new deny list.
+#[test]
+fn authorities_of_clients_are_not_taken_over_by_a_join() {
+    let (cluster, _) = prepared();
+    let node = &cluster.nodes[0];
+    std::fs::remove_dir_all(node.data_dir()).unwrap();
+    let ran = cluster.join(node).expect_code(0);
+    assert!((ran.text() + &ran.stderr).contains("was not taken over"));
+    let settings = std::fs::read_to_string(node.config_file()).unwrap();
+    assert!(
+        settings.contains("etcd.pem") && !settings.contains("client_ca"),
+        "{settings}"
+    );
+}
