@@ -208,3 +208,19 @@ fn wrong_sources_and_options_are_refused() {
         .expect_code(2);
     assert_eq!(cluster.kvctl_line("lease list").ok(), "");
 }
+
+/// Ctrl-C ends the reader of a pipeline too.
+#[test]
+fn following_catches_up_although_nobody_reads_its_output() {
+    let (source, target) = (source(1), target());
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let line = import_line(&source, "--follow");
+    let command = target.kvctl_command(&Vec::from_iter(line.split(' ')));
+    let mut import = Background::with_output(command, writer);
+    import.wait_for_note("following etcd");
+    fill(&source, "k", 0..50, "1");
+    import.send(Signal::TERM);
+    assert_eq!(import.end(), Some(141));
+    assert_eq!(export(&target), export(&source));
+}

@@ -174,7 +174,7 @@ fn probes_tell_a_living_node_from_a_ready_one() {
         cluster.kvctl_line("node drain n1 --force").ok();
         let paths = ["/readyz", "/readyz/linearizable_read", "/readyz/unknown"];
         assert_eq!(paths.map(|path| probe(cluster, path).0), [503, 200, 404]);
-        cluster.kvctl_line("node undrain n1").ok();
+        cluster.kvctl_line("node drain n1 --undo").ok();
         cluster.nodes[1].kill();
         let codes = [
             "/readyz",

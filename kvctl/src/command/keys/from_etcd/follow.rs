@@ -95,7 +95,7 @@ impl<'a> Follower<'a> {
         let newest = self.newest().await?;
         let began = Instant::now();
         let lag = self.meter.measure(self.watch.revision(), newest, began);
-        self.display.show(lag).await?;
+        self.display.show(lag).await;
         while began.elapsed() < ROUND && !is_done(self.watch.revision()) {
             let batches = self.watch.next(newest).await?;
             mirror

@@ -139,6 +139,12 @@ impl<'a> Leases<'a> {
         for_each(lost, |id| self.recreate(id)).await
     }
 
+    /// Asks etcd about every lease. The list does not show an id that was revoked and granted again
+    /// with another time to live.
+    pub(super) async fn examine_all(&self) -> Result<(), Fault> {
+        for_each(self.select(|_, _| true), |id| self.examine(id)).await
+    }
+
     /// Renews the leases in time, whatever the rest of the import waits for.
     pub(super) async fn keep_alive(&self) -> Fault {
         loop {

@@ -98,6 +98,8 @@ impl<'a> Mirror<'a> {
 
     /// Hands the cluster over to etcd's clients. Returns the revisions of etcd and of the cluster.
     pub(super) async fn finish(&mut self) -> Result<(u64, u64), Fault> {
+        self.flush().await?;
+        self.leases.examine_all().await?;
         self.compare_leases(u64::MAX).await?;
         let of_etcd = self.source.revision().await?;
         let read = self

@@ -11,7 +11,6 @@ use crate::cli::{EtcdArgs, Format};
 use crate::command::shown;
 use crate::document::from_etcd::{EtcdLag, ImportedFromEtcd, WouldImportFromEtcd};
 use crate::duration::rounded;
-use crate::fault::Fault;
 use crate::output::{Printer, Sentence, write_stderr};
 
 /// Counts the keys of the cluster that etcd does not have.
@@ -76,20 +75,23 @@ impl LagDisplay {
         }
     }
 
-    pub(super) async fn show(&mut self, lag: EtcdLag) -> Result<(), Fault> {
+    /// A line that cannot be printed must not end the import: Ctrl-C also ends the `tee` that reads
+    /// the output, and the import still has to catch up. Printing the summary reports the error.
+    pub(super) async fn show(&mut self, lag: EtcdLag) {
         let text = lag_text(&lag);
         if !self.bar.is_hidden() {
             self.bar.set_message(text);
             self.bar.tick();
-            return Ok(());
+            return;
         }
         let is_for_programs = matches!(self.printer.format, Format::Json | Format::Jsonl);
         if self.last.replace(lag) == Some(lag) || self.printer.quiet && !is_for_programs {
-            return Ok(());
+            return;
         }
-        self.printer
+        let _ = self
+            .printer
             .print_live(&Sentence { text, facts: lag })
-            .await
+            .await;
     }
 }
 
