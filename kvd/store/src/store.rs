@@ -531,11 +531,6 @@ impl Store {
         self.data.len()
     }
 
-    /// The size of all keys and values, in bytes.
-    pub fn data_bytes(&self) -> u64 {
-        self.data_bytes
-    }
-
     /// The table of members. It is empty if the members have never changed.
     pub fn members(&self) -> &MemberTable {
         &self.members
