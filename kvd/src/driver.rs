@@ -23,6 +23,7 @@
 mod applying;
 mod backups;
 mod checkpoints;
+mod clock;
 mod conflict;
 mod durations;
 mod history;
@@ -43,6 +44,7 @@ mod requester;
 mod requests;
 mod reserve;
 mod results;
+mod rights;
 mod shutdown;
 mod slow_disk;
 mod snapshots;
@@ -129,6 +131,7 @@ pub struct Driver {
     members: members::Members,
     snapshots: snapshots::Snapshots,
     checkpoints: checkpoints::Checkpoints,
+    clock: clock::Clock,
     history: history::History,
     leases: leases::Leases,
     results: results::Results,
@@ -169,6 +172,7 @@ impl Driver {
             members: members::Members::default(),
             snapshots: snapshots::Snapshots::new(node.storage().snapshot()),
             checkpoints: checkpoints::Checkpoints::new(options.hash_every),
+            clock: clock::Clock::default(),
             history: history::History::default(),
             leases: leases::Leases::default(),
             results: results::Results::default(),
@@ -289,6 +293,9 @@ impl Driver {
         self.applying.begin_turn();
         if !self.halted {
             self.report_applied();
+            if self.writes.has_waiting() || !self.replica.store.leases().is_empty() {
+                self.clock.state_time(&mut self.replica);
+            }
             self.writes.route(&mut self.replica);
             self.reads.route(&mut self.replica);
             self.run_core();
@@ -505,7 +512,12 @@ impl Driver {
                 .text(replica)
                 .or(replica.second_history.clone())
             {
-                None if self.leases.take_forwarded(from, request, &write, replica) => {}
+                None if self.leases.take_forwarded(
+                    (from, request),
+                    &principal,
+                    &write,
+                    replica,
+                ) => {}
                 None => self
                     .writes
                     .take_forwarded(from, request, principal, write, replica),
@@ -690,6 +702,7 @@ impl Driver {
         self.members.leadership_changed(replica);
         self.checkpoints.leadership_changed(replica);
         self.history.leadership_changed();
+        self.clock.leadership_changed();
         self.results.leadership_changed();
         self.leases.leadership_changed(replica);
     }

@@ -1,6 +1,8 @@
 //! The replicated store: [`kvd_store`], and the commands of [`kvd_api`].
 
-pub use kvd_api::{DecodeError, auth, command, history, lease, limits, lock, transaction};
+pub use kvd_api::{
+    DecodeError, auth, command, history, lease, limits, lock, rights, span, transaction,
+};
 pub use kvd_store::{
     Applied, ApplyRefusal, HASH_ALGORITHM, SnapshotContext, SnapshotError, SnapshotHeader,
     SnapshotReader, SnapshotWriter, Store, map, session, snapshot, state_hash, store,

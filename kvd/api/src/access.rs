@@ -1,6 +1,5 @@
-//! What a request or a command does, as far as rights are concerned: an operation on keys.
-
-use bytes::Bytes;
+//! What a request or a command does, as far as rights are concerned: an operation on keys and
+//! leases.
 
 use crate::auth::Operation;
 use crate::command::{Command, KeyRange, Op};
@@ -9,63 +8,82 @@ use crate::lease::LeaseChange;
 use crate::nested::{Action, NestedTxn};
 use crate::transaction::{Condition, Step};
 
-/// An operation and its keys. It borrows them, so it costs nothing until [`Access::ranges`] is
-/// called.
+mod keys;
+
+pub use keys::Keys;
+
+/// An operation and what it touches. It borrows that, so it costs nothing until
+/// [`Access::check_needs`] is called.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Access<'a> {
     /// The operation.
     pub operation: Operation,
-    keys: Keys<'a>,
+    touches: Touches<'a>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Keys<'a> {
-    Read(Option<&'a KeyRange>),
+enum Touches<'a> {
+    Nothing,
+    One(Need<'a>),
     Command(&'a Command),
-    Encoded(&'a [u8]),
+}
+
+/// One right that an access needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Need<'a> {
+    /// To read these keys.
+    Read(Keys<'a>),
+    /// To write these keys.
+    Write(Keys<'a>),
+    /// To create a lease.
+    NewLease,
+    /// To renew or revoke this lease, or to give it a key.
+    UseLease(u64),
+    /// To see the times and keys of this lease.
+    SeeLease(u64),
 }
 
 impl<'a> Access<'a> {
     /// An operation that reads this range, or no keys.
     pub fn new(operation: Operation, read: Option<&'a KeyRange>) -> Access<'a> {
-        let keys = Keys::Read(read);
-        Access { operation, keys }
+        let touches = read.map_or(Touches::Nothing, |it| Touches::One(Need::Read(it.into())));
+        Access { operation, touches }
     }
 
-    /// A write of an encoded command. The command may need a further right: see
-    /// [`Command::access`].
-    pub(crate) fn write(command: &'a [u8]) -> Access<'a> {
-        let (operation, keys) = (Operation::Write, Keys::Encoded(command));
-        Access { operation, keys }
+    /// A read or a write that needs one right.
+    pub fn of(need: Need<'a>) -> Access<'a> {
+        let operation = match need {
+            Need::Read(_) | Need::SeeLease(_) => Operation::Read,
+            Need::Write(_) | Need::NewLease | Need::UseLease(_) => Operation::Write,
+        };
+        let touches = Touches::One(need);
+        Access { operation, touches }
     }
 
-    /// The ranges that are named, each with [`Operation::Read`] or [`Operation::Write`]. Both
-    /// branches of a transaction count.
+    /// Passes each need to `check`, up to the first error. Both branches of a transaction count, so
+    /// a refusal does not tell which one would have run.
     ///
-    /// Keys that only the state knows are missing: those of a revoked lease, and the key of a
-    /// fencing number. A malformed command has no ranges, because it is refused.
-    pub fn ranges(&self) -> Vec<(Operation, KeyRange)> {
-        let mut ranges = Ranges::default();
-        match self.keys {
-            Keys::Read(None) => {}
-            Keys::Read(Some(range)) => ranges.read(range.clone()),
-            Keys::Command(command) => ranges.add_command(command),
-            Keys::Encoded(bytes) => {
-                if let Ok(command) = Command::decode(bytes) {
-                    ranges.add_command(&command);
-                }
-            }
+    /// # Errors
+    /// That of `check`.
+    pub fn check_needs<E>(
+        &self,
+        mut check: impl FnMut(Need<'a>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut needs = Needs(&mut check);
+        match self.touches {
+            Touches::Nothing => Ok(()),
+            Touches::One(need) => needs.check(need),
+            Touches::Command(command) => needs.of_command(command),
         }
-        ranges.0
     }
 }
 
 impl Command {
-    /// The operation of the command, and its keys.
+    /// The operation of the command, and what it touches.
     ///
-    /// Replicas decide by this when they apply the command, so the operation of a released command
-    /// must never change.
+    /// Replicas decide by this when they apply the command, so the operation and the needs of a
+    /// released command must never change.
     pub fn access(&self) -> Access<'_> {
         let operation = match self {
             Command::Op(_)
@@ -82,112 +100,140 @@ impl Command {
             Command::Lease(LeaseChange::Expire { .. }) => Operation::EndLeases,
             Command::Etcd(EtcdChange::Compact { .. }) => Operation::Compact,
             Command::History(_) | Command::Etcd(_) => Operation::Operate,
+            Command::Rights(_) => Operation::ManageRights,
             Command::Members(_) => Operation::EditMembers,
             Command::StateHash(_) => Operation::AgreeOnState,
+            Command::Clock { .. } => Operation::SetClock,
         };
-        let keys = Keys::Command(self);
-        Access { operation, keys }
+        let touches = Touches::Command(self);
+        Access { operation, touches }
     }
 }
 
-#[derive(Default)]
-struct Ranges(Vec<(Operation, KeyRange)>);
+/// Finds the needs of a command, and passes them to a function.
+struct Needs<'f, 'a, E>(&'f mut dyn FnMut(Need<'a>) -> Result<(), E>);
 
-impl Ranges {
-    fn add_command(&mut self, command: &Command) {
+impl<'a, E> Needs<'_, 'a, E> {
+    fn of_command(&mut self, command: &'a Command) -> Result<(), E> {
         match command {
-            Command::Op(op) => self.add_op(op),
+            Command::Op(op) => self.of_op(op),
             Command::Txn(txn) => {
                 for compare in &txn.compare {
-                    self.read(one(&compare.key));
+                    self.read(Keys::Key(&compare.key))?;
                 }
-                for op in txn.then.iter().chain(&txn.otherwise) {
-                    self.add_op(op);
-                }
+                let mut ops = txn.then.iter().chain(&txn.otherwise);
+                ops.try_for_each(|op| self.of_op(op))
             }
             Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
                 for condition in &transaction.when {
-                    self.add_condition(condition);
+                    self.of_condition(condition)?;
                 }
-                for step in transaction.then.iter().chain(&transaction.otherwise) {
-                    self.add_step(step);
-                }
+                let mut steps = transaction.then.iter().chain(&transaction.otherwise);
+                steps.try_for_each(|step| self.of_step(step))
             }
-            Command::Nested(txn) => self.add_nested(txn),
+            Command::Nested(txn) => self.of_nested(txn),
+            Command::Lease(change) => self.of_lease_change(change),
+            // The keys of a state machine have no names that a role could refer to.
+            Command::Custom(_) => self.write(Keys::ALL, true),
             Command::CloseSession
-            | Command::Etcd(_)
             | Command::KeepAlive
+            | Command::Etcd(_)
             | Command::Members(_)
             | Command::StateHash(_)
-            | Command::Custom(_)
-            | Command::Lease(_)
-            | Command::History(_) => {}
+            | Command::History(_)
+            | Command::Rights(_)
+            | Command::Clock { .. } => Ok(()),
         }
     }
 
-    fn add_nested(&mut self, txn: &NestedTxn) {
+    fn of_nested(&mut self, txn: &'a NestedTxn) -> Result<(), E> {
         for comparison in txn.comparisons() {
-            self.read(comparison.span.covering());
+            self.read((&comparison.span).into())?;
         }
-        for action in txn.actions() {
-            match action {
-                Action::Put {
-                    key, want_previous, ..
-                } => self.write(one(key), *want_previous),
-                Action::Delete {
-                    span,
-                    want_previous,
-                } => self.write(span.covering(), *want_previous),
-                Action::Read { span, .. } => self.read(span.covering()),
-                Action::Txn(_) => {}
-            }
+        txn.actions().try_for_each(|action| match action {
+            Action::Put {
+                key,
+                lease,
+                want_previous,
+                ..
+            } => self.put(key, lease.unwrap_or(0), *want_previous),
+            Action::Delete {
+                span,
+                want_previous,
+            } => self.write(span.into(), *want_previous),
+            Action::Read { span, .. } => self.read(span.into()),
+            Action::Txn(_) => Ok(()),
+        })
+    }
+
+    fn of_lease_change(&mut self, change: &LeaseChange) -> Result<(), E> {
+        match change {
+            LeaseChange::Grant { .. } => self.check(Need::NewLease),
+            LeaseChange::Revoke { id } => self.check(Need::UseLease(*id)),
+            LeaseChange::Renew { ids } => ids
+                .iter()
+                .try_for_each(|id| self.check(Need::UseLease(*id))),
+            LeaseChange::Expire { .. } => Ok(()),
         }
     }
 
-    fn add_condition(&mut self, condition: &Condition) {
+    fn of_condition(&mut self, condition: &'a Condition) -> Result<(), E> {
         match condition {
-            Condition::Key(compare) => self.read(one(&compare.key)),
-            Condition::Lease { key, .. } => self.read(one(key)),
-            Condition::Held { .. } => {}
+            Condition::Key(compare) => self.read(Keys::Key(&compare.key)),
+            Condition::Lease { key, .. } => self.read(Keys::Key(key)),
+            // A refusal would tell that the lock is held. The store lets the condition fail instead.
+            Condition::Held { .. } => Ok(()),
         }
     }
 
-    fn add_step(&mut self, step: &Step) {
+    fn of_step(&mut self, step: &'a Step) -> Result<(), E> {
         match step {
-            Step::Op(op) => self.add_op(op),
+            Step::Op(op) => self.of_op(op),
             Step::PutLeased {
-                key, want_previous, ..
-            } => self.write(one(key), *want_previous),
+                key,
+                lease,
+                want_previous,
+                ..
+            } => self.put(key, *lease, *want_previous),
         }
     }
 
-    fn add_op(&mut self, op: &Op) {
+    fn of_op(&mut self, op: &'a Op) -> Result<(), E> {
         match op {
-            Op::Range(query) => self.read(query.range.clone()),
+            Op::Range(query) => self.read((&query.range).into()),
             Op::Put {
                 key, want_previous, ..
-            } => self.write(one(key), *want_previous),
+            } => self.put(key, 0, *want_previous),
             Op::Delete {
                 range,
                 want_previous,
-            } => self.write(range.clone(), *want_previous),
-            Op::Increment { key, .. } => self.write(one(key), true),
+            } => self.write(range.into(), *want_previous),
+            Op::Increment { key, .. } => self.write(Keys::Key(key), true),
         }
     }
 
-    fn read(&mut self, range: KeyRange) {
-        self.0.push((Operation::Read, range));
+    fn put(&mut self, key: &'a [u8], lease: u64, reveals: bool) -> Result<(), E> {
+        self.write(Keys::Key(key), reveals)?;
+        match lease {
+            0 => Ok(()),
+            lease => self.check(Need::UseLease(lease)),
+        }
     }
 
     /// A write whose result reveals stored values also reads.
-    fn write(&mut self, range: KeyRange, reveals: bool) {
-        if reveals {
-            self.read(range.clone());
+    fn write(&mut self, keys: Keys<'a>, reveals: bool) -> Result<(), E> {
+        self.check(Need::Write(keys))?;
+        match reveals {
+            true => self.read(keys),
+            false => Ok(()),
         }
-        self.0.push((Operation::Write, range));
     }
-}
 
-fn one(key: &Bytes) -> KeyRange {
-    KeyRange::Key(key.clone())
+    fn read(&mut self, keys: Keys<'a>) -> Result<(), E> {
+        self.check(Need::Read(keys))
+    }
+
+    fn check(&mut self, need: Need<'a>) -> Result<(), E> {
+        (self.0)(need)
+    }
 }

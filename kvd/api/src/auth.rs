@@ -1,6 +1,15 @@
-//! Rights: which role may perform which operation.
+//! Principals, and which role may perform which operation. [`rights`](crate::rights) narrows that
+//! down to keys.
 
 use serde::{Deserialize, Serialize};
+
+mod credential;
+
+pub use credential::Credential;
+
+/// The name of the administrator who connects without a certificate, where a node allows that. No
+/// certificate can have this name.
+pub const ANONYMOUS_ADMIN: &str = "anonymous user";
 
 /// The role of a principal. It follows from the certificate, or from the endpoint on which the
 /// request arrived.
@@ -37,7 +46,7 @@ impl Role {
 pub struct Principal {
     /// The role.
     pub role: Role,
-    /// The name in the certificate.
+    /// The name in the certificate. A [`Credential`] may follow it, so show [`Principal::user`].
     pub name: String,
 }
 
@@ -64,7 +73,7 @@ impl Principal {
 pub struct PrincipalRef<'a> {
     /// The role.
     pub role: Role,
-    /// The name in the certificate.
+    /// As [`Principal::name`].
     pub name: &'a str,
 }
 
@@ -75,6 +84,11 @@ impl PrincipalRef<'_> {
             role: self.role,
             name: self.name.to_owned(),
         }
+    }
+
+    /// Whether the caller has shown neither a certificate nor a token.
+    pub fn is_anonymous(self) -> bool {
+        self.role == Role::Http || self.role == Role::Admin && self.name == ANONYMOUS_ADMIN
     }
 }
 
@@ -102,6 +116,10 @@ pub enum Operation {
     EditMembers,
     /// Drop past revisions as clients of etcd do. Kubernetes does it with a client's certificate.
     Compact,
+    /// See and change users, roles and denied clients.
+    ManageRights,
+    /// Relate log time to the time of day. Reserved for leaders.
+    SetClock,
 }
 
 impl Operation {
@@ -117,22 +135,33 @@ impl Operation {
             Operation::EditMembers => "edit the table of members",
             Operation::EndLeases => "end leases",
             Operation::Compact => "drop past revisions",
+            Operation::ManageRights => "manage users, roles and revocations",
+            Operation::SetClock => "set the clock of the cluster",
         }
     }
 }
 
-/// Whether the principal may perform the operation. The answer depends on nothing local, so every
-/// replica decides alike when it applies a command.
+/// Whether the principal may perform the operation in a cluster without users and revocations. The
+/// answer depends on nothing local, so every replica decides alike when it applies a command.
 pub fn may(principal: PrincipalRef<'_>, operation: Operation) -> bool {
     match (principal.role, operation) {
         (Role::Internal, _) => true,
-        (_, Operation::EditMembers | Operation::AgreeOnState | Operation::EndLeases) => false,
+        (
+            _,
+            Operation::EditMembers
+            | Operation::AgreeOnState
+            | Operation::EndLeases
+            | Operation::SetClock,
+        ) => false,
         (Role::Admin, _) => true,
         (
             Role::Client | Role::Http,
             Operation::Read | Operation::Write | Operation::Status | Operation::Compact,
         ) => true,
-        (Role::Client | Role::Http, Operation::Operate | Operation::BackUp) => false,
+        (
+            Role::Client | Role::Http,
+            Operation::Operate | Operation::BackUp | Operation::ManageRights,
+        ) => false,
     }
 }
 
@@ -160,7 +189,7 @@ mod tests {
             );
             assert_eq!(may(who, Operate), operates, "{role:?}");
             assert_eq!(may(who, BackUp), operates, "{role:?}");
-            for reserved in [EditMembers, AgreeOnState, EndLeases] {
+            for reserved in [EditMembers, AgreeOnState, EndLeases, Operation::SetClock] {
                 assert_eq!(may(who, reserved), role == Role::Internal, "{role:?}");
             }
         }

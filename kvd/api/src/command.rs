@@ -16,6 +16,7 @@ use super::history::HistoryChange;
 use super::lease::LeaseChange;
 use super::members::MemberUpdate;
 use super::nested::{NestedTxn, PARTS_MAX};
+use super::rights::{CHANGES_MAX, RightsChange, RightsRefusal};
 use super::transaction::{Condition, Step, Transaction};
 
 #[cfg(test)]
@@ -36,8 +37,7 @@ pub const STATE_HASH_VERSION: u8 = 3;
 const CUSTOM_VERSION: u8 = 4;
 /// Version that introduced [`Command::History`], [`Command::Lease`] and [`Command::Transaction`].
 pub const HISTORY_VERSION: u8 = 5;
-/// Version that introduced [`Command::StrictTransaction`], [`Command::Nested`] and
-/// [`Command::Etcd`].
+/// Version that introduced [`Command::StrictTransaction`] and the kinds after it.
 pub const STRICT_VERSION: u8 = 6;
 
 /// The most elements in any list of a transaction; a longer list is malformed. The configured limit
@@ -82,6 +82,12 @@ pub enum KeyRange {
 }
 
 impl KeyRange {
+    /// A range without keys. Reading it tells the revision, and needs no right.
+    pub const EMPTY: KeyRange = KeyRange::Between {
+        start: Bytes::from_static(b"\0"),
+        end: Bytes::from_static(b"\0"),
+    };
+
     /// The range as bounds. A client may send bounds that are empty or in the wrong order; such a
     /// range has no keys.
     pub fn bounds(&self) -> (Bound<Bytes>, Bound<Bytes>) {
@@ -275,6 +281,15 @@ pub enum Command {
     Nested(NestedTxn),
     /// Changes the state that only clients of etcd's API need. Since version 6.
     Etcd(EtcdChange),
+    /// Changes users, roles or denied clients. Since version 6.
+    Rights(#[serde(deserialize_with = "vec_at_most::<_, _, CHANGES_MAX>")] Vec<RightsChange>),
+    /// States the time of day at the log time of this entry. From the first such command on, the
+    /// history keeps the author and the time of each change. Only the cluster issues it. Since
+    /// version 6.
+    Clock {
+        /// Milliseconds since 1970.
+        unix_ms: u64,
+    },
 }
 
 /// The hash of the state after one log entry.
@@ -342,6 +357,8 @@ impl Command {
             Command::StrictTransaction(_)
             | Command::Nested(_)
             | Command::Etcd(_)
+            | Command::Rights(_)
+            | Command::Clock { .. }
             | Command::History(HistoryChange::CompactThrough { .. }) => STRICT_VERSION,
             Command::Transaction(_) | Command::Lease(_) | Command::History(_) => HISTORY_VERSION,
         }
@@ -527,6 +544,8 @@ pub enum OpResult {
         /// The limit.
         limit: u64,
     },
+    /// A change of the rights was refused. The command was undone.
+    RightsRefused(RightsRefusal),
 }
 
 impl OpResult {
@@ -554,6 +573,7 @@ impl OpResult {
             | OpResult::Compacted
             | OpResult::FutureRevision
             | OpResult::TooManyCompared { .. }
+            | OpResult::RightsRefused(_)
             | OpResult::Ran { .. }
             | OpResult::NoSuchRevision { .. } => &[],
         }
@@ -585,6 +605,7 @@ impl OpResult {
             | OpResult::Compacted
             | OpResult::FutureRevision
             | OpResult::TooManyCompared { .. }
+            | OpResult::RightsRefused(_)
             | OpResult::AnswerTooLarge { .. } => 0,
         }
     }
@@ -605,6 +626,7 @@ impl OpResult {
             | OpResult::Compacted
             | OpResult::FutureRevision
             | OpResult::TooManyCompared { .. }
+            | OpResult::RightsRefused(_)
             | OpResult::NoSuchRevision { .. } => true,
             OpResult::Answered { .. }
             | OpResult::LeaseGranted { .. }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::auth::Principal;
 use super::bounded::vec_at_most;
 use super::command::{ANSWER_ITEMS_CEILING, KeyRange, KeyValue};
 
@@ -117,4 +118,13 @@ pub struct Changes {
     pub next: Position,
     /// Revision of the node's store.
     pub revision: u64,
+}
+
+/// Who has made a change, and when.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Authorship {
+    /// The principal of the write, without its credential. The cluster itself ends leases.
+    pub author: Principal,
+    /// Milliseconds since 1970, by the clock of the leader.
+    pub unix_ms: u64,
 }

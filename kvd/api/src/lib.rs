@@ -7,7 +7,9 @@
 //!   [`control`]: what an administrator tells one node.
 //! - [`table`]: the properties of each request. [`access`]: its operation and its keys.
 //! - [`health`]: whether a cluster is healthy, degraded or unavailable.
-//! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses, rights.
+//! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses,
+//!   principals.
+//! - [`rights`]: users, roles and denied clients.
 //! - [`limits`]: the largest commands, answers and sessions.
 //! - [`lock`]: which keys take part in a lock, and which of them holds it.
 //! - [`wording`]: numbers in sentences for users.
@@ -35,6 +37,7 @@ pub mod members;
 pub mod names;
 pub mod nested;
 pub mod protocol;
+pub mod rights;
 pub mod span;
 pub mod status;
 pub mod table;

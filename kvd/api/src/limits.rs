@@ -118,6 +118,8 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
         Command::Etcd(EtcdChange::Publish { url, .. }) => at_most("URL", url.len(), URL_BYTES_MAX),
         Command::Lease(_)
         | Command::Etcd(_)
+        | Command::Rights(_)
+        | Command::Clock { .. }
         | Command::History(_)
         | Command::CloseSession
         | Command::KeepAlive

@@ -2,6 +2,8 @@
 
 use std::net::Ipv6Addr;
 
+use crate::auth::Credential;
+
 /// The longest name, in bytes. The name of a node is one label of the DNS name `NAME.node.kvd` in
 /// its certificate.
 pub const NAME_BYTES_MAX: usize = 63;
@@ -50,6 +52,28 @@ pub fn check_client_or_serial(who: &str) -> Result<(), String> {
             who.escape_debug()
         )),
     }
+}
+
+/// Whether two entries of a deny list are the same name, or spellings of one serial number.
+///
+/// Names such as `ada` and `Ada` consist of hexadecimal digits too, and are different clients. So
+/// one of the spellings must have a colon, or more digits than a word has.
+#[must_use]
+pub fn is_same_client(one: &str, other: &str) -> bool {
+    let is_hexadecimal = |text: &str| text.chars().all(|c| c.is_ascii_hexdigit() || c == ':');
+    let is_no_word = |text: &str| text.contains(':') || text.len() >= 16;
+    let are_serials =
+        is_hexadecimal(one) && is_hexadecimal(other) && (is_no_word(one) || is_no_word(other));
+    one == other || are_serials && Credential::of_serial(one) == Credential::of_serial(other)
+}
+
+/// Whether a node gives this name to a caller without a certificate: on the admin socket, or inside
+/// its process. Such a name cannot be revoked, so no certificate should have it.
+#[must_use]
+pub fn is_reserved_name(name: &str) -> bool {
+    let uid = name.strip_prefix("uid-");
+    uid.is_some_and(|uid| uid.parse::<u32>().is_ok())
+        || matches!(name, "embedded" | "etcd listener")
 }
 
 /// Whether a text looks like the name of a file with a certificate or a key.

@@ -17,11 +17,12 @@ use crate::command::{
 use crate::control::{NodeOrder, PreparedRenewal, Reloaded, TrustChange};
 use crate::envelope::SessionRef;
 use crate::health::{Survey, Vitals};
-use crate::history::{Changes, HistoryLimits, WatchQuery};
+use crate::history::{Authorship, Changes, HistoryLimits, WatchQuery};
 use crate::lease::LeaseInfo;
 use crate::limits::{LimitError, SessionLimits, beyond_the_limit};
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
+use crate::rights::{OwnRights, RightsTable};
 use crate::wording::counted;
 use crate::{DecodeError, codec};
 
@@ -68,6 +69,8 @@ pub const SURVEY_PROTOCOL: u16 = 5;
 pub const NEW_KEY_PROTOCOL: u16 = 5;
 /// The first protocol with [`Request::RelayMemberChange`].
 pub const RELAY_PROTOCOL: u16 = 5;
+/// The first protocol with [`Request::Rights`] and the requests after it.
+pub const RIGHTS_PROTOCOL: u16 = 5;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -351,6 +354,27 @@ pub enum Request {
     RelayMemberChange {
         /// The change.
         change: MemberRequest,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// Reads the table of users, roles and denied clients. Response: [`Response::Rights`].
+    Rights {
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// Asks what the caller may do. Response: [`Response::OwnRights`].
+    OwnRights {
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// As [`Request::Watch`]. A response with changes is [`Response::AuthoredChanges`].
+    WatchAuthors {
+        /// The keys, and the first change that the client does not have.
+        query: WatchQuery,
         /// How long the client waits for the response.
         timeout_ms: u32,
     },
@@ -640,6 +664,18 @@ pub enum Response {
     Survey(Box<Survey>),
     /// To [`Request::PrepareRenewal`].
     PreparedRenewal(PreparedRenewal),
+    /// To [`Request::Rights`]. The password hashes are blank.
+    Rights(Box<RightsTable>),
+    /// To [`Request::OwnRights`].
+    OwnRights(Box<OwnRights>),
+    /// To [`Request::WatchAuthors`].
+    AuthoredChanges {
+        /// The changes.
+        changes: Changes,
+        /// One for each change; `None` if it was made while a member ran an older release.
+        #[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")]
+        authors: Vec<Option<Authorship>>,
+    },
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

@@ -2,14 +2,15 @@
 //!
 //! [`Request::row`] has no default, so a new request does not compile until it has a row.
 
-use crate::access::Access;
+use crate::access::{Access, Need};
 use crate::auth::Operation;
 use crate::command::{HISTORY_VERSION, KeyRange};
 use crate::control::NodeOrder;
 use crate::protocol::{
     BACKUP_PROTOCOL, CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, Consistency, DENY_PROTOCOL,
     EVENTS_PROTOCOL, FIND_PROTOCOL, HISTORY_LIMITS_PROTOCOL, HISTORY_PROTOCOL, LINE_PROTOCOL,
-    NEW_KEY_PROTOCOL, RELAY_PROTOCOL, Request, SCAN_PROTOCOL, SEEN_PROTOCOL, SURVEY_PROTOCOL,
+    NEW_KEY_PROTOCOL, RELAY_PROTOCOL, RIGHTS_PROTOCOL, Request, SCAN_PROTOCOL, SEEN_PROTOCOL,
+    SURVEY_PROTOCOL,
 };
 
 #[cfg(test)]
@@ -22,7 +23,8 @@ const FIRST_PROTOCOL: u16 = 1;
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Row<'a> {
-    /// The operation and the keys, by which rights are decided.
+    /// The operation and the keys, by which rights are decided. A write also needs the
+    /// [access of its command](crate::command::Command::access).
     pub access: Access<'a>,
     /// The first protocol that knows the request.
     pub protocol: u16,
@@ -86,13 +88,16 @@ impl Request {
     /// The row of this request. It decodes and allocates nothing.
     pub fn row(&self) -> Row<'_> {
         use Needs::{Cluster, ClusterState, Nothing};
-        use Operation::{BackUp, Operate, Read, Status, Write};
+        use Operation::{BackUp, ManageRights, Operate, Read, Status, Write};
         let row = Row::new;
         match self {
             // Sessions and writes.
             Request::OpenSession { .. } => row(Write, FIRST_PROTOCOL, ClusterState),
             Request::Write { command, .. } => Row::write(command),
-            Request::KeepLease { .. } => row(Write, HISTORY_PROTOCOL, ClusterState),
+            Request::KeepLease { id, .. } => Row {
+                access: Access::of(Need::UseLease(*id)),
+                ..row(Write, HISTORY_PROTOCOL, ClusterState)
+            },
 
             // Reads. Further pages and pieces come from a view of an earlier state.
             Request::Read {
@@ -113,12 +118,16 @@ impl Request {
             Request::ScanOn { query } => row(Read, SCAN_PROTOCOL, Nothing)
                 .reading(&query.range)
                 .counted(Kind::Read),
-            Request::Ask { consistency, .. } => {
-                row(Read, FIRST_PROTOCOL, state(*consistency)).counted(Kind::Read)
-            }
+            Request::Ask { consistency, .. } => row(Read, FIRST_PROTOCOL, state(*consistency))
+                .reading(&KeyRange::All)
+                .counted(Kind::Read),
             Request::Watch { query, .. } => row(Read, HISTORY_PROTOCOL, ClusterState)
                 .reading(&query.range)
                 .counted(Kind::Long),
+            Request::WatchAuthors { query, .. } => row(Read, RIGHTS_PROTOCOL, ClusterState)
+                .reading(&query.range)
+                .counted(Kind::Long),
+            // The answer has only the leases that the caller may see.
             Request::Leases { .. } => row(Read, HISTORY_PROTOCOL, ClusterState),
             Request::HistoryLimits { .. } => row(Read, HISTORY_LIMITS_PROTOCOL, ClusterState),
             Request::Backup { consistency, .. } => {
@@ -167,6 +176,14 @@ impl Request {
                     .changing()
             }
 
+            // Rights.
+            Request::Rights { consistency, .. } => {
+                row(ManageRights, RIGHTS_PROTOCOL, state(*consistency))
+            }
+            Request::OwnRights { consistency, .. } => {
+                row(Status, RIGHTS_PROTOCOL, state(*consistency))
+            }
+
             // Certificates.
             Request::Certificate => Row::certificates(Status, CERTIFICATE_PROTOCOL),
             Request::DenyList => Row::certificates(Operate, CONTROL_PROTOCOL),
@@ -201,7 +218,7 @@ impl<'a> Row<'a> {
             false => FIRST_PROTOCOL,
         };
         Row {
-            access: Access::write(command),
+            access: Access::new(Operation::Write, None),
             protocol,
             needs: Needs::ClusterState,
             part: Part::Driver,

@@ -159,6 +159,7 @@ fn refusal_of(result: &OpResult) -> Option<Refusal> {
                 counted(*limit, "key")
             )
         }
+        OpResult::RightsRefused(refusal) => refusal.to_string(),
         OpResult::NotANumber => "the value to add to is not a decimal 64-bit integer".to_owned(),
         OpResult::Overflow => "the sum does not fit into 64 bits".to_owned(),
         OpResult::AnswerTooLarge { limit_bytes } => {

@@ -43,6 +43,7 @@ mod lock;
 mod pages;
 mod pulse;
 mod requests;
+mod rights;
 mod seeds;
 #[cfg(test)]
 mod tests;

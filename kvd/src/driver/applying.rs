@@ -87,6 +87,7 @@ impl Driver {
             replica.effects.push(Output::Halt { index, refusal });
             return false;
         }
+        replica.log_rights(index.0, &entry.payload);
         self.members.note_applied(index, term, &applied, replica);
         self.writes.answer_applied(index, term, applied, replica);
         self.history.note_applied(index);

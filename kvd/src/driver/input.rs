@@ -114,6 +114,11 @@ pub enum Input {
 pub enum Note {
     /// The time in microseconds, from any monotonic clock. It is used only to measure writes.
     Clock(u64),
+    /// The time in milliseconds since 1970. It is used only to date changes. Without this note they
+    /// have neither author nor time.
+    TimeOfDay(u64),
+    /// An earlier start has applied a change of the rights at this index.
+    RightsSeenAt(u64),
     /// The client has many answers that it has not read. Its reads and watches wait meanwhile.
     ClientSlow(ClientId),
     /// A slow client has read its answers.

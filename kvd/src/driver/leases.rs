@@ -6,6 +6,8 @@
 //! A new leader continues from the time of the last entry. So while there are leases, an idle
 //! leader writes the time into the log, as an entry that ends no lease.
 
+use kvd_api::access::{Access, Need};
+use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::command::{ANSWER_ITEMS_CEILING, Command, HISTORY_VERSION};
 use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
 use kvd_api::protocol::{Refusal, Response};
@@ -34,8 +36,15 @@ const RENEWALS_MAX: usize = 1 << 20;
 #[derive(Debug)]
 struct Renewal {
     origin: Origin,
+    principal: Principal,
     lease: u64,
     deadline: u64,
+}
+
+impl Renewal {
+    fn access(&self) -> Access<'static> {
+        Access::of(Need::UseLease(self.lease))
+    }
 }
 
 /// Renewals and expiries of leases that are in flight.
@@ -55,6 +64,7 @@ impl Leases {
     pub(super) fn renew(
         &mut self,
         origin: Origin,
+        principal: Principal,
         lease: u64,
         timeout_ms: u32,
         replica: &mut Replica,
@@ -69,6 +79,7 @@ impl Leases {
         let deadline = replica.deadline(timeout_ms);
         self.waiting.push(Renewal {
             origin,
+            principal,
             lease,
             deadline,
         });
@@ -78,8 +89,8 @@ impl Leases {
     /// whether it did.
     pub(super) fn take_forwarded(
         &mut self,
-        node: NodeId,
-        request: u64,
+        (node, request): (NodeId, u64),
+        principal: &Principal,
         write: &ForwardedWrite,
         replica: &mut Replica,
     ) -> bool {
@@ -92,6 +103,7 @@ impl Leases {
         let [lease] = ids[..] else { return false };
         self.renew(
             Origin::Peer { node, request },
+            principal.clone(),
             lease,
             write.timeout_ms,
             replica,
@@ -111,7 +123,14 @@ impl Leases {
         if self.waiting.is_empty() || self.proposed.is_some() || replica.now < self.not_before {
             return false;
         }
-        let count = self.waiting.len().min(LEASES_PER_COMMAND);
+        // The entry is that of the cluster, so only the leader can check the rights.
+        if !replica.has_applied_earlier_terms() {
+            return false;
+        }
+        let count = self.refuse_unauthorised(replica);
+        if count == 0 {
+            return false;
+        }
         let mut ids: Vec<u64> = self.waiting[..count].iter().map(|it| it.lease).collect();
         ids.sort_unstable();
         ids.dedup();
@@ -127,6 +146,19 @@ impl Leases {
             // are kept.
             Err(_) => false,
         }
+    }
+
+    /// Checks the renewals for the next entry. Returns how many are left, at the front of the queue.
+    fn refuse_unauthorised(&mut self, replica: &mut Replica) -> usize {
+        let count = self.waiting.len().min(LEASES_PER_COMMAND);
+        let is_refused = |renewal: &mut Renewal| {
+            let decided = replica
+                .store
+                .authorize(renewal.principal.borrowed(), renewal.access());
+            let answer = |refusal| renewal.origin.answer(Response::Refused(refusal), replica);
+            decided.map_err(answer).is_err()
+        };
+        count - self.waiting.extract_if(..count, is_refused).count()
     }
 
     fn propose_ends(&mut self, replica: &mut Replica) -> bool {
@@ -213,15 +245,18 @@ fn no_room(replica: &Replica) -> Refusal {
     }
 }
 
-/// A page of leases, in the order of their ids.
-pub(super) fn list(after: u64, limit: u32, replica: &Replica) -> Response {
+/// A page of the leases that a principal may see, in the order of their ids.
+pub(super) fn list(who: PrincipalRef<'_>, after: u64, limit: u32, replica: &Replica) -> Response {
     let limit = match limit as usize {
         0 => ANSWER_ITEMS_CEILING,
         limit => limit.min(ANSWER_ITEMS_CEILING),
     };
     let now = replica.estimated_time_ms();
     let table = replica.store.leases();
-    let mut infos = table.ids_after(after).filter_map(|id| table.info(id, now));
+    let shown = table
+        .ids_after(after)
+        .filter(|id| replica.store.shows_lease(who, *id));
+    let mut infos = shown.filter_map(|id| table.info(id, now));
     let leases: Vec<LeaseInfo> = infos.by_ref().take(limit).collect();
     Response::Leases {
         leases,

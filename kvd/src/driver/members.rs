@@ -20,6 +20,7 @@ mod relays;
 
 use std::collections::{BTreeSet, VecDeque};
 
+use kvd_api::auth::Principal;
 use kvd_api::command::Command;
 use kvd_api::members::{MemberState, MemberUpdate};
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Quorum, Refusal, Response};
@@ -66,6 +67,8 @@ pub(super) struct Members {
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) origin: Origin,
+    /// The name of the administrator, for the log.
+    pub(super) by: String,
     pub(super) changes: Vec<MemberRequest>,
     pub(super) dry_run: bool,
     pub(super) timeout_ms: u32,
@@ -106,9 +109,15 @@ enum Goal {
 }
 
 impl Asked {
-    pub(super) fn one(origin: Origin, change: MemberRequest, timeout_ms: u32) -> Asked {
+    pub(super) fn one(
+        origin: Origin,
+        by: &Principal,
+        change: MemberRequest,
+        timeout_ms: u32,
+    ) -> Asked {
         Asked {
             origin,
+            by: by.user().to_owned(),
             changes: vec![change],
             dry_run: false,
             timeout_ms,
@@ -146,6 +155,7 @@ impl Members {
     fn begin_change(&mut self, asked: Asked, deadline: u64, replica: &mut Replica) {
         let Asked {
             origin,
+            by,
             changes,
             dry_run,
             ..
@@ -158,6 +168,7 @@ impl Members {
         if dry_run || plan.changes_nothing() {
             return origin.answer(Response::MembersChanged { before, after }, replica);
         }
+        tracing::info!(by, ?changes, "change of members accepted");
         let mut job = Job {
             origin,
             deadline,

@@ -111,7 +111,11 @@ pub(crate) fn answer_bytes(response: &Response) -> usize {
         let values = change.now.iter().chain(&change.previous);
         ITEM_BYTES + change.key.len() + values.map(|it| it.value.len()).sum::<usize>()
     };
-    let items = if let Response::Changes(answer) = response {
+    let items = if let Response::Changes(answer)
+    | Response::AuthoredChanges {
+        changes: answer, ..
+    } = response
+    {
         answer.changes.iter().map(of_change).sum()
     } else if let Response::Range {
         result: RangeResult { items, .. },

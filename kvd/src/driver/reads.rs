@@ -33,6 +33,10 @@ pub(super) enum Wanted {
     Reply(Custom),
     /// How much history the cluster keeps.
     HistoryLimits,
+    /// The table of users, roles and denied clients.
+    Rights,
+    /// What the caller may do.
+    OwnRights,
     /// A backup.
     Everything,
     /// The whole state, for a part of the node.
@@ -54,8 +58,10 @@ impl Wanted {
             | Wanted::FirstPage(query)
             | Wanted::NextPage(query)
             | Wanted::Past(_, query) => Some(&query.range),
-            Wanted::Everything | Wanted::View => Some(&KeyRange::All),
-            Wanted::Reply(_) | Wanted::HistoryLimits | Wanted::Leases { .. } => None,
+            Wanted::Everything | Wanted::View | Wanted::Reply(_) => Some(&KeyRange::All),
+            Wanted::Rights | Wanted::OwnRights | Wanted::HistoryLimits | Wanted::Leases { .. } => {
+                None
+            }
         }
     }
 
@@ -76,6 +82,8 @@ impl Wanted {
             | Wanted::NextPage(_)
             | Wanted::Reply(_)
             | Wanted::HistoryLimits
+            | Wanted::Rights
+            | Wanted::OwnRights
             | Wanted::Everything
             | Wanted::View
             | Wanted::Leases { .. } => Ok(()),
@@ -254,7 +262,7 @@ impl Reads {
             return read.by.refuse(refusal, replica);
         }
         let (client, id, local) = (read.by.client, read.by.id, read.is_local);
-        let applied = replica.store.applied_index();
+        let (applied, who) = (replica.store.applied_index(), read.by.principal.borrowed());
         let response = match &read.wanted {
             Wanted::Range(query) => Response::Range {
                 result: replica.store.query(query),
@@ -272,10 +280,14 @@ impl Reads {
                 Err(refusal) => Response::Refused(refusal.into()),
             },
             Wanted::HistoryLimits => Response::HistoryLimits(replica.store.history_limits()),
+            Wanted::Rights => {
+                Response::Rights(Box::new(replica.store.rights().table().without_secrets()))
+            }
+            Wanted::OwnRights => Response::OwnRights(Box::new(replica.store.rights().of(who))),
             Wanted::Everything => return self.begin_backup(client, id, replica),
             Wanted::View => return read.by.hand_view(replica),
             Wanted::Past(revision, query) => past(*revision, query, replica),
-            Wanted::Leases { after, limit } => leases::list(*after, *limit, replica),
+            Wanted::Leases { after, limit } => leases::list(who, *after, *limit, replica),
         };
         self.due.spend(answer_bytes(&response));
         read.by.answer(response, replica);

@@ -53,6 +53,8 @@ pub(super) struct Replica {
     pub(super) store: Store,
     /// Term of the entry that was applied last; snapshots and backups name it.
     pub(super) applied_term: Term,
+    /// Index of the last change of the rights that an earlier start has applied.
+    pub(super) rights_seen_at: u64,
     /// Ticks since the driver was made.
     pub(super) now: u64,
     /// Microseconds by a clock of the shell; 0 without one. Only measurements may use it.
@@ -111,6 +113,7 @@ impl Replica {
         Replica {
             id: node.id(),
             applied_term: snapshot.map_or(Term(0), |meta| meta.id.term),
+            rights_seen_at: 0,
             now: 0,
             clock_us: 0,
             waited_us: 0,

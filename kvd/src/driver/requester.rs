@@ -38,7 +38,8 @@ impl Requester {
 
     /// Answers with the present state.
     pub(super) fn hand_view(&self, replica: &mut Replica) {
-        let view = View::new(replica.store.clone(), replica.estimated_time_ms());
+        let mut view = View::new(replica.store.clone(), replica.estimated_time_ms());
+        view.has_old_rights = replica.has_old_rights();
         replica.effects.push(Output::View {
             client: self.client,
             view: Box::new(view),

@@ -15,6 +15,7 @@ use super::members::{Asked, member_table};
 use super::reads::Wanted;
 use super::replica::Replica;
 use super::requester::Requester;
+use super::watches::Authors;
 use super::writes::Origin;
 use super::{ClientId, Driver, Output};
 use crate::peers::wire::peer::ForwardedWrite;
@@ -31,10 +32,9 @@ impl Driver {
     }
 
     /// The refusal of a request for which the principal lacks the right, or this node the state.
-    fn refusal(&self, principal: &Principal, row: Row<'_>) -> Option<Refusal> {
-        self.authorize(principal, row.access)
-            .err()
-            .or_else(|| self.lack(row.needs))
+    fn refusal(&self, principal: &Principal, request: &Request, row: Row<'_>) -> Option<Refusal> {
+        let admitted = self.replica.admit(principal, request, row);
+        admitted.err().or_else(|| self.lack(row.needs))
     }
 
     /// The refusal of a request that needs what this node lacks.
@@ -52,9 +52,9 @@ impl Driver {
             timeout_ms,
         } = relayed;
         let origin = Origin::Relay { node, request };
-        let asked = Asked::one(origin, change.clone(), timeout_ms);
+        let asked = Asked::one(origin, &principal, change.clone(), timeout_ms);
         let request = Request::RelayMemberChange { change, timeout_ms };
-        match self.refusal(&principal, request.row()) {
+        match self.refusal(&principal, &request, request.row()) {
             Some(refusal) => origin.answer(Response::Refused(refusal), &mut self.replica),
             None => self.members.take_request(asked, &mut self.replica),
         }
@@ -76,7 +76,18 @@ impl Driver {
         match (lack, freshness) {
             (Some(refusal), _) => by.refuse(refusal, replica),
             (None, Freshness::Revision(revision)) => {
-                self.watches.take_view(by, revision, timeout_ms, replica);
+                self.watches
+                    .take_view(by, (revision, None), timeout_ms, replica);
+            }
+            (
+                None,
+                Freshness::Change {
+                    revision,
+                    rights_changed_at,
+                },
+            ) => {
+                let awaited = (revision, Some(rights_changed_at));
+                self.watches.take_view(by, awaited, timeout_ms, replica);
             }
             (None, _) => self
                 .reads
@@ -84,8 +95,7 @@ impl Driver {
         }
     }
 
-    /// Takes one request. Rights are checked here for every kind, again when a read or a watch is
-    /// answered, and again when a write is applied.
+    /// Takes one request. [`super::rights`] says when its rights are checked.
     pub(super) fn handle_request(
         &mut self,
         client: ClientId,
@@ -94,7 +104,7 @@ impl Driver {
     ) {
         let RequestFrame { id, body } = frame;
         let row = body.row();
-        if let Some(refusal) = self.refusal(&principal, row) {
+        if let Some(refusal) = self.refusal(&principal, &body, row) {
             return self.replica.refuse(client, id, refusal);
         }
         let operation = row.access.operation;
@@ -209,15 +219,46 @@ impl Driver {
                 );
             }
             Request::Watch { query, timeout_ms } => {
-                self.watches
-                    .take(requester(principal), query, timeout_ms, replica);
+                self.watches.take(
+                    requester(principal),
+                    query,
+                    Authors::Hidden,
+                    timeout_ms,
+                    replica,
+                );
+            }
+            Request::WatchAuthors { query, timeout_ms } => {
+                self.watches.take(
+                    requester(principal),
+                    query,
+                    Authors::Shown,
+                    timeout_ms,
+                    replica,
+                );
+            }
+            Request::Rights {
+                consistency,
+                timeout_ms,
+            } => {
+                let by = requester(principal);
+                self.reads
+                    .take(by, consistency, Wanted::Rights, timeout_ms, replica);
+            }
+            Request::OwnRights {
+                consistency,
+                timeout_ms,
+            } => {
+                let by = requester(principal);
+                self.reads
+                    .take(by, consistency, Wanted::OwnRights, timeout_ms, replica);
             }
             Request::KeepLease {
                 id: lease,
                 timeout_ms,
             } if replica.is_leader() => {
                 let origin = Origin::Client { client, id };
-                self.leases.renew(origin, lease, timeout_ms, replica);
+                self.leases
+                    .renew(origin, principal, lease, timeout_ms, replica);
             }
             Request::KeepLease {
                 id: lease,
@@ -290,6 +331,7 @@ impl Driver {
             } => {
                 let asked = Asked {
                     origin: Origin::Client { client, id },
+                    by: principal.user().to_owned(),
                     changes,
                     dry_run,
                     timeout_ms,
@@ -297,7 +339,12 @@ impl Driver {
                 self.members.take_request(asked, replica);
             }
             Request::RelayMemberChange { change, timeout_ms } if replica.is_leader() => {
-                let asked = Asked::one(Origin::Client { client, id }, change, timeout_ms);
+                let asked = Asked::one(
+                    Origin::Client { client, id },
+                    &principal,
+                    change,
+                    timeout_ms,
+                );
                 self.members.take_request(asked, replica);
             }
             Request::RelayMemberChange { change, timeout_ms } => {
@@ -322,7 +369,7 @@ impl Driver {
             }
             Request::Scrub => replica.effects.push(Output::Scrub { client, id }),
             Request::Control(order @ (NodeOrder::Drain | NodeOrder::Undrain)) => {
-                tracing::info!(by = principal.name, ?order, "order received");
+                tracing::info!(by = principal.user(), ?order, "order received");
                 replica.is_drained = order == NodeOrder::Drain;
                 replica.report_fit();
                 replica.answer(client, id, Response::Done);

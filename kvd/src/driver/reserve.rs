@@ -93,6 +93,8 @@ impl Replica {
                 !txn.actions().any(puts) && txn.actions().any(deletes)
             }
             Command::History(_) | Command::Etcd(EtcdChange::Compact { .. }) => true,
+            // It frees nothing, but a client that has filled the disk must not outlast that.
+            Command::Rights(_) => true,
             _ => false,
         }
     }

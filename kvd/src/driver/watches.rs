@@ -12,6 +12,7 @@ mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvd_api::access::Access;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
@@ -39,18 +40,39 @@ const PATIENCE_TIMEOUTS: u64 = 3;
 /// Ids grow in the order of arrival.
 type WaitId = u64;
 
+/// Whether answers say who has made each change, and when.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Authors {
+    Hidden,
+    Shown,
+}
+
 #[derive(Debug)]
 struct Waiting {
     by: Requester,
     query: WatchQuery,
+    authors: Authors,
     /// The revision with which the client would ask another node.
     asked_from: u64,
     deadline: u64,
 }
 
 impl Waiting {
+    fn access(&self) -> Access<'_> {
+        Access::new(self.by.operation, Some(&self.query.range))
+    }
+
     fn authorize(&self, replica: &Replica) -> Result<(), Refusal> {
         self.by.authorize(Some(&self.query.range), replica)
+    }
+
+    fn response(&self, changes: Changes, replica: &Replica) -> Response {
+        if self.authors == Authors::Hidden {
+            return Response::Changes(changes);
+        }
+        let revisions = changes.changes.iter().map(|change| change.revision);
+        let authors = revisions.map(|it| replica.store.authorship(it)).collect();
+        Response::AuthoredChanges { changes, authors }
     }
 }
 
@@ -67,6 +89,8 @@ pub(super) struct Watches {
     last: WaitId,
     /// All changes up to this revision were compared with all requests.
     seen: u64,
+    /// All waiting requests were checked against the rights of this log index.
+    rights_changed_at: u64,
     /// The beginning of the history at the last tick.
     oldest: u64,
     /// The last tick at which this node knew a leader.
@@ -81,6 +105,7 @@ impl Watches {
         &mut self,
         by: Requester,
         query: WatchQuery,
+        authors: Authors,
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
@@ -95,6 +120,7 @@ impl Watches {
             by,
             asked_from: query.from.revision,
             query,
+            authors,
             deadline: replica.deadline(timeout_ms),
         };
         self.wake(replica);
@@ -106,11 +132,11 @@ impl Watches {
         }
     }
 
-    /// Hands out a view as soon as the store has this revision.
+    /// Hands out a view as soon as the store has this revision, or rights of another log index.
     pub(super) fn take_view(
         &mut self,
         by: Requester,
-        revision: u64,
+        (revision, rights_changed_at): (u64, Option<u64>),
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
@@ -118,7 +144,12 @@ impl Watches {
             Some(why) if replica.store.revision() < revision => {
                 by.refuse(replica.elsewhere(why.into()), replica);
             }
-            _ => self.views.add(by, revision, replica.deadline(timeout_ms)),
+            _ => self.views.add(
+                by,
+                revision,
+                rights_changed_at,
+                replica.deadline(timeout_ms),
+            ),
         }
     }
 
@@ -130,7 +161,7 @@ impl Watches {
         let visits = found.as_ref().map_or(0, |(_, visits)| *visits);
         self.due.spend((visits + 1) * VISIT_BYTES);
         let response = match found {
-            Ok((changes, _)) if is_news(&changes) => Response::Changes(changes),
+            Ok((changes, _)) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
             Ok(_) if self.waiting.len() >= replica.watchers_max => {
                 Response::Refused(Refusal::Overloaded {
@@ -166,12 +197,32 @@ impl Watches {
     /// Answers a portion of the requests that have changes.
     pub(super) fn answer_changed(&mut self, replica: &mut Replica) {
         self.views.answer_reached(replica);
+        self.end_without_right(replica);
         self.wake(replica);
         self.due.begin_portion();
         while let Some(request) = self.due.next(&replica.slow_clients) {
             self.look(request, replica);
         }
         self.due.begin_portion();
+    }
+
+    /// Refuses the waiting requests whose right has ended.
+    fn end_without_right(&mut self, replica: &mut Replica) {
+        let changed_at = replica.store.rights().changed_at();
+        if std::mem::replace(&mut self.rights_changed_at, changed_at) == changed_at {
+            return;
+        }
+        let waiting = self.waiting.iter();
+        let ended = waiting.filter(|(_, it)| {
+            !replica
+                .store
+                .allows(it.by.principal.borrowed(), it.access())
+        });
+        let ended: Vec<WaitId> = ended.map(|(wait, _)| *wait).collect();
+        for wait in ended {
+            let request = self.remove(wait);
+            self.due.push(request.by.client, request);
+        }
     }
 
     /// Whether the next turn has requests to answer.
@@ -333,6 +384,7 @@ mod tests {
         let waiting = || Waiting {
             by: Requester::client(Operation::BackUp),
             query: WatchQuery::new(KeyRange::All, Position::at(1)),
+            authors: Authors::Hidden,
             asked_from: 1,
             deadline: 0,
         };

@@ -19,8 +19,8 @@ mod times;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kvd_api::auth::Principal;
-use kvd_api::command::{Command, OpResult, command_crc};
+use kvd_api::auth::{Principal, PrincipalRef};
+use kvd_api::command::{Command, OpResult, STRICT_VERSION, command_crc};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::lease::LeaseChange;
 use kvd_api::protocol::{Outcome, Refusal, Response};
@@ -253,7 +253,7 @@ impl Writes {
         if let Some(response) = keyed::first_answer(&principal, &write, replica) {
             return self.conclude(origin, response, replica);
         }
-        match self.check(&write, replica) {
+        match self.check(&principal, &write, replica) {
             Ok(command) => {
                 replica.note_compaction(&command);
                 self.add(origin, principal, write, &command, replica);
@@ -301,6 +301,8 @@ impl Writes {
         }
         if replica.is_leader() && !replica.node.quorum_has_room() {
             self.route_without_room(replica);
+        } else if replica.is_leader() && self.waits_for_own_state(replica) {
+            // The entry that began this term is committed in a moment.
         } else if replica.is_leader() {
             self.refuse_newer_commands(replica);
             while self.propose_batch(replica.space.left(), replica) {}
@@ -320,6 +322,15 @@ impl Writes {
                 );
             }
         }
+    }
+
+    /// Whether a new leader must apply its log first, to learn if it may write credentials. A
+    /// revocation that it has not applied yet would miss a write without one.
+    fn waits_for_own_state(&self, replica: &Replica) -> bool {
+        let has_credential = |id| self.tickets[id].principal.borrowed().credential().is_some();
+        !replica.has_applied_earlier_terms()
+            && !replica.may_write_newest_commands()
+            && self.waiting.iter().any(has_credential)
     }
 
     /// Routes writes while no quorum has room. Only writes that free space are proposed. The others
@@ -391,7 +402,7 @@ impl Writes {
         let mut bytes = 0;
         let mut ids = Vec::new();
         let mut proposals = Vec::new();
-        let log_time_ms = replica.log_time_ms();
+        let (log_time_ms, is_known) = (replica.log_time_ms(), replica.may_write_newest_commands());
         for id in self.waiting.iter().take(count_max as usize) {
             let ticket = &self.tickets[id];
             let with_this = bytes + ticket.bytes();
@@ -399,7 +410,7 @@ impl Writes {
                 break;
             }
             bytes = with_this;
-            let payload = ticket.payload(log_time_ms);
+            let payload = envelope(ticket.principal(is_known), &ticket.write, log_time_ms).encode();
             let checksum = raft_log::record::payload_checksum(replica.options.cluster, &payload);
             ids.push(*id);
             proposals.push(Proposal { payload, checksum });
@@ -447,7 +458,9 @@ impl Writes {
             };
             let message = PeerMessage::Forward {
                 request: id.0,
-                principal: ticket.principal.clone(),
+                principal: ticket
+                    .principal(replica.knows_command(leader, STRICT_VERSION))
+                    .to_owned(),
                 write,
             };
             replica.send(leader, message);
@@ -659,6 +672,11 @@ impl Writes {
         }
     }
 
+    /// Whether some write has not been proposed or forwarded.
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Whether no write is in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.tickets.is_empty()
@@ -714,22 +732,30 @@ impl Writes {
 }
 
 impl Ticket {
+    /// An older member would take a credential for a part of the name.
+    fn principal(&self, knows_credentials: bool) -> PrincipalRef<'_> {
+        match knows_credentials {
+            true => self.principal.borrowed(),
+            false => self.principal.borrowed().without_credential(),
+        }
+    }
+
     fn payload(&self, log_time_ms: u64) -> Bytes {
         self.envelope(log_time_ms).encode()
     }
 
     fn envelope(&self, log_time_ms: u64) -> CommandEnvelope<'_> {
-        envelope(&self.principal, &self.write, log_time_ms)
+        envelope(self.principal.borrowed(), &self.write, log_time_ms)
     }
 }
 
 fn envelope<'a>(
-    principal: &'a Principal,
+    principal: PrincipalRef<'a>,
     write: &'a ForwardedWrite,
     log_time_ms: u64,
 ) -> CommandEnvelope<'a> {
     CommandEnvelope {
-        principal: principal.borrowed(),
+        principal,
         session: write.session,
         sequence: write.sequence,
         done_below: write.done_below,

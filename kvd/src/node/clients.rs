@@ -219,7 +219,7 @@ async fn read_requests<R: AsyncRead + Unpin>(
         let frame = match RequestFrame::decode(&frame) {
             Ok(frame) => frame,
             Err(error) => {
-                tracing::warn!(%error, client = %principal.name, "invalid request: stream closed");
+                tracing::warn!(%error, client = %principal.user(), "invalid request: stream closed");
                 return;
             }
         };

@@ -38,7 +38,7 @@ impl Owner {
         if is_stopping {
             return reply.send(Response::Refused(Refusal::Stopping));
         }
-        tracing::info!(by = principal.name, ?order, "order received");
+        tracing::info!(by = principal.user(), ?order, "order received");
         if let Err(returned) = self.orders.send(PendingOrder { order, reply }) {
             let why = "the program that runs this node takes no such orders";
             returned.0.answer(Err(why.to_owned()));

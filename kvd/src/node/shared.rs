@@ -38,6 +38,7 @@ impl Shared {
     pub(crate) fn begin_turn(&mut self) {
         self.clock_us = self.read_clock_us();
         self.driver.step(Note::Clock(self.clock_us).into());
+        self.driver.step(Note::TimeOfDay(now_ms()).into());
     }
 
     /// Whether a quorum has confirmed a read that was asked within this time. It goes by the wall

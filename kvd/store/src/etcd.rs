@@ -42,8 +42,7 @@ impl EtcdTable {
 }
 
 impl Store {
-    /// The table, once the cluster has applied a command of etcd's API. All members know such
-    /// commands then.
+    /// The table, once the cluster has applied a command of etcd's API.
     pub fn etcd(&self) -> Option<&EtcdTable> {
         self.etcd.as_deref()
     }

@@ -10,7 +10,7 @@ pub(super) const GAP: u64 = 1_000_000_000_000;
 
 impl Store {
     /// Turns this state into the first state of another cluster. Keys, their versions and
-    /// revisions, and state machines are kept; sessions and members are removed.
+    /// revisions, rights and state machines are kept; sessions and members are removed.
     ///
     /// The new revision and log index are the present time in microseconds since 1970. They are
     /// higher than all numbers that the old cluster has used, even after this state, and higher

@@ -27,11 +27,13 @@ use super::key::Key;
 use super::map::CowMap;
 use super::transaction::Record;
 
+mod authors;
 mod changes;
 mod index;
 mod past;
 mod visits;
 
+pub(crate) use authors::{Signature, Signer};
 pub use changes::NotKept;
 pub use index::WatchIndex;
 pub use past::PastPage;
@@ -59,6 +61,7 @@ pub(crate) struct History {
     freed: usize,
     /// How many keys were changed since [`History::free`] was called.
     fresh: usize,
+    pub(crate) signer: Signer,
 }
 
 /// The changes of one revision.
@@ -66,6 +69,7 @@ pub(crate) struct History {
 pub(crate) struct Change {
     pub(crate) dated: Dated,
     pub(crate) keys: Touched,
+    pub(crate) signature: Option<Arc<Signature>>,
 }
 
 /// When a change happened. Snapshots contain it: never change this type, but add a new one.
@@ -119,6 +123,7 @@ impl History {
             dropped_bytes: 0,
             freed: 0,
             fresh: 0,
+            signer: Signer::default(),
         }
     }
 
@@ -193,7 +198,12 @@ impl History {
             log_time_ms,
             added_bytes: self.added_bytes,
         };
-        let change = Change { dated, keys };
+        let signature = self.signer.present.clone();
+        let change = Change {
+            dated,
+            keys,
+            signature,
+        };
         assert!(
             self.changes.push_last(revision, change),
             "revision {revision} is not newer"

@@ -3,6 +3,7 @@
 use std::borrow::Borrow;
 use std::ops::Bound;
 
+use kvd_api::auth::Principal;
 use kvd_api::lease::LeaseInfo;
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,8 @@ pub struct LeaseTable {
     /// The same keys by the revision at which they were created, which is the fencing number of a
     /// lock.
     created: CowMap<(u64, Key), ()>,
+    /// The creators of the leases that were created while auth was enabled.
+    pub(crate) owners: CowMap<u64, Principal>,
 }
 
 impl LeaseTable {
@@ -70,10 +73,21 @@ impl LeaseTable {
 
     /// Whether the key that was created with a lease at this revision still exists.
     pub(crate) fn is_held(&self, fence: u64) -> bool {
-        let start = (fence, Key::from(&b""[..]));
-        let mut from = self.created.iter_from(Bound::Included(&start));
-        from.next()
-            .is_some_and(|((created, _), ())| *created == fence)
+        self.key_created_at(fence).is_some()
+    }
+
+    /// The first key that was created at this revision, and has a lease.
+    pub(crate) fn key_created_at(&self, revision: u64) -> Option<&[u8]> {
+        first_of(&self.created, revision, b"").map(Borrow::borrow)
+    }
+
+    /// The first key of a lease that does not come before `start`.
+    pub(crate) fn first_key_from(&self, id: u64, start: &[u8]) -> Option<&Key> {
+        first_of(&self.keys, id, start)
+    }
+
+    pub(crate) fn owner(&self, id: u64) -> Option<&Principal> {
+        self.owners.get(&id)
     }
 
     /// The time to live of a lease, and how much of it is left at this log time, in milliseconds.
@@ -120,6 +134,7 @@ impl LeaseTable {
     pub(crate) fn remove(&mut self, id: u64) {
         if let Some(old) = self.by_id.remove(&id) {
             self.by_due.remove(&(old.due_ms, id));
+            self.owners.remove(&id);
         }
     }
 
@@ -139,4 +154,11 @@ impl LeaseTable {
             self.created.remove(&(record.create_revision, key.clone()));
         }
     }
+}
+
+/// The first key with this number that does not come before `start`.
+fn first_of<'a>(map: &'a CowMap<(u64, Key), ()>, number: u64, start: &[u8]) -> Option<&'a Key> {
+    let start = (number, Key::from(start));
+    let ((found, key), ()) = map.iter_from(Bound::Included(&start)).next()?;
+    (*found == number).then_some(key)
 }

@@ -40,6 +40,7 @@
 //! - [`snapshot`]: the whole state as a stream of checksummed blocks.
 //! - [`members`], [`session`], [`lease`]: the tables of members, sessions and leases, which are part
 //!   of the state.
+//! - [`rights`]: users, roles and denied clients, and the decisions that follow from them.
 //! - [`history`]: past revisions, and the changes that watchers receive.
 //! - [`view`]: a state that another thread reads; [`etcd`]: what only clients of etcd's API need.
 //! - [`map`]: the ordered map that holds the state. Its clones are cheap views.
@@ -58,6 +59,7 @@ pub mod lease;
 pub mod machine;
 pub mod map;
 pub mod members;
+pub mod rights;
 pub mod session;
 pub mod snapshot;
 pub mod state_hash;

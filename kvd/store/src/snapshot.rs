@@ -7,7 +7,7 @@
 //!            Header, Members..., Sessions..., Machines..., Data..., End
 //!            version 4: Header, Members..., Sessions..., Machines..., Leases..., History,
 //!                       Past..., Changes..., LeasedData..., End
-//!            version 5: as version 4, with Etcd after Changes
+//!            version 5: as version 4, with Etcd, Clock, Rights and LeaseOwners... after Changes
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -15,8 +15,9 @@
 //! elements and a CRC of all previous bytes. The same state gives the same bytes on every replica.
 //!
 //! Version 2 added the blocks with members, version 3 those with the states of the users' state
-//! machines, version 4 leases and past revisions, and version 5 the table of etcd's API. A snapshot
-//! without such blocks has the lower version, so that older programs can read it.
+//! machines, version 4 leases and past revisions, and version 5 the table of etcd's API, rights
+//! and authors. A snapshot without such blocks has the lower version, so that older programs can
+//! read it.
 //!
 //! [`SnapshotWriter`] produces the blocks from a clone of the store. [`SnapshotReader`] takes bytes
 //! in pieces of any size and builds a store. [`SnapshotScan`] only checks and counts. None of them
@@ -34,7 +35,7 @@ use kvd_api::wording::counted;
 use serde::{Deserialize, Serialize};
 
 use self::blocks::Block;
-use crate::history::Dated;
+use crate::history::{Dated, Signature};
 use crate::key::Key;
 use crate::transaction::Record;
 
@@ -53,7 +54,7 @@ pub use writer::SnapshotWriter;
 pub const SNAPSHOT_MAGIC: [u8; 8] = *b"KVDSNAP\0";
 /// Version of the format.
 pub const SNAPSHOT_VERSION: u32 = 5;
-/// Version of snapshots with history but without the table of etcd's API.
+/// Version of snapshots with history but without the parts of version 5.
 const HISTORY_VERSION: u32 = 4;
 /// Version of snapshots with state machines but without history.
 const MACHINES_VERSION: u32 = 3;
@@ -100,6 +101,12 @@ enum BlockKind {
     Changes = 11,
     /// The table of etcd's API.
     Etcd = 12,
+    /// The difference between the time of day and log time.
+    Clock = 13,
+    /// The index of the last change of the table of rights, and the table.
+    Rights = 14,
+    /// Leases with their creators.
+    LeaseOwners = 15,
 }
 
 impl BlockKind {
@@ -117,6 +124,9 @@ impl BlockKind {
             BlockKind::Past,
             BlockKind::Changes,
             BlockKind::Etcd,
+            BlockKind::Clock,
+            BlockKind::Rights,
+            BlockKind::LeaseOwners,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -134,8 +144,11 @@ impl BlockKind {
             BlockKind::Past => 6,
             BlockKind::Changes => 7,
             BlockKind::Etcd => 8,
-            BlockKind::Data | BlockKind::LeasedData => 9,
-            BlockKind::End => 10,
+            BlockKind::Clock => 9,
+            BlockKind::Rights => 10,
+            BlockKind::LeaseOwners => 11,
+            BlockKind::Data | BlockKind::LeasedData => 12,
+            BlockKind::End => 13,
         }
     }
 
@@ -152,7 +165,9 @@ impl BlockKind {
             | BlockKind::History
             | BlockKind::Past
             | BlockKind::Changes => HISTORY_VERSION,
-            BlockKind::Etcd => SNAPSHOT_VERSION,
+            BlockKind::Etcd | BlockKind::Clock | BlockKind::Rights | BlockKind::LeaseOwners => {
+                SNAPSHOT_VERSION
+            }
         }
     }
 }
@@ -249,6 +264,8 @@ enum ChangeElement<'a> {
     Key(&'a [u8]),
     /// The only key of the last revision, with what it held before.
     Overwritten(#[serde(borrow)] LeasedItem<'a>),
+    /// The signature of the following revisions. Since version 5.
+    Signature(Option<Signature>),
 }
 
 /// An element of a block with state machines: a state machine, or one of its keys.

@@ -79,6 +79,13 @@ impl Store {
         if let Some(table) = self.etcd() {
             hasher.bytes(&codec::extend(Vec::new(), table));
         }
+        if self.rights.changed_at() > 0 {
+            hasher.word(self.rights.digest());
+            hasher.word(self.leases.owners.len() as u64);
+        }
+        if let Some(offset_ms) = self.clock_offset_ms {
+            hasher.word(offset_ms.cast_unsigned());
+        }
         hasher.finish()
     }
 }
@@ -108,6 +115,10 @@ fn note_history(hasher: &mut Hasher, history: &History, chosen: u64) {
         hasher.word(*revision);
         hasher.word(change.dated.log_time_ms);
         hasher.word(change.dated.added_bytes);
+        if let Some(signature) = &change.signature {
+            hasher.bytes(signature.author.name.as_bytes());
+            hasher.word(signature.clock_offset_ms.cast_unsigned());
+        }
         for key in change.keys.as_slice() {
             bytes += match history.before(key, *revision) {
                 Some(record) => note_record(hasher, key.borrow(), record),

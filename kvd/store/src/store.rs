@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvd_api::access::Access;
-use kvd_api::auth::Operation;
+use kvd_api::auth::{self, PrincipalRef};
 use kvd_api::codec::DecodeError;
 use kvd_api::command::{
     Command, CommandResult, Custom, HashAt, OpResult, RangeQuery, RangeResult, command_crc,
 };
-use kvd_api::envelope::CommandEnvelope;
+use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, LimitError, StoreLimits};
 use kvd_api::members::MemberRefusal;
@@ -22,6 +21,7 @@ use super::hash::{Hasher, content_hash};
 use super::history::History;
 use super::lease::LeaseTable;
 use super::members::MemberTable;
+use super::rights::Rights;
 use super::session::{Decision, SessionTable};
 use super::transaction::{self, Data, Undo};
 use crate::machine::{Context, Machines};
@@ -29,7 +29,6 @@ use crate::machine::{Context, Machines};
 mod follow;
 mod leases;
 mod refusals;
-mod rights;
 mod size;
 #[cfg(test)]
 mod tests;
@@ -60,9 +59,15 @@ pub enum ApplyRefusal {
         /// The checksum of the command.
         found: u32,
     },
-    /// The principal does not have the right.
+    /// The role of the principal does not allow the operation.
     #[error("not authorised")]
     NotAuthorised,
+    /// The table of users, roles and denied clients does not allow the command.
+    #[error("not authorised: {why}")]
+    Forbidden {
+        /// The missing right.
+        why: String,
+    },
     /// The command exceeds a limit.
     #[error(transparent)]
     Limit(LimitError),
@@ -193,6 +198,9 @@ pub struct Store {
     pub(super) history: Option<History>,
     /// `None` until the first command of etcd's API.
     pub(super) etcd: Option<Arc<EtcdTable>>,
+    pub(super) rights: Arc<Rights>,
+    /// `None` until the first [`Command::Clock`].
+    pub(super) clock_offset_ms: Option<i64>,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -221,6 +229,8 @@ impl Store {
             leases: LeaseTable::default(),
             history: None,
             etcd: None,
+            rights: Arc::default(),
+            clock_offset_ms: None,
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
@@ -260,8 +270,10 @@ impl Store {
     /// kept. This answers a repeated request without a log entry.
     pub fn earlier_result(&self, envelope: &CommandEnvelope<'_>) -> Option<Applied> {
         let command = Command::decode(envelope.command).ok()?;
+        self.decide(envelope.principal, command.access()).ok()?;
         let content = content_of(&command, envelope);
-        let (session, result) = self.sessions.kept_result(envelope, content)?;
+        let envelope = without_credential(envelope);
+        let (session, result) = self.sessions.kept_result(&envelope, content)?;
         let result = result.clone();
         Some(Applied::Done { session, result })
     }
@@ -298,11 +310,6 @@ impl Store {
         self.sessions
             .expire(self.log_time_ms, &self.limits.sessions);
 
-        let authorize = |access| {
-            self.authorize(envelope.principal, access)
-                .map_err(|_| ApplyRefusal::NotAuthorised)
-        };
-        authorize(Access::new(Operation::Write, None))?;
         let found = command_crc(envelope.command);
         if found != envelope.command_crc {
             return Err(ApplyRefusal::CommandCrc {
@@ -313,7 +320,7 @@ impl Store {
         let command = Command::decode(envelope.command)?;
         limits::check(&self.limits.command, &command).map_err(ApplyRefusal::Limit)?;
         check_sequence(&envelope, &command)?;
-        authorize(command.access())?;
+        self.authorize_entry(&envelope, &command)?;
         if let Command::Members(update) = &command {
             self.members.apply(index, update)?;
         }
@@ -322,14 +329,36 @@ impl Store {
         }
 
         let now_ms = self.log_time_ms;
+        let of_owner = without_credential(&envelope);
         let session = self
             .sessions
-            .resolve(index, now_ms, &envelope, &self.limits.sessions)?;
+            .resolve(index, now_ms, &of_owner, &self.limits.sessions)?;
         match session {
-            None => Ok((0, self.run(command)?)),
-            Some(id) if command == Command::KeepAlive => Ok((id, self.run(command)?)),
+            None => Ok((0, self.run(envelope.principal, command)?)),
+            Some(id) if command == Command::KeepAlive => Ok((id, self.without_results())),
             Some(id) => Ok((id, self.apply_in_session(id, &envelope, command)?)),
         }
+    }
+
+    fn authorize_entry(
+        &self,
+        envelope: &CommandEnvelope<'_>,
+        command: &Command,
+    ) -> Result<(), ApplyRefusal> {
+        // The leader releases results in the name of their owner, who may have lost all rights.
+        if matches!(
+            (envelope.session, command),
+            (SessionRef::Id(_), Command::KeepAlive)
+        ) {
+            return Ok(());
+        }
+        let (who, access) = (envelope.principal, command.access());
+        self.decide(who, access).map_err(|why| {
+            match self.rights.table().is_enabled || auth::may(who, access.operation) {
+                true => ApplyRefusal::Forbidden { why },
+                false => ApplyRefusal::NotAuthorised,
+            }
+        })
     }
 
     fn apply_in_session(
@@ -349,7 +378,7 @@ impl Store {
             Decision::Repeated(result) => Ok(result),
             Decision::Run => {
                 let closes = command == Command::CloseSession;
-                let result = self.run(command)?;
+                let result = self.run(envelope.principal, command)?;
                 self.sessions.keep(id, content, result.clone());
                 if closes {
                     self.sessions.close(id);
@@ -359,13 +388,24 @@ impl Store {
         }
     }
 
-    fn run(&mut self, command: Command) -> Result<CommandResult, ApplyRefusal> {
+    fn run(
+        &mut self,
+        who: PrincipalRef<'_>,
+        mut command: Command,
+    ) -> Result<CommandResult, ApplyRefusal> {
+        self.hide_locks(who, &mut command);
+        self.sign_as(who.without_credential());
         let (result, undo) = match command {
             Command::Custom(custom) => (self.run_machine(&custom)?, Undo::new()),
-            Command::Lease(change) => self.change_leases(change),
+            Command::Lease(change) => self.change_leases(who, change),
             Command::History(change) => (self.change_history(&change), Undo::new()),
             Command::Nested(txn) => self.run_nested(&txn),
             Command::Etcd(change) => (self.change_etcd(change), Undo::new()),
+            Command::Rights(changes) => (self.change_rights(who, changes), Undo::new()),
+            Command::Clock { unix_ms } => {
+                self.set_clock(unix_ms);
+                (self.without_results(), Undo::new())
+            }
             Command::Op(_)
             | Command::Txn(_)
             | Command::Transaction(_)
@@ -531,6 +571,12 @@ impl Store {
         self.data.len()
     }
 
+    /// Whether the state has parts that only commands of version 6 create. All members know such
+    /// commands then, and snapshots have version 5.
+    pub fn has_newest_parts(&self) -> bool {
+        self.etcd.is_some() || self.clock_offset_ms.is_some() || self.rights.changed_at() > 0
+    }
+
     /// The table of members. It is empty if the members have never changed.
     pub fn members(&self) -> &MemberTable {
         &self.members
@@ -539,6 +585,13 @@ impl Store {
     /// The sessions.
     pub fn sessions(&self) -> &SessionTable {
         &self.sessions
+    }
+}
+
+fn without_credential<'a>(envelope: &CommandEnvelope<'a>) -> CommandEnvelope<'a> {
+    CommandEnvelope {
+        principal: envelope.principal.without_credential(),
+        ..*envelope
     }
 }
 
@@ -554,7 +607,6 @@ fn content_of(command: &Command, envelope: &CommandEnvelope<'_>) -> u64 {
 /// Only a command in a session has a sequence number. The highest number is invalid, because no
 /// other could follow it.
 fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(), ApplyRefusal> {
-    use kvd_api::envelope::SessionRef;
     let valid = match (envelope.session, command) {
         (
             SessionRef::None,
@@ -562,11 +614,13 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::Txn(_)
             | Command::Members(_)
             | Command::StateHash(_)
+            | Command::Clock { .. }
             | Command::Custom(_)
             | Command::Transaction(_)
             | Command::StrictTransaction(_)
             | Command::Nested(_)
             | Command::Etcd(_)
+            | Command::Rights(_)
             | Command::Lease(_)
             | Command::History(_),
         ) => envelope.sequence == 0 && envelope.done_below == 0,
@@ -575,6 +629,7 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             SessionRef::Id(_) | SessionRef::Named(_),
             Command::Members(_)
             | Command::StateHash(_)
+            | Command::Clock { .. }
             | Command::Lease(LeaseChange::Renew { .. } | LeaseChange::Expire { .. }),
         ) => false,
         (SessionRef::Id(_) | SessionRef::Named(_), Command::KeepAlive) => envelope.sequence == 0,
@@ -588,6 +643,7 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::StrictTransaction(_)
             | Command::Nested(_)
             | Command::Etcd(_)
+            | Command::Rights(_)
             | Command::Lease(_)
             | Command::History(_),
         ) => (1..u64::MAX).contains(&envelope.sequence) && envelope.done_below <= envelope.sequence,
@@ -638,6 +694,7 @@ fn note_result(hasher: &mut Hasher, result: &CommandResult) {
             OpResult::Compacted => (19, 0, 0),
             OpResult::FutureRevision => (20, 0, 0),
             OpResult::TooManyCompared { limit } => (21, *limit, 0),
+            OpResult::RightsRefused(_) => (22, 0, 0),
             _ => (u64::MAX, 0, 0),
         };
         hasher.word(kind);

@@ -249,6 +249,8 @@ pub(crate) fn run(
         | Command::History(_)
         | Command::Nested(_)
         | Command::Etcd(_)
+        | Command::Rights(_)
+        | Command::Clock { .. }
         | Command::Custom(_) => execution.run([], true),
         _ => unreachable!("the store refuses commands that it does not know"),
     }

@@ -12,12 +12,19 @@ pub struct View {
     pub store: Store,
     /// The node's estimate of the log time, from which follows what is left of a lease.
     pub log_time_ms: u64,
+    /// The node is catching up after its start, and its rights may be those of long ago. Only
+    /// administrators may read keys from this view.
+    pub has_old_rights: bool,
 }
 
 impl View {
     /// A view of this state at this log time.
     pub fn new(store: Store, log_time_ms: u64) -> View {
-        View { store, log_time_ms }
+        View {
+            store,
+            log_time_ms,
+            has_old_rights: false,
+        }
     }
 }
 
@@ -32,4 +39,11 @@ pub enum Freshness {
     /// It is handed out as soon as the node has this revision. When the time is over, the node
     /// hands out the state that it has.
     Revision(u64),
+    /// As [`Freshness::Revision`], but it is also handed out as soon as the rights have changed.
+    Change {
+        /// The revision.
+        revision: u64,
+        /// [`Rights::changed_at`](crate::rights::Rights::changed_at) of the last view.
+        rights_changed_at: u64,
+    },
 }

@@ -1,11 +1,12 @@
 use super::*;
+use crate::access::Keys;
 use crate::command::{Command, Compare, Op, RangeQuery, Test, Txn};
 use crate::envelope::SessionRef;
 use crate::golden::every_request;
 use crate::lease::LeaseChange;
 use crate::transaction::{Step, Transaction};
 
-/// Request, operation, protocol, need, part, kind, whether it changes something, and ranges.
+/// Request, operation, protocol, need, part, kind, whether it changes something, and needed rights.
 const ROWS: &str = "\
 Hello            Status  1 Nothing      Driver       Other false 0
 OpenSession      Write   1 ClusterState Driver       Other false 0
@@ -18,7 +19,7 @@ DiscardLog       Operate 1 Cluster      Driver       Other false 0
 TransferLeader   Operate 1 Cluster      Driver       Other false 0
 MemberTable      Status  1 ClusterState Driver       Other false 0
 ChangeMembers    Operate 1 ClusterState Driver       Other true  0
-Ask              Read    1 ClusterState Driver       Read  false 0
+Ask              Read    1 ClusterState Driver       Read  false 1
 Scrub            Operate 1 Nothing      Driver       Long  false 0
 Concerns         Status  2 Nothing      Driver       Other false 0
 Scan             Read    2 ClusterState Driver       Read  false 1
@@ -31,7 +32,7 @@ FindMembers      Operate 2 Nothing      Driver       Other false 0
 Events           Status  2 Nothing      Events       Other false 0
 ReadAt           Read    3 ClusterState Driver       Read  false 1
 Watch            Read    3 ClusterState Driver       Long  false 1
-KeepLease        Write   3 ClusterState Driver       Other false 0
+KeepLease        Write   3 ClusterState Driver       Other false 1
 Leases           Read    3 ClusterState Driver       Other false 0
 Deny             Operate 3 Nothing      Certificates Other true  0
 Control          Operate 4 Nothing      Owner        Other true  0
@@ -44,7 +45,10 @@ Vitals           Status  5 Nothing      Survey       Other false 0
 Survey           Status  5 Nothing      Survey       Other false 0
 PrepareRenewal   Operate 5 Nothing      Certificates Other false 0
 HasMet           Operate 5 Nothing      Survey       Other false 0
-RelayMemberChange Operate 5 ClusterState Driver      Other true  0";
+RelayMemberChange Operate 5 ClusterState Driver      Other true  0
+Rights      ManageRights 5 ClusterState Driver       Other false 0
+OwnRights        Status  5 ClusterState Driver       Other false 0
+WatchAuthors     Read    5 ClusterState Driver       Long  false 1";
 
 fn write(command: &Command) -> Request {
     Request::Write {
@@ -57,8 +61,17 @@ fn write(command: &Command) -> Request {
     }
 }
 
-fn key(key: &'static str) -> KeyRange {
-    KeyRange::Key(key.into())
+fn key(key: &str) -> Keys<'_> {
+    Keys::Key(key.as_bytes())
+}
+
+fn needs(access: Access<'_>) -> Vec<Need<'_>> {
+    let mut needs = Vec::new();
+    let Ok(()) = access.check_needs(|need| {
+        needs.push(need);
+        Ok::<(), std::convert::Infallible>(())
+    });
+    needs
 }
 
 #[test]
@@ -75,7 +88,7 @@ fn every_request_has_its_row() {
             row.part,
             row.kind,
             row.changes_something,
-            row.access.ranges().len()
+            needs(row.access).len()
         );
         let expected: Vec<&str> = expected.split_whitespace().collect();
         assert_eq!(found, expected.join(" "));
@@ -90,7 +103,7 @@ fn rows_follow_the_fields_of_a_request() {
         timeout_ms: 0,
     };
     assert_eq!(local.row().needs, Needs::OwnState);
-    assert_eq!(local.row().access.ranges(), [(Operation::Read, key("k"))]);
+    assert_eq!(needs(local.row().access), [Need::Read(key("k"))]);
     let trial = Request::ChangeMembers {
         changes: Vec::new(),
         dry_run: true,
@@ -105,7 +118,7 @@ fn rows_follow_the_fields_of_a_request() {
 
 #[test]
 fn write_has_the_ranges_of_its_conditions_and_of_both_branches() {
-    use Operation::{Read, Write};
+    use Need::{Read, Write};
     let compare = Compare {
         key: "if".into(),
         test: Test::Present,
@@ -126,13 +139,12 @@ fn write_has_the_ranges_of_its_conditions_and_of_both_branches() {
     let (then, otherwise) = (vec![Step::Op(increment)], vec![Step::Op(delete)]);
     let new = Command::from(Transaction::new(vec![compare.into()], then, otherwise));
     let expected = [
-        (Read, key("if")),
-        (Read, key("then")),
-        (Write, key("then")),
-        (Write, KeyRange::All),
+        Read(key("if")),
+        Write(key("then")),
+        Read(key("then")),
+        Write(Keys::ALL),
     ];
     for command in [old, new] {
-        assert_eq!(command.access().ranges(), expected);
-        assert_eq!(write(&command).row().access.ranges(), expected);
+        assert_eq!(needs(command.access()), expected);
     }
 }

@@ -123,7 +123,7 @@ impl Client {
     /// # Errors
     /// As for [`Client::read`].
     pub async fn newest_revision(&self) -> Result<u64, ClientError> {
-        let mut count = RangeQuery::new(KeyRange::All);
+        let mut count = RangeQuery::new(KeyRange::EMPTY);
         count.count_only = true;
         let read = self.read(count, Consistency::Linearizable).await?;
         Ok(read.result.revision)

@@ -12,7 +12,7 @@ use raft_log::StoredEntry;
 /// The fields `client` and `command` of an entry that has a command.
 pub(super) fn describe(entry: &StoredEntry) -> Vec<(&'static str, String)> {
     let fields = decode(entry).map(|(envelope, command)| {
-        let client = envelope.principal.name.to_owned();
+        let client = envelope.principal.user().to_owned();
         vec![("client", client), ("command", text_of(&command))]
     });
     fields.unwrap_or_default()
@@ -43,6 +43,10 @@ pub(super) fn text_of(command: &Command) -> String {
     }
     if let Command::Lease(LeaseChange::Revoke { id }) = command {
         return format!("lease revoke {id}");
+    }
+    if let Command::Rights(changes) = command {
+        let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
+        return changes.join(" ; ");
     }
     // No person writes the others: they maintain sessions, leases, members and the history.
     format!("{command:?}")

@@ -111,7 +111,7 @@ impl Script {
             self.left_out += 1;
             return format!("# entry {index}, left out: this program does not know its command\n");
         };
-        let client = escape(envelope.principal.name.as_bytes());
+        let client = escape(envelope.principal.user().as_bytes());
         let head = format!("# entry {index} by {client}");
         let comment = |remark| format!("{head}, {remark}: {}\n", text_of(&command));
         let Some(written) = transaction_of(&command) else {

@@ -7,6 +7,8 @@ use crate::driver::requester::Requester;
 struct Awaited {
     by: Requester,
     revision: u64,
+    /// Rights of another log index end the wait too.
+    rights_changed_at: Option<u64>,
     deadline: u64,
 }
 
@@ -15,10 +17,17 @@ struct Awaited {
 pub(super) struct AwaitedViews(Vec<Awaited>);
 
 impl AwaitedViews {
-    pub(super) fn add(&mut self, by: Requester, revision: u64, deadline: u64) {
+    pub(super) fn add(
+        &mut self,
+        by: Requester,
+        revision: u64,
+        rights_changed_at: Option<u64>,
+        deadline: u64,
+    ) {
         self.0.push(Awaited {
             by,
             revision,
+            rights_changed_at,
             deadline,
         });
     }
@@ -27,10 +36,14 @@ impl AwaitedViews {
         self.0.is_empty()
     }
 
-    /// Answers the requests whose revision the store has.
+    /// Answers the requests whose revision the store has, or whose rights have changed.
     pub(super) fn answer_reached(&mut self, replica: &mut Replica) {
         let reached = replica.store.revision();
-        for awaited in self.0.extract_if(.., |it| it.revision <= reached) {
+        let rights = replica.store.rights().changed_at();
+        let is_over = |it: &mut Awaited| {
+            it.revision <= reached || it.rights_changed_at.is_some_and(|at| at != rights)
+        };
+        for awaited in self.0.extract_if(.., is_over) {
             awaited.by.hand_view(replica);
         }
     }

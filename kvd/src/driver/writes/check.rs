@@ -1,6 +1,6 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
-use kvd_api::auth::Operation;
+use kvd_api::auth::{Operation, Principal};
 use kvd_api::command::{Command, OpResult, STRICT_VERSION, command_crc};
 use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, CommandLimits};
@@ -18,6 +18,7 @@ impl Writes {
     /// Returns the command of a write that may be queued.
     pub(super) fn check(
         &self,
+        principal: &Principal,
         write: &ForwardedWrite,
         replica: &Replica,
     ) -> Result<Command, Refusal> {
@@ -62,6 +63,7 @@ impl Writes {
             let what = "request".into();
             return Err(Refusal::TooLarge { what, bytes, limit });
         }
+        replica.authorize_early(principal, command.access())?;
         if let Command::Custom(custom) = &command {
             replica.store.check_machine_command(custom)?;
         }
@@ -72,8 +74,7 @@ impl Writes {
     /// Refuses the waiting writes that an older member could not apply. Only the leader can tell,
     /// and a write may have been queued here before this node became the leader.
     pub(super) fn refuse_newer_commands(&mut self, replica: &mut Replica) {
-        // A member that is away must not stop the writes of a cluster that uses such commands.
-        if replica.store.etcd().is_some() || replica.every_member_knows(STRICT_VERSION) {
+        if replica.may_write_newest_commands() {
             return;
         }
         let is_newer = |id: &TicketId| self.tickets[id].write.command[0] >= STRICT_VERSION;
@@ -133,6 +134,7 @@ fn check_issuer(command: &Command) -> Result<(), Refusal> {
         Operation::EditMembers => "the table of members is edited by the cluster itself",
         Operation::AgreeOnState => "only the cluster may propose a state hash",
         Operation::EndLeases => "leases end by themselves",
+        Operation::SetClock => "only the cluster may set its clock",
         _ => return Ok(()),
     };
     Err(Refusal::NotAuthorised { why: why.into() })

@@ -42,7 +42,7 @@ pub(super) fn first_answer(
     if !is_keyed(write) {
         return None;
     }
-    let envelope = envelope(principal, write, replica.log_time_ms());
+    let envelope = envelope(principal.borrowed(), write, replica.log_time_ms());
     let earlier = replica.store.earlier_result(&envelope).map(response_of);
     earlier.or_else(|| (write.timeout_ms == 0).then(|| Response::Refused(replica.no_leader())))
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use kvd_api::auth::{Principal, Role};
+use kvd_api::auth::{ANONYMOUS_ADMIN, Principal, Role};
 use raft_net::pki::CertificateFacts;
 use raft_net::{CertificateDer, DenyList, Endpoint, Foreign, SecureStream};
 use tokio::net::TcpStream;
@@ -39,7 +39,7 @@ impl Users {
         foreign: watch::Receiver<Foreign>,
     ) -> Users {
         let plain = match config.anonymous_admin {
-            true => Principal::new(Role::Admin, "anonymous"),
+            true => Principal::new(Role::Admin, ANONYMOUS_ADMIN),
             false => Principal::new(Role::Http, "http"),
         };
         Users {

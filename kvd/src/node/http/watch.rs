@@ -127,7 +127,7 @@ async fn first_revision(endpoint: &Endpoint, options: &Options) -> Result<u64, R
 
 impl Endpoint {
     pub(super) async fn newest_revision(&self) -> Result<u64, Response> {
-        let mut query = RangeQuery::new(KeyRange::All);
+        let mut query = RangeQuery::new(KeyRange::EMPTY);
         query.count_only = true;
         let request = Request::Read {
             consistency: Consistency::Linearizable,

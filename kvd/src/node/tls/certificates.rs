@@ -137,7 +137,7 @@ impl Certificates {
 
     /// Answers a request about certificates.
     pub(crate) fn handle(&self, principal: &Principal, request: &Request, reply: Reply) {
-        let (by, request) = (principal.name.clone(), Box::new(request.clone()));
+        let (by, request) = (principal.user().to_owned(), Box::new(request.clone()));
         self.order(Order::Answer { by, request, reply });
     }
 

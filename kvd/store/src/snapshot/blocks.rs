@@ -268,6 +268,9 @@ fn may_follow(last: Option<BlockKind>, kind: BlockKind) -> bool {
             | BlockKind::Past
             | BlockKind::Changes
             | BlockKind::Etcd
+            | BlockKind::Clock
+            | BlockKind::Rights
+            | BlockKind::LeaseOwners
             | BlockKind::Data
             | BlockKind::LeasedData),
         ) => kind.rank() >= last.rank(),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvd_api::auth::Principal;
 use kvd_api::limits::StoreLimits;
 use kvd_api::members::MemberRecord;
 
@@ -12,10 +13,11 @@ use super::{
 };
 use crate::custom::MachineState;
 use crate::hash::HASH_ALGORITHM;
-use crate::history::{Change, Dated, History, Touched};
+use crate::history::{Change, Dated, History, Signature, Touched};
 use crate::key::Key;
 use crate::lease::Lease;
 use crate::machine::NAME_BYTES_MAX;
+use crate::rights::Rights;
 use crate::session::Session;
 use crate::store::{Store, record_bytes};
 use crate::transaction::{Data, Record};
@@ -49,6 +51,7 @@ struct UnfinishedChange {
     keys: Vec<Key>,
     /// What its only key held before.
     overwritten: Option<Record>,
+    signature: Option<Arc<Signature>>,
 }
 
 impl SnapshotHeader {
@@ -128,6 +131,9 @@ impl Builder {
             BlockKind::Past => self.take_past(block),
             BlockKind::Changes => self.take_changes(block),
             BlockKind::Etcd => self.take_etcd(block),
+            BlockKind::Clock => self.take_clock(block),
+            BlockKind::Rights => self.take_rights(block),
+            BlockKind::LeaseOwners => self.take_lease_owners(block),
             BlockKind::Data => self.take_data(block),
             BlockKind::LeasedData => self.take_leased_data(block),
             BlockKind::End => self.take_end(block),
@@ -267,7 +273,15 @@ impl Builder {
                         dated,
                         keys: Vec::new(),
                         overwritten: None,
+                        signature: self.history(block)?.signer.present.clone(),
                     });
+                }
+                ChangeElement::Signature(signature) => {
+                    let signer = &mut self.history(block)?.signer;
+                    match signature {
+                        Some(it) => signer.choose(it.author.borrowed(), it.clock_offset_ms),
+                        None => signer.present = None,
+                    }
                 }
                 ChangeElement::Key(key) => {
                     let change = self.change.as_mut().ok_or(block.malformed())?;
@@ -298,9 +312,18 @@ impl Builder {
             (_, None) => Touched::Many(change.keys.into()),
             (_, Some(_)) => return Err(block.malformed()),
         };
-        let (revision, dated) = (change.revision, change.dated);
+        let (revision, dated, signature) = (change.revision, change.dated, change.signature);
         let is_valid = revision == next;
-        if !is_valid || !history.changes.push_last(revision, Change { dated, keys }) {
+        if !is_valid
+            || !history.changes.push_last(
+                revision,
+                Change {
+                    dated,
+                    keys,
+                    signature,
+                },
+            )
+        {
             return Err(block.malformed());
         }
         Ok(())
@@ -313,6 +336,34 @@ impl Builder {
             return Err(block.malformed());
         }
         store.etcd = Some(Arc::new(table));
+        Ok(())
+    }
+
+    fn take_clock(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        match self.store(block)?.clock_offset_ms.replace(block.only()?) {
+            None => Ok(()),
+            Some(_) => Err(block.malformed()),
+        }
+    }
+
+    fn take_rights(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let (changed_at, table) = block.only()?;
+        let store = self.store(block)?;
+        if store.rights.changed_at() > 0 || !(1..=store.applied).contains(&changed_at) {
+            return Err(block.malformed());
+        }
+        store.rights = Arc::new(Rights::new(table, changed_at));
+        Ok(())
+    }
+
+    fn take_lease_owners(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        for element in block.elements::<(u64, Principal)>() {
+            let (id, owner) = element?;
+            let leases = &mut self.store(block)?.leases;
+            if !leases.contains(id) || !leases.owners.push_last(id, owner) {
+                return Err(block.malformed());
+            }
+        }
         Ok(())
     }
 

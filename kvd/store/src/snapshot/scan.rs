@@ -105,7 +105,10 @@ impl Counts {
             | BlockKind::History
             | BlockKind::Past
             | BlockKind::Changes
-            | BlockKind::Etcd => {}
+            | BlockKind::Etcd
+            | BlockKind::Clock
+            | BlockKind::Rights
+            | BlockKind::LeaseOwners => {}
             BlockKind::Data => self.take_data(block, block.elements::<StoredItem<'_>>())?,
             BlockKind::LeasedData => {
                 let elements = block.elements::<LeasedItem<'_>>();

@@ -47,6 +47,10 @@ enum Next {
     /// Changes after this key of this revision; `None` before the first one.
     Changes(Option<(u64, usize)>),
     Etcd,
+    Clock,
+    Rights,
+    /// Owners of leases with a higher id.
+    LeaseOwners(u64),
     /// Keys after this one.
     Data(Option<Key>),
     End,
@@ -110,7 +114,7 @@ impl SnapshotWriter {
     }
 
     fn version(&self) -> u32 {
-        if self.store.etcd.is_some() {
+        if self.store.has_newest_parts() {
             SNAPSHOT_VERSION
         } else if self.store.history.is_some() {
             HISTORY_VERSION
@@ -233,7 +237,13 @@ impl SnapshotWriter {
             return (content, place);
         };
         let start = after.map_or(history.first, |(revision, _)| revision);
+        let last = after.and_then(|(revision, _)| history.changes.get(&revision));
+        let mut signature = last.and_then(|change| change.signature.as_deref());
         for (revision, change) in history.changes.iter_from(Bound::Included(&start)) {
+            if change.signature.as_deref() != signature {
+                signature = change.signature.as_deref();
+                content = codec::extend(content, &ChangeElement::Signature(signature.cloned()));
+            }
             let written = place.filter(|(begun, _)| begun == revision);
             if written.is_none() {
                 let element = ChangeElement::Revision(*revision, change.dated);
@@ -256,6 +266,20 @@ impl SnapshotWriter {
             }
         }
         (content, place)
+    }
+
+    /// Encodes owners of leases until the block is full. Returns the block and the last id in it.
+    fn lease_owners(&self, after: u64) -> (Vec<u8>, u64) {
+        let mut content = Vec::new();
+        let mut last = after;
+        for (id, owner) in self.store.leases.owners.iter_from(Bound::Excluded(&after)) {
+            content = codec::extend(content, &(id, owner));
+            last = *id;
+            if content.len() >= BLOCK_BYTES {
+                break;
+            }
+        }
+        (content, last)
     }
 
     fn history_head(&self) -> Option<HistoryHead> {
@@ -355,7 +379,7 @@ impl Iterator for SnapshotWriter {
                 }
                 Next::History => {
                     let Some(head) = self.history_head() else {
-                        self.next = Next::Data(None);
+                        self.next = Next::Clock;
                         continue;
                     };
                     self.next = Next::Past(None);
@@ -381,11 +405,36 @@ impl Iterator for SnapshotWriter {
                     return Some(self.block(BlockKind::Changes, &content));
                 }
                 Next::Etcd => {
-                    self.next = Next::Data(None);
+                    self.next = Next::Clock;
                     if let Some(table) = self.store.etcd() {
                         let content = codec::extend(Vec::new(), table);
                         return Some(self.block(BlockKind::Etcd, &content));
                     }
+                }
+                Next::Clock => {
+                    self.next = Next::Rights;
+                    if let Some(offset_ms) = self.store.clock_offset_ms {
+                        let content = codec::extend(Vec::new(), &offset_ms);
+                        return Some(self.block(BlockKind::Clock, &content));
+                    }
+                }
+                Next::Rights => {
+                    self.next = Next::LeaseOwners(0);
+                    let rights = self.store.rights();
+                    if rights.changed_at() > 0 {
+                        let content =
+                            codec::extend(Vec::new(), &(rights.changed_at(), rights.table()));
+                        return Some(self.block(BlockKind::Rights, &content));
+                    }
+                }
+                Next::LeaseOwners(after) => {
+                    let (content, last) = self.lease_owners(after);
+                    if content.is_empty() {
+                        self.next = Next::Data(None);
+                        continue;
+                    }
+                    self.next = Next::LeaseOwners(last);
+                    return Some(self.block(BlockKind::LeaseOwners, &content));
                 }
                 Next::Data(after) => {
                     let (content, last) = self.data(after.as_ref());

@@ -1,5 +1,6 @@
 //! Commands that change leases or the history.
 
+use kvd_api::auth::PrincipalRef;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::lease::{LEASE_TTL_MS_MIN, LEASES_MAX, LeaseChange};
@@ -11,9 +12,13 @@ use crate::transaction::{Changes, Undo};
 
 impl Store {
     /// Runs a change of leases. All keys that it deletes disappear in one revision.
-    pub(super) fn change_leases(&mut self, change: LeaseChange) -> (CommandResult, Undo) {
+    pub(super) fn change_leases(
+        &mut self,
+        who: PrincipalRef<'_>,
+        change: LeaseChange,
+    ) -> (CommandResult, Undo) {
         match change {
-            LeaseChange::Grant { id, ttl_ms } => (self.grant(id, ttl_ms), Undo::new()),
+            LeaseChange::Grant { id, ttl_ms } => (self.grant(who, id, ttl_ms), Undo::new()),
             LeaseChange::Revoke { id } if !self.leases.contains(id) => {
                 let result = OpResult::NoSuchLease { id };
                 (self.without_change(result), Undo::new())
@@ -30,7 +35,7 @@ impl Store {
         }
     }
 
-    fn grant(&mut self, id: u64, ttl_ms: u64) -> CommandResult {
+    fn grant(&mut self, who: PrincipalRef<'_>, id: u64, ttl_ms: u64) -> CommandResult {
         if self.leases.len() >= LEASES_MAX {
             let limit = LEASES_MAX as u64;
             return self.without_change(OpResult::TooManyLeases { limit });
@@ -44,6 +49,11 @@ impl Store {
         let id = chosen.unwrap_or(id);
         let ttl_ms = ttl_ms.max(LEASE_TTL_MS_MIN);
         self.set_lease(id, ttl_ms);
+        if self.rights.table().is_enabled {
+            self.leases
+                .owners
+                .insert(id, who.without_credential().to_owned());
+        }
         self.without_change(OpResult::LeaseGranted { id, ttl_ms })
     }
 

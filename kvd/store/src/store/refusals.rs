@@ -26,6 +26,7 @@ impl From<ApplyRefusal> for Refusal {
             ApplyRefusal::NotAuthorised => Refusal::NotAuthorised {
                 why: "this principal may not write".into(),
             },
+            ApplyRefusal::Forbidden { why } => Refusal::NotAuthorised { why },
             ApplyRefusal::Limit(error) => error.into(),
             ApplyRefusal::SessionExpired => Refusal::SessionExpired,
             ApplyRefusal::SequenceGap { .. } => Refusal::SequenceGap,

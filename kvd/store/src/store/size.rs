@@ -20,7 +20,8 @@ impl Store {
         let history = self.history.as_ref().map_or(0, |it| it.kept_bytes());
         let machines = self.machines.iter();
         let machines: u64 = machines.map(|(_, it)| sampled_bytes(&it.data)).sum();
-        self.data_bytes + records + sessions + history + machines
+        let rights = self.rights.encoded_bytes() + self.leases.owners.len() as u64 * SESSION_BYTES;
+        self.data_bytes + records + sessions + history + machines + rights
     }
 }
 

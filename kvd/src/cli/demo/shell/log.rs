@@ -137,6 +137,8 @@ fn command(payload: &[u8]) -> String {
         Ok(Command::Etcd(EtcdChange::RaiseRevision { to })) => {
             format!("raise the revision to {to}")
         }
+        Ok(Command::Rights(_)) => "a change of the rights".into(),
+        Ok(Command::Clock { .. }) => "the time of day".into(),
         Ok(_) => "a command of a newer release".into(),
         Err(error) => error.to_string(),
     }

@@ -1,0 +1,62 @@
+//! Users, roles and denied clients.
+
+use kvd_api::command::{Command, OpResult};
+use kvd_api::protocol::{Consistency, Request, Response};
+use kvd_api::rights::{OwnRights, RightsChange, RightsRefusal, RightsTable};
+
+use super::requests::Call;
+use super::{Client, ClientError, unexpected};
+
+/// How long one attempt may take. The client repeats it until its own timeout.
+const ATTEMPT_MS: u32 = 1_000;
+
+impl Client {
+    /// Changes the table of rights: all changes take effect, or none. The inner error says why the
+    /// table has refused them.
+    ///
+    /// # Errors
+    /// As for [`Client::write`]. Only administrators may do this.
+    pub async fn change_rights(
+        &self,
+        changes: Vec<RightsChange>,
+    ) -> Result<Result<(), RightsRefusal>, ClientError> {
+        let mut result = self.write(Command::Rights(changes)).await?;
+        match result.results.pop() {
+            None => Ok(Ok(())),
+            Some(OpResult::RightsRefused(refusal)) => Ok(Err(refusal)),
+            Some(_) => Err(unexpected()),
+        }
+    }
+
+    /// Reads the table of rights. Its password hashes are blank.
+    ///
+    /// # Errors
+    /// As for [`Client::read`]. Only administrators may do this.
+    pub async fn rights(&self, consistency: Consistency) -> Result<RightsTable, ClientError> {
+        let timeout_ms = ATTEMPT_MS;
+        let call = Call::Other(Request::Rights {
+            consistency,
+            timeout_ms,
+        });
+        let Response::Rights(table) = self.request(call).await? else {
+            return Err(unexpected());
+        };
+        Ok(*table)
+    }
+
+    /// Asks what this client may do.
+    ///
+    /// # Errors
+    /// As for [`Client::read`].
+    pub async fn own_rights(&self, consistency: Consistency) -> Result<OwnRights, ClientError> {
+        let timeout_ms = ATTEMPT_MS;
+        let call = Call::Other(Request::OwnRights {
+            consistency,
+            timeout_ms,
+        });
+        let Response::OwnRights(rights) = self.request(call).await? else {
+            return Err(unexpected());
+        };
+        Ok(*rights)
+    }
+}

@@ -1,0 +1,50 @@
+//! The leader relates log time to the time of day, so that the history can tell when a key was
+//! changed. Nothing else depends on the time of day.
+
+use kvd_api::command::Command;
+
+use super::replica::Replica;
+
+/// The most that the time of a change differs from the clock of its leader.
+const DRIFT_MS_MAX: u64 = 250;
+
+/// The time of day, and what this leader has said about it.
+#[derive(Debug, Default)]
+pub(super) struct Clock {
+    /// Milliseconds since 1970; `None` if the shell does not tell.
+    pub(super) unix_ms: Option<u64>,
+    /// The time of day minus log time, in the last entry of this leader.
+    proposed_offset_ms: Option<i64>,
+}
+
+impl Clock {
+    /// States the time if this node leads and the last statement has drifted. To be called before
+    /// changes are proposed, so that an idle cluster writes nothing.
+    pub(super) fn state_time(&mut self, replica: &mut Replica) {
+        let Some(unix_ms) = self.unix_ms.filter(|_| replica.is_leader()) else {
+            return;
+        };
+        let offset_ms = unix_ms.wrapping_sub(replica.log_time_ms()).cast_signed();
+        let stated = self.proposed_offset_ms.or(replica.store.clock_offset_ms());
+        if stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
+            || replica.is_quarantined
+            || !replica.can_renew()
+            || !replica.may_write_newest_commands()
+        {
+            return;
+        }
+        // The core refuses during a transfer, or while too much is uncommitted. It refuses the
+        // changes then too.
+        if replica
+            .propose_internal(&Command::Clock { unix_ms })
+            .is_ok()
+        {
+            self.proposed_offset_ms = Some(offset_ms);
+        }
+    }
+
+    /// Role, term or leader has changed.
+    pub(super) fn leadership_changed(&mut self) {
+        self.proposed_offset_ms = None;
+    }
+}

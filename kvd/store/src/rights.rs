@@ -1,0 +1,120 @@
+//! The table of users, roles and denied clients, with what makes a check of it quick.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use kvd_api::auth::{Credential, PrincipalRef, Role};
+use kvd_api::codec;
+use kvd_api::rights::{Level, OwnRights, ROOT, RightsTable, User};
+
+use self::coverage::Coverage;
+use crate::hash::content_hash;
+
+mod change;
+mod coverage;
+mod decide;
+mod leases;
+mod refusal;
+
+/// The table at one position of the log. Changes are rare, so each one makes a new table.
+#[derive(Debug, Default)]
+pub struct Rights {
+    table: RightsTable,
+    changed_at: u64,
+    /// The hash and the size of the encoded table.
+    digest: (u64, u64),
+    denied_serials: BTreeSet<Credential>,
+    /// One for each user. It is computed at the user's first request.
+    allowed: BTreeMap<String, OnceLock<Allowed>>,
+}
+
+/// The sum of the roles of a user. A check takes the same time for any number of roles.
+#[derive(Debug, Default)]
+struct Allowed {
+    is_root: bool,
+    read: Coverage,
+    write: Coverage,
+}
+
+impl Rights {
+    pub(crate) fn new(table: RightsTable, changed_at: u64) -> Rights {
+        let encoded = codec::extend(Vec::new(), &table);
+        let serials = table.denied.keys().map(|who| Credential::of_serial(who));
+        let users = table
+            .users
+            .keys()
+            .map(|name| (name.clone(), OnceLock::new()));
+        Rights {
+            digest: (content_hash(&encoded), encoded.len() as u64),
+            denied_serials: serials.collect(),
+            allowed: users.collect(),
+            changed_at,
+            table,
+        }
+    }
+
+    /// The table, with the hashes of the passwords.
+    pub fn table(&self) -> &RightsTable {
+        &self.table
+    }
+
+    /// Index of the log entry that has changed the table last; 0 if none has.
+    pub fn changed_at(&self) -> u64 {
+        self.changed_at
+    }
+
+    /// Whether a principal may do everything: by its certificate or its socket, or by the role
+    /// `root`. It may be denied all the same.
+    pub fn is_admin(&self, who: PrincipalRef<'_>) -> bool {
+        match who.role {
+            Role::Internal => true,
+            Role::Admin => !(self.table.is_enabled && who.is_anonymous()),
+            Role::Client | Role::Http => {
+                self.table.is_enabled && self.allowed(who).is_some_and(|it| it.is_root)
+            }
+            _ => false,
+        }
+    }
+
+    /// What a principal may do.
+    pub fn of(&self, who: PrincipalRef<'_>) -> OwnRights {
+        let principal = who.without_credential().to_owned();
+        OwnRights::new(principal, self.is_admin(who), &self.table, self.user(who))
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest.0
+    }
+
+    pub(crate) fn encoded_bytes(&self) -> u64 {
+        self.digest.1
+    }
+
+    fn user(&self, who: PrincipalRef<'_>) -> Option<&User> {
+        let user = self.table.users.get(who.user());
+        user.filter(|_| who.role == Role::Client)
+    }
+
+    /// `None` if the principal is no user.
+    fn allowed(&self, who: PrincipalRef<'_>) -> Option<&Allowed> {
+        let (name, allowed) = self.allowed.get_key_value(who.user())?;
+        let sum = || self.sum_of_roles(&self.table.users[name]);
+        (who.role == Role::Client).then(|| allowed.get_or_init(sum))
+    }
+
+    fn sum_of_roles(&self, user: &User) -> Allowed {
+        let roles = user
+            .roles
+            .iter()
+            .filter_map(|role| self.table.roles.get(role));
+        let with = |includes: fn(Level) -> bool| {
+            let permissions = roles.clone().flatten().filter(|it| includes(it.level));
+            Coverage::of(permissions.map(|it| &it.span))
+        };
+        Allowed {
+            is_root: user.roles.contains(ROOT),
+            read: with(Level::reads),
+            write: with(Level::writes),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The one place that decides rights.
+
+use kvd_api::access::{Access, Need};
+use kvd_api::auth::{self, Credential, Operation, PrincipalRef, Role};
+use kvd_api::protocol::Refusal;
+
+use super::refusal::Lack;
+use super::{Allowed, Rights};
+use crate::store::Store;
+
+impl Store {
+    /// Users, roles and denied clients.
+    pub fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// Decides whether a principal has the right to an access. Nodes ask when they answer a request,
+    /// and when they apply a command.
+    ///
+    /// The decision may depend only on the arguments and on replicated state, because all replicas
+    /// must apply a command alike.
+    ///
+    /// # Errors
+    /// [`Refusal::NotAuthorised`], which names the missing right.
+    pub fn authorize(&self, who: PrincipalRef<'_>, access: Access<'_>) -> Result<(), Refusal> {
+        self.decide(who, access)
+            .map_err(|why| Refusal::NotAuthorised { why })
+    }
+
+    /// As [`Store::authorize`], without the work of a text.
+    pub fn allows(&self, who: PrincipalRef<'_>, access: Access<'_>) -> bool {
+        self.check(who, access).is_ok()
+    }
+
+    /// Refuses a client that is denied. This is all that a node which may lag behind can say about a
+    /// request: the client may have got a right, or a password, a moment ago.
+    ///
+    /// # Errors
+    /// [`Refusal::NotAuthorised`].
+    pub fn admit(&self, who: PrincipalRef<'_>) -> Result<(), Refusal> {
+        let why = |lack| self.rights.explain(who, lack);
+        self.rights
+            .check_denial(who)
+            .map_err(|lack| Refusal::NotAuthorised { why: why(lack) })
+    }
+
+    /// As [`Store::authorize`], with the reason alone.
+    pub(crate) fn decide(&self, who: PrincipalRef<'_>, access: Access<'_>) -> Result<(), String> {
+        self.check(who, access)
+            .map_err(|lack| self.rights.explain(who, lack))
+    }
+
+    fn check<'a>(&self, who: PrincipalRef<'_>, access: Access<'a>) -> Result<(), Lack<'a>> {
+        let (rights, operation) = (&*self.rights, access.operation);
+        rights.check_denial(who)?;
+        rights.check_password(who)?;
+        let as_role = |role| match auth::may(PrincipalRef { role, ..who }, operation) {
+            true => Ok(()),
+            false => Err(Lack::Operation(operation)),
+        };
+        if !rights.table.is_enabled || who.role != Role::Client && rights.is_admin(who) {
+            return as_role(who.role);
+        }
+        match (rights.allowed(who), operation) {
+            (Some(allowed), _) if allowed.is_root => as_role(Role::Admin),
+            (_, Operation::Status) => Ok(()),
+            (Some(allowed), Operation::Read | Operation::Write) => {
+                access.check_needs(|need| self.check_need(who, allowed, need))
+            }
+            (None, Operation::Read | Operation::Write) => self.check_stranger(who, access),
+            _ => Err(Lack::Operation(operation)),
+        }
+    }
+
+    /// Somebody who is no user may only read an empty range, which tells as much as the status.
+    fn check_stranger<'a>(
+        &self,
+        who: PrincipalRef<'_>,
+        access: Access<'a>,
+    ) -> Result<(), Lack<'a>> {
+        let mut reads_range = false;
+        access.check_needs(|need| {
+            reads_range = matches!(need, Need::Read(_));
+            self.check_need(who, &Allowed::default(), need)
+        })?;
+        match reads_range && access.operation == Operation::Read {
+            true => Ok(()),
+            false => Err(Lack::User),
+        }
+    }
+
+    fn check_need<'a>(
+        &self,
+        who: PrincipalRef<'_>,
+        allowed: &Allowed,
+        need: Need<'a>,
+    ) -> Result<(), Lack<'a>> {
+        let is_met = match need {
+            Need::Read(keys) => allowed.read.covers(keys),
+            Need::Write(keys) => allowed.write.covers(keys),
+            Need::NewLease => !allowed.write.is_empty(),
+            Need::UseLease(id) => {
+                !allowed.write.is_empty() && self.reaches_lease(who, &allowed.write, id)
+            }
+            Need::SeeLease(id) => self.reaches_lease(who, &allowed.read, id),
+        };
+        is_met.then_some(()).ok_or(Lack::Need(need))
+    }
+}
+
+impl Rights {
+    fn check_denial(&self, who: PrincipalRef<'_>) -> Result<(), Lack<'static>> {
+        if self.table.denied.is_empty() || who.role == Role::Internal || who.is_anonymous() {
+            return Ok(());
+        }
+        let is_denied = self.table.denied.contains_key(who.user())
+            || who
+                .credential()
+                .is_some_and(|it| self.denied_serials.contains(&it));
+        match is_denied {
+            true => Err(Lack::Denied),
+            false => Ok(()),
+        }
+    }
+
+    /// A token ends with its password, also in a call that has begun before.
+    fn check_password(&self, who: PrincipalRef<'_>) -> Result<(), Lack<'static>> {
+        if !self.table.is_enabled {
+            return Ok(());
+        }
+        let Some(shown @ Credential::Password(_)) = who.credential() else {
+            return Ok(());
+        };
+        let password = self.user(who).and_then(|user| user.password.as_ref());
+        match password.is_some_and(|it| it.credential() == shown) {
+            true => Ok(()),
+            false => Err(Lack::Password),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The texts of refusals. They name only what the caller has sent, and its own roles.
+
+use kvd_api::access::{Keys, Need};
+use kvd_api::auth::{Operation, PrincipalRef, Role};
+
+use super::Rights;
+
+/// A longer key is not repeated in a command.
+const QUOTED_BYTES_MAX: usize = 200;
+
+/// Why an access is refused.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Lack<'a> {
+    /// The client is denied.
+    Denied,
+    /// The password of its token has changed.
+    Password,
+    /// It is no user.
+    User,
+    Operation(Operation),
+    Need(Need<'a>),
+}
+
+impl Rights {
+    #[cold]
+    pub(super) fn explain(&self, who: PrincipalRef<'_>, lack: Lack<'_>) -> String {
+        if who.is_anonymous() && self.table.is_enabled {
+            return "auth is enabled, so a caller without a certificate or a token may only see the status"
+                .to_owned();
+        }
+        match lack {
+            Lack::Denied => format!(
+                "{who} was revoked; kvctl cert list shows the entry, and kvctl cert allow undoes it"
+            ),
+            Lack::Password => {
+                format!("the token of {who} has ended with its password; log in again")
+            }
+            Lack::User => format!(
+                "{who} is no user of this cluster; an administrator can add it: {}",
+                command("user add", "", &[who.user().as_bytes()])
+            ),
+            Lack::Operation(operation) => {
+                format!(
+                    "{who} may not {}{}",
+                    operation.as_str(),
+                    self.root_advice(who, operation)
+                )
+            }
+            Lack::Need(need) => self.explain_need(who, need),
+        }
+    }
+
+    fn explain_need(&self, who: PrincipalRef<'_>, need: Need<'_>) -> String {
+        let (verb, keys) = match need {
+            Need::Read(keys) => ("read", keys),
+            Need::Write(keys) => ("write", keys),
+            Need::NewLease => {
+                return format!("{who} may not create a lease, because it may write no key");
+            }
+            Need::UseLease(id) => return not_its_lease(who, "use", id, "write"),
+            Need::SeeLease(id) => return not_its_lease(who, "see", id, "read"),
+        };
+        let commands = self.granting(who, verb, keys).join(" && ");
+        format!("{who} may not {verb} {keys}; an administrator can grant that: {commands}")
+    }
+
+    fn root_advice(&self, who: PrincipalRef<'_>, operation: Operation) -> String {
+        let as_admin = PrincipalRef {
+            role: Role::Admin,
+            ..who
+        };
+        if !self.table.is_enabled || !kvd_api::auth::may(as_admin, operation) {
+            return String::new();
+        }
+        let grant = command("user grant", "", &[who.user().as_bytes(), b"root"]);
+        format!("; only administrators may, and this makes it one: {grant}")
+    }
+
+    /// The commands that give a right to this user and to no other one.
+    fn granting(&self, who: PrincipalRef<'_>, verb: &str, keys: Keys<'_>) -> Vec<String> {
+        let (name, user) = (who.user(), self.user(who));
+        let own = user.and_then(|user| user.roles.iter().find(|role| self.is_held_once(role)));
+        let role = own.cloned().unwrap_or_else(|| self.free_role_name(name));
+        let mut commands = Vec::new();
+        if user.is_none() {
+            commands.push(command("user add", "", &[name.as_bytes()]));
+        }
+        if own.is_none() {
+            commands.push(command("role add", "", &[role.as_bytes()]));
+            commands.push(command(
+                "user grant",
+                "",
+                &[name.as_bytes(), role.as_bytes()],
+            ));
+        }
+        let (option, key) = match keys.simplified() {
+            Keys::Key(key) => (String::new(), key),
+            Keys::Prefix(prefix) => (" --prefix".to_owned(), prefix),
+            Keys::Between(start, end) => (format!(" --range={}", quoted(end)), start),
+            Keys::From(start) => (" --from-key".to_owned(), start),
+        };
+        commands.push(command(
+            "role grant",
+            &format!(" --{verb}{option}"),
+            &[role.as_bytes(), key],
+        ));
+        commands
+    }
+
+    fn is_held_once(&self, role: &str) -> bool {
+        let mut holders = self
+            .table
+            .users
+            .values()
+            .filter(|it| it.roles.contains(role));
+        holders.nth(1).is_none()
+    }
+
+    fn free_role_name(&self, user: &str) -> String {
+        let numbered = (2..).map(|number| format!("{user}-{number}"));
+        let mut names = std::iter::once(user.to_owned()).chain(numbered);
+        let is_free = |name: &String| name != "root" && !self.table.roles.contains_key(name);
+        names.find(is_free).expect("the roles are finite")
+    }
+}
+
+fn not_its_lease(who: PrincipalRef<'_>, verb: &str, id: u64, right: &str) -> String {
+    format!(
+        "{who} may not {verb} lease {id}: it needs the right to {right} all keys of the lease, and \
+         a lease without keys belongs to its creator"
+    )
+}
+
+/// A command of `kvctl` for a shell.
+fn command(verb: &str, options: &str, words: &[&[u8]]) -> String {
+    let quoted: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+    match words.iter().any(|word| word.starts_with(b"-")) {
+        true => format!("kvctl {verb}{options} -- {}", quoted.join(" ")),
+        false => format!("kvctl {verb} {}{options}", quoted.join(" ")),
+    }
+}
+
+/// One word for a shell, or a placeholder if a terminal could not show it.
+fn quoted(word: &[u8]) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
+    let is_shown = |c: char| c == '\'' || c == '"' || c.escape_debug().len() == 1;
+    let text = std::str::from_utf8(word).ok();
+    match text.filter(|it| it.len() <= QUOTED_BYTES_MAX && it.chars().all(is_shown)) {
+        Some(text) if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
+        Some(text) => format!("'{}'", text.replace('\'', r"'\''")),
+        None => "KEY".to_owned(),
+    }
+}
