@@ -17,6 +17,7 @@ mod inbox;
 mod known_problems;
 mod links;
 mod lobby;
+mod logins;
 pub(crate) mod observe;
 mod orders;
 mod outlet;

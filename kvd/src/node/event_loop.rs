@@ -32,6 +32,7 @@ use super::http::WatcherPlaces;
 use super::inbox::{Inbox, Queued};
 use super::links::Links;
 use super::links::knocks::Handshake;
+use super::logins::Logins;
 use super::observe::observer::{Observer, STOPPING};
 use super::orders::Owner;
 use super::shared::Shared;
@@ -95,6 +96,7 @@ struct EventLoop {
     disk: Disk,
     clients: Clients,
     http_watchers: WatcherPlaces,
+    logins: Logins,
     etcd: Option<etcd::Listener>,
     backups: Backups,
     links: Links,

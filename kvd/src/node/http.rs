@@ -57,6 +57,7 @@ use self::target::Target;
 
 use super::asker::Asker;
 use super::clients::connection::Connection;
+use super::logins::Logins;
 use super::observe::metrics::{Format, Metrics, Peer};
 use super::observe::recent::Recent;
 use crate::config::ClusterConfig;
@@ -74,6 +75,7 @@ const RETRY_AFTER_S: &str = "1";
 /// What the endpoint serves.
 pub(super) struct Site {
     pub(super) asker: Asker,
+    pub(super) logins: Logins,
     pub(super) metrics: Arc<Metrics>,
     pub(super) recent: Arc<Recent>,
     pub(super) live: LiveCache,

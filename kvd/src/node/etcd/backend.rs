@@ -14,11 +14,13 @@ use raft_net::Endpoint;
 use crate::driver::Driver;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
+use crate::node::logins::Logins;
 use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
 
 pub(in crate::node) struct Backend {
     pub(in crate::node) asker: Asker,
     pub(in crate::node) board: Board,
+    pub(in crate::node) logins: Logins,
     pub(in crate::node) metrics: Arc<Metrics>,
     pub(in crate::node) endpoint: Arc<Endpoint>,
 }

@@ -24,6 +24,7 @@ use crate::node::http::{self, LiveCache, Site, WatcherPlaces, share_descriptors}
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use crate::node::links::Links;
+use crate::node::logins::Logins;
 use crate::node::observe::metrics::Metrics;
 use crate::node::observe::observer::Observer;
 use crate::node::observe::recent::Recent;
@@ -60,6 +61,7 @@ impl EventLoop {
             connector: connector.clone(),
             controls,
         };
+        let logins = Logins::new(connector.clone(), cluster, booted.driver.store());
         let (tell_reports, reports) = mpsc::unbounded_channel();
         let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
         let problems = KnownProblems::default();
@@ -81,11 +83,20 @@ impl EventLoop {
         links.connect(&endpoint, booted.peers);
         let endpoint = Arc::new(endpoint);
         let (etcd_places, descriptors) = share_with_etcd(config);
-        let (http, http_watchers) =
-            serve_http(config, descriptors, &asker, &endpoint, &metrics, &recent).await?;
+        let (http, http_watchers) = serve_http(
+            config,
+            descriptors,
+            &asker,
+            &logins,
+            &endpoint,
+            &metrics,
+            &recent,
+        )
+        .await?;
         let backend = Backend {
             asker: asker.clone(),
             board: Board::default(),
+            logins: logins.clone(),
             metrics: metrics.clone(),
             endpoint: endpoint.clone(),
         };
@@ -142,6 +153,7 @@ impl EventLoop {
             disk,
             clients,
             http_watchers,
+            logins,
             etcd,
             backups,
             links,
@@ -203,6 +215,7 @@ async fn serve_http(
     config: &Config,
     descriptors: u64,
     asker: &Asker,
+    logins: &Logins,
     endpoint: &Arc<Endpoint>,
     metrics: &Arc<Metrics>,
     recent: &Arc<Recent>,
@@ -215,6 +228,7 @@ async fn serve_http(
     };
     let site = Site {
         asker: asker.clone(),
+        logins: logins.clone(),
         metrics: metrics.clone(),
         recent: recent.clone(),
         live: LiveCache::default(),

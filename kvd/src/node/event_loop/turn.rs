@@ -41,6 +41,7 @@ impl EventLoop {
         self.drain()?;
         self.links.follow_admission(&mut self.shared)?;
         let effects = self.shared.driver.run_turn();
+        self.logins.post(self.shared.driver.store());
         if let Some(etcd) = &self.etcd {
             etcd.board.post(self.shared.cluster, &self.shared.driver);
         }

@@ -1,5 +1,7 @@
 //! The one place that decides rights.
 
+use std::sync::Arc;
+
 use kvd_api::access::{Access, Need};
 use kvd_api::auth::{self, Credential, Operation, PrincipalRef, Role};
 use kvd_api::protocol::Refusal;
@@ -12,6 +14,11 @@ impl Store {
     /// Users, roles and denied clients.
     pub fn rights(&self) -> &Rights {
         &self.rights
+    }
+
+    /// As [`Store::rights`], for keeping them without the keys.
+    pub fn shared_rights(&self) -> Arc<Rights> {
+        self.rights.clone()
     }
 
     /// Decides whether a principal has the right to an access. Nodes ask when they answer a request,
@@ -38,10 +45,7 @@ impl Store {
     /// # Errors
     /// [`Refusal::NotAuthorised`].
     pub fn admit(&self, who: PrincipalRef<'_>) -> Result<(), Refusal> {
-        let why = |lack| self.rights.explain(who, lack);
-        self.rights
-            .check_denial(who)
-            .map_err(|lack| Refusal::NotAuthorised { why: why(lack) })
+        self.rights.admit(who)
     }
 
     /// As [`Store::authorize`], with the reason alone.
@@ -109,6 +113,16 @@ impl Store {
 }
 
 impl Rights {
+    /// See [`Store::admit`].
+    ///
+    /// # Errors
+    /// [`Refusal::NotAuthorised`].
+    pub fn admit(&self, who: PrincipalRef<'_>) -> Result<(), Refusal> {
+        let why = |lack| self.explain(who, lack);
+        self.check_denial(who)
+            .map_err(|lack| Refusal::NotAuthorised { why: why(lack) })
+    }
+
     fn check_denial(&self, who: PrincipalRef<'_>) -> Result<(), Lack<'static>> {
         if self.table.denied.is_empty() || who.role == Role::Internal || who.is_anonymous() {
             return Ok(());

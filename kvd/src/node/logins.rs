@@ -1,0 +1,227 @@
+//! Passwords and tokens, for the HTTP endpoint and the etcd API.
+//!
+//! This module only finds out who a caller is. The store decides what the caller may do.
+
+mod failures;
+mod hasher;
+mod line;
+mod records;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use kvd_api::auth::{Principal, Role};
+use kvd_api::protocol::Refusal;
+use kvd_api::rights::PasswordHash;
+use kvd_api::rights::password::{
+    PASSWORD_BYTES_MAX, PasswordError, Secret, TOKEN_LIFETIME_MS, Token,
+};
+use kvd_store::rights::Rights;
+use kvd_store::store::Store;
+use kvd_store::view::Freshness;
+use tokio::sync::{Mutex, watch};
+
+use self::failures::FailureLog;
+use self::hasher::Hasher;
+use self::records::{Outcome, Source};
+use super::clients::connection::Connector;
+
+/// How long the node may take to catch up with the cluster.
+const CATCH_UP_MS: u32 = 5_000;
+
+/// Why a password or a token is refused.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum LoginError {
+    #[error("auth is not enabled, so nobody needs to log in")]
+    AuthOff,
+    #[error("wrong user name or password")]
+    WrongPassword,
+    /// The user needs a certificate. The text does not tell that it exists.
+    #[error("wrong user name or password")]
+    NoPassword,
+    #[error("the token is invalid or has ended; log in again")]
+    BadToken,
+    #[error("too many logins; try again in {retry_after_s} s")]
+    TooMany { retry_after_s: u64 },
+    /// The client is denied, the node has no quorum, or the password is too long.
+    #[error("{0}")]
+    Refused(Refusal),
+    /// The operating system has failed.
+    #[error("{0}")]
+    System(String),
+}
+
+impl From<PasswordError> for LoginError {
+    fn from(error: PasswordError) -> LoginError {
+        LoginError::System(error.to_string())
+    }
+}
+
+/// The logins of one node. It can be used from any thread.
+#[derive(Clone)]
+pub(super) struct Logins(Arc<Inner>);
+
+struct Inner {
+    connector: Connector,
+    cluster: u32,
+    /// The rights that the node has applied.
+    posted: watch::Sender<Arc<Rights>>,
+    caught_up: Mutex<Option<CaughtUp>>,
+    hasher: Hasher,
+    failures: FailureLog,
+}
+
+/// The result of the last linearizable read of the rights.
+struct CaughtUp {
+    began: Instant,
+    rights: Result<Arc<Rights>, Refusal>,
+}
+
+impl Logins {
+    pub(super) fn new(connector: Connector, cluster: u32, store: &Store) -> Logins {
+        Logins(Arc::new(Inner {
+            connector,
+            cluster,
+            posted: watch::Sender::new(store.shared_rights()),
+            caught_up: Mutex::default(),
+            hasher: Hasher::default(),
+            failures: FailureLog::default(),
+        }))
+    }
+
+    /// The loop calls this before the answers of a turn leave.
+    pub(super) fn post(&self, store: &Store) {
+        if !std::ptr::eq(&**self.0.posted.borrow(), store.rights()) {
+            self.0.posted.send_replace(store.shared_rights());
+        }
+    }
+
+    /// The rights that the node has applied. They may lag behind those of the cluster.
+    pub(super) fn rights(&self) -> Arc<Rights> {
+        self.0.posted.borrow().clone()
+    }
+
+    /// Checks a password and returns a token. After failures it waits, or refuses to check.
+    pub(super) async fn log_in(
+        &self,
+        user: &str,
+        password: &[u8],
+        from: IpAddr,
+    ) -> Result<String, LoginError> {
+        check_length(password)?;
+        let rights = self.catch_up().await.map_err(LoginError::Refused)?;
+        if !rights.table().is_enabled {
+            return Err(LoginError::AuthOff);
+        }
+        let entry = rights.table().users.get(user);
+        let own = entry.and_then(|entry| entry.password.clone());
+        let has_no_password = entry.is_some() && own.is_none();
+        // A blank hash takes as long as a real one, so the time does not tell who exists.
+        let hash = own.unwrap_or_default();
+        let Some(secret) = self.check(Source::new(from, user), &hash, password).await? else {
+            // An unknown name may be a password that was typed into the wrong field.
+            self.0.failures.note(entry.map(|_| user), from);
+            return Err(match has_no_password {
+                true => LoginError::NoPassword,
+                false => LoginError::WrongPassword,
+            });
+        };
+        admitted(&rights, user, &hash)?;
+        let expires_ms = now_ms() + TOKEN_LIFETIME_MS;
+        Ok(hash.token(&secret, (self.0.cluster, user), expires_ms)?)
+    }
+
+    /// The owner of a token. A valid token costs no request to the node.
+    pub(super) async fn bearer(&self, token: &str) -> Result<Principal, LoginError> {
+        let known = self.rights();
+        let Some(token) = Token::parse(token) else {
+            return Err(no_owner(&known));
+        };
+        if let Ok(owner) = self.owner(&token, &known) {
+            return Ok(owner);
+        }
+        // The user may have got its password a moment ago, through another node.
+        match self.catch_up().await {
+            Ok(rights) => self.owner(&token, &rights),
+            Err(_) if !known.table().is_enabled => Err(LoginError::AuthOff),
+            Err(refusal) => Err(LoginError::Refused(refusal)),
+        }
+    }
+
+    /// Hashes a new password. The caller checks first that its client may set one.
+    pub(super) async fn hash(&self, password: &[u8]) -> Result<PasswordHash, LoginError> {
+        check_length(password)?;
+        let password = password.to_vec();
+        let work = move || (PasswordHash::new(&password), Outcome::Right);
+        Ok(self.0.hasher.run(Source::administrator(), work).await??)
+    }
+
+    async fn check(
+        &self,
+        source: Source,
+        hash: &PasswordHash,
+        password: &[u8],
+    ) -> Result<Option<Secret>, LoginError> {
+        let (hash, password) = (hash.clone(), password.to_vec());
+        let work = move || match hash.check(&password) {
+            Some(secret) => (Some(secret), Outcome::Right),
+            None => (None, Outcome::Wrong),
+        };
+        self.0.hasher.run(source, work).await
+    }
+
+    fn owner(&self, token: &Token, rights: &Rights) -> Result<Principal, LoginError> {
+        let table = rights.table();
+        let user = table.users.get(token.user()).filter(|_| table.is_enabled);
+        let hash = user.and_then(|user| user.password.as_ref());
+        match hash.filter(|hash| hash.accepts(token, self.0.cluster, now_ms())) {
+            Some(hash) => admitted(rights, token.user(), hash),
+            None => Err(no_owner(rights)),
+        }
+    }
+
+    /// The rights with every change that was acknowledged before the call. Callers that wait at the
+    /// same time share one read.
+    async fn catch_up(&self) -> Result<Arc<Rights>, Refusal> {
+        let asked = Instant::now();
+        let mut last = self.0.caught_up.lock().await;
+        if let Some(last) = last.as_ref().filter(|last| last.began > asked) {
+            return last.rights.clone();
+        }
+        let began = Instant::now();
+        let view = self.0.connector.view(Freshness::Linearizable, CATCH_UP_MS);
+        let rights = view.await.map(|view| view.store.shared_rights());
+        last.insert(CaughtUp { began, rights }).rights.clone()
+    }
+}
+
+/// The principal of a user who has proved to know its password, unless it is denied.
+fn admitted(rights: &Rights, user: &str, hash: &PasswordHash) -> Result<Principal, LoginError> {
+    let principal = Principal::new(Role::Client, user).with_credential(hash.credential());
+    let admitted = rights.admit(principal.borrowed());
+    admitted.map(|()| principal).map_err(LoginError::Refused)
+}
+
+fn no_owner(rights: &Rights) -> LoginError {
+    match rights.table().is_enabled {
+        true => LoginError::BadToken,
+        false => LoginError::AuthOff,
+    }
+}
+
+fn check_length(password: &[u8]) -> Result<(), LoginError> {
+    if password.len() <= PASSWORD_BYTES_MAX {
+        return Ok(());
+    }
+    Err(LoginError::Refused(Refusal::TooLarge {
+        what: "password".into(),
+        bytes: password.len() as u64,
+        limit: PASSWORD_BYTES_MAX as u64,
+    }))
+}
+
+fn now_ms() -> u64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
+    u64::try_from(since_1970.unwrap_or(Duration::ZERO).as_millis()).unwrap_or(0)
+}
