@@ -143,6 +143,11 @@ fn command_places(root: &Command, words: &[OsString]) -> Vec<usize> {
 /// Replaces clap's guess for an unknown command where the user's intent is known. `first` is the
 /// first word of the command.
 fn with_advice(mut error: clap::Error, first: Option<&OsStr>, suggestions: &[&str]) -> clap::Error {
+    if first == Some(OsStr::new("user")) && has_stray_value(&error) {
+        let message = "there is an argument too many; it is not shown, because it may be a password\n\n  \
+            tip: a password is never an argument: --password asks for it, and --password-stdin reads it\n";
+        return clap::Error::raw(error.kind(), message);
+    }
     if error.kind() != ErrorKind::InvalidSubcommand {
         return error;
     }
@@ -170,6 +175,14 @@ fn with_advice(mut error: clap::Error, first: Option<&OsStr>, suggestions: &[&st
         );
     }
     error
+}
+
+/// Whether the error would repeat a value that the command does not take.
+fn has_stray_value(error: &clap::Error) -> bool {
+    let word = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    let is_option = word.is_some_and(|word| word.starts_with("--"));
+    error.kind() == ErrorKind::TooManyValues
+        || error.kind() == ErrorKind::UnknownArgument && !is_option
 }
 
 /// A command line with its values behind a `--`.

@@ -10,6 +10,7 @@ pub(crate) mod help;
 mod live;
 mod node;
 mod records;
+mod rights;
 mod token;
 
 use std::ffi::OsString;
@@ -30,6 +31,9 @@ pub(crate) use files::{
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
 pub(crate) use records::{DebugArgs, SourceArgs, TimelineArgs, WhyVerb};
+pub(crate) use rights::{
+    AuthVerb, LevelArgs, MembershipArgs, PasswordArgs, PermissionArgs, RoleVerb, UserVerb,
+};
 pub(crate) use token::{BundleTokenArgs, TokenVerb};
 
 /// The command-line client of kvd, a replicated key-value store.
@@ -229,6 +233,17 @@ pub(crate) enum Verb {
     /// Issue, renew or revoke certificates.
     #[command(subcommand)]
     Cert(CertVerb),
+    /// Show who this client is, and what it may do.
+    Whoami,
+    /// Decide whether users and roles count.
+    #[command(subcommand)]
+    Auth(AuthVerb),
+    /// Manage users, their roles and their passwords.
+    #[command(subcommand)]
+    User(UserVerb),
+    /// Manage roles and their rights to keys.
+    #[command(subcommand)]
+    Role(RoleVerb),
     /// Collect what a bug report needs.
     Debug(DebugArgs),
     /// Manage the clusters this user knows.

@@ -7,6 +7,7 @@ mod keys;
 mod locks;
 mod manual;
 mod nodes;
+mod rights;
 mod shell;
 mod state;
 mod table;
@@ -120,6 +121,10 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Shell => shell::run(&Printer::new(global)),
         Verb::Init(args) => admin::init::init(&args).map(Answer::done),
         Verb::Cert(verb) => admin::cert::run(verb, global, memory).await,
+        Verb::Whoami => rights::whoami::run(&session()?).await,
+        Verb::Auth(verb) => rights::auth::run(verb, global, &session()?).await,
+        Verb::User(verb) => rights::user::run(verb, global, &session()?).await,
+        Verb::Role(verb) => rights::role::run(verb, global, &session()?).await,
         Verb::Context(verb) => admin::context::run(verb, global),
         Verb::Completions { shell } => manual::completions(shell),
         Verb::Man { dir } => manual::man(&dir, &Printer::new(global)),
@@ -136,6 +141,13 @@ fn argument(text: OsString) -> Bytes {
 /// A key, escaped for a message.
 fn shown(key: &[u8]) -> String {
     crate::escape::escape(key)
+}
+
+/// The end of `--range` does not come after its first key.
+fn empty_range(start: &[u8], end: &[u8]) -> Fault {
+    let (start, end) = (shown(start), shown(end));
+    Fault::usage(format!("the range from '{start}' to '{end}' is empty"))
+        .with_help("--range takes the key after the last one, which must be greater than KEY")
 }
 
 /// Reads all pages of the list of leases.

@@ -1,4 +1,4 @@
-//! Completes commands, options, keys, members and contexts.
+//! Completes commands, options, keys, members, contexts, users and roles.
 //!
 //! The script of `kvctl completions` runs this program at each press of the tab key, with the words
 //! typed so far. A cluster that does not answer gives no candidates, and no message either: it would
@@ -180,6 +180,8 @@ enum Names {
     Keys,
     Members,
     Contexts,
+    Users,
+    Roles,
 }
 
 impl Names {
@@ -187,6 +189,8 @@ impl Names {
         let is_node = arg.get_value_names().is_some_and(|names| names == ["NODE"]);
         match arg.get_id().as_str() {
             "key" | "keys" | "prefix" if arg.is_positional() => Some(Names::Keys),
+            "user" => Some(Names::Users),
+            "role" => Some(Names::Roles),
             "context" => Some(Names::Contexts),
             "name" if parent == "context" && !["add", "import"].contains(&command) => {
                 Some(Names::Contexts)
@@ -202,6 +206,8 @@ impl Names {
             Names::Keys => (&["ls", "--limit", &limit, "--", typed], 0),
             Names::Members => (&["member", "list"], 0),
             Names::Contexts => (&["context", "list"], 1),
+            Names::Users => (&["user", "list"], 0),
+            Names::Roles => (&["role", "list"], 0),
         };
         let listed = options.kvctl().and_then(|mut kvctl| {
             kvctl

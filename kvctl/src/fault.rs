@@ -1,6 +1,7 @@
 //! Error messages in three parts: what happened, what is known, what to do next.
 
 mod facts;
+mod rights;
 
 use std::fmt::{self, Write as _};
 

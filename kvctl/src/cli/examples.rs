@@ -87,6 +87,26 @@ const EXAMPLES: &[&str] = &[
     "kvctl cert revoke prometheus",
     "kvctl cert renew",
     "kvctl cert retire",
+    "kvctl whoami",
+    "kvctl auth enable --dry-run",
+    "kvctl auth enable",
+    "kvctl auth disable",
+    "kvctl auth status",
+    "kvctl user add ann",
+    "kvctl user add bob --password-stdin < password.txt",
+    "kvctl user remove ann",
+    "kvctl user list",
+    "kvctl user show ann",
+    "kvctl user grant ann shop",
+    "kvctl user revoke ann shop",
+    "kvctl user password ann --password-stdin < password.txt",
+    "kvctl role add shop",
+    "kvctl role remove shop",
+    "kvctl role list",
+    "kvctl role show shop",
+    "kvctl role grant shop shop/ --prefix",
+    "kvctl role grant shop --all-keys --read",
+    "kvctl role revoke shop shop/ --prefix --write",
     "kvctl debug",
     "kvctl context list",
     "kvctl context use prod",
@@ -147,7 +167,11 @@ mod tests {
     fn every_example_can_be_typed_and_fits_a_line() {
         for example in EXAMPLES {
             // What follows is for the shell.
-            let typed = example.split(" > ").next().unwrap_or_default();
+            let typed = example
+                .split(['<', '>'])
+                .next()
+                .unwrap_or_default()
+                .trim_end();
             let parsed = crate::arguments::parse(typed.split(' ').map(OsString::from), |warning| {
                 panic!("{example}: {warning}");
             });

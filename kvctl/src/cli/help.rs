@@ -14,7 +14,7 @@ struct Group {
     rare: &'static [&'static str],
 }
 
-const GROUPS: [Group; 5] = [
+const GROUPS: [Group; 6] = [
     Group {
         title: "Keys",
         everyday: &[
@@ -38,6 +38,11 @@ const GROUPS: [Group; 5] = [
         rare: &["leader"],
     },
     Group {
+        title: "Users and rights",
+        everyday: &[],
+        rare: &["whoami", "auth", "user", "role"],
+    },
+    Group {
         title: "This program",
         everyday: &[],
         rare: &["shell", "completions", "man", "schema", "version"],
@@ -50,7 +55,7 @@ pub(crate) const TOPICS: [&str; 2] = ["options", "exit-codes"];
 /// Wider lines are hard to read.
 const COLUMNS_MAX: usize = 100;
 /// Names of rare commands in one line of `-h`.
-const NAMES_PER_LINE: usize = 7;
+const NAMES_PER_LINE: usize = 8;
 
 const LEARN_MORE: &str = "\
 Run 'kvctl help COMMAND' for examples, 'kvctl help options' for global options

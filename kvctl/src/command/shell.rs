@@ -61,9 +61,7 @@ fn script(options: &Inherited) -> Result<(), Fault> {
 
 fn prompt(options: &Inherited, printer: &Printer) -> Result<(), Fault> {
     let _survives_ctrl_c = signal(SignalKind::interrupt()).map_err(failed)?;
-    let config = Config::builder()
-        .auto_add_history(true)
-        .completion_type(CompletionType::List);
+    let config = Config::builder().completion_type(CompletionType::List);
     let mut editor = Editor::<Tab, DefaultHistory>::with_config(config.build()).map_err(failed)?;
     editor.set_helper(Some(Tab(options.clone())));
     printer.note("Tab completes, help lists the commands, exit or Ctrl-D ends.");
@@ -73,7 +71,13 @@ fn prompt(options: &Inherited, printer: &Printer) -> Result<(), Fault> {
             Err(ReadlineError::Eof) => return Ok(()),
             read => read.map_err(failed)?,
         };
-        match run_line(&line, options, Stdio::inherit()) {
+        let ran = run_line(&line, options, Stdio::inherit());
+        let is_understood = matches!(ran, Ok(Some(code)) if code != ExitCode::Usage.number());
+        // A wrong line about a password may contain one.
+        if is_understood || !line.contains("password") {
+            editor.add_history_entry(line).map_err(failed)?;
+        }
+        match ran {
             Ok(None) => return Ok(()),
             Ok(Some(_)) => {}
             Err(fault) => printer.report(&fault),

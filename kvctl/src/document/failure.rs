@@ -83,6 +83,21 @@ pub(crate) enum ErrorKind {
         /// The name that was given; null if the default context was meant.
         context: Option<String>,
     },
+    /// There is no such user.
+    NoSuchUser {
+        /// The name that was given.
+        user: String,
+    },
+    /// There is no such role.
+    NoSuchRole {
+        /// The name that was given.
+        role: String,
+    },
+    /// A user or a role with this name exists already.
+    NameTaken {
+        /// The name that was given.
+        name: String,
+    },
     /// Nobody leads the cluster, or the election.
     NoLeader,
     /// The lock was not free in time.

@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use super::failure::Failure;
 use super::{
     FORMAT_VERSION, access, checks, cluster, files, from_etcd, keys, leases, members, records,
+    rights,
 };
 
 /// One kind of output of a command.
@@ -42,12 +43,16 @@ const LEASES: Form = list::<leases::LeaseList, leases::Lease>();
 const LIVE: Form = one::<cluster::LiveReport>();
 const MEMBERS_CHANGED: Form = one::<members::MembersChanged>();
 const NODES_TOLD: Form = list::<members::NodesTold, members::NodeTold>();
+const RIGHTS_CHANGED: Form = one::<rights::RightsChanged>();
 const TOKEN: Form = one::<members::TokenCreated>();
 const TOKENS: Form = list::<members::Tokens, members::OpenToken>();
 const WRITTEN: Form = one::<keys::Written>();
 
 /// The commands that print JSON, with all their forms.
 const COMMANDS: &[(&str, &[Form])] = &[
+    ("auth disable", &[one::<rights::AuthSwitched>()]),
+    ("auth enable", &[one::<rights::AuthSwitched>()]),
+    ("auth status", &[one::<rights::AuthStatus>()]),
     ("backup inspect", &[one::<files::Backup>()]),
     ("backup save", &[one::<files::Backup>()]),
     ("cas", &[WRITTEN]),
@@ -160,6 +165,12 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("node log-level", &[NODES_TOLD]),
     ("node reload", &[NODES_TOLD]),
     ("node stop", &[one::<members::NodeAway>()]),
+    ("role add", &[RIGHTS_CHANGED]),
+    ("role grant", &[RIGHTS_CHANGED]),
+    ("role list", &[list::<rights::Roles, rights::Role>()]),
+    ("role remove", &[RIGHTS_CHANGED]),
+    ("role revoke", &[RIGHTS_CHANGED]),
+    ("role show", &[one::<rights::Role>()]),
     ("set", &[WRITTEN]),
     (
         "status",
@@ -178,8 +189,16 @@ const COMMANDS: &[(&str, &[Form])] = &[
             one::<keys::TransactionLine>(),
         ],
     ),
+    ("user add", &[RIGHTS_CHANGED]),
+    ("user grant", &[RIGHTS_CHANGED]),
+    ("user list", &[list::<rights::Users, rights::User>()]),
+    ("user password", &[RIGHTS_CHANGED]),
+    ("user remove", &[RIGHTS_CHANGED]),
+    ("user revoke", &[RIGHTS_CHANGED]),
+    ("user show", &[one::<rights::UserShown>()]),
     ("version", &[one::<cluster::ProgramVersion>()]),
     ("watch", &[one::<Change>()]),
+    ("whoami", &[one::<rights::Caller>()]),
     (
         "why leader",
         &[list::<records::WhyLeader, records::LeaderExplained>()],

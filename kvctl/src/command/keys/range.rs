@@ -5,20 +5,13 @@ use std::ffi::OsString;
 use bytes::Bytes;
 use kvd_api::command::KeyRange;
 
-use crate::command::{argument, shown};
+use crate::command::{argument, empty_range};
 use crate::fault::Fault;
 
 pub(super) fn range(key: &Bytes, prefix: bool, end: Option<OsString>) -> Result<KeyRange, Fault> {
     let start = key.clone();
     match end.map(argument) {
-        Some(end) if end <= start => {
-            let (start, end) = (shown(&start), shown(&end));
-            Err(
-                Fault::usage(format!("the range from '{start}' to '{end}' is empty")).with_help(
-                    "--range takes the key after the last one, which must be greater than KEY",
-                ),
-            )
-        }
+        Some(end) if end <= start => Err(empty_range(&start, &end)),
         Some(end) => Ok(KeyRange::Between { start, end }),
         None if prefix => Ok(KeyRange::Prefix(start)),
         None => Ok(KeyRange::Key(start)),

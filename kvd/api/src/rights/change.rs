@@ -105,6 +105,27 @@ pub enum RightsChange {
         /// Its owner and its end.
         certificate: Issued,
     },
+    /// Gives a role a permission, and keeps what it may do with the same span.
+    AddKeys {
+        /// The name of the role.
+        role: String,
+        /// The permission.
+        permission: Permission,
+    },
+    /// Takes a level from the permission for exactly this span, and keeps the other level.
+    TakeKeys {
+        /// The name of the role.
+        role: String,
+        /// The keys, and what the role may no longer do with them.
+        permission: Permission,
+    },
+    /// Changes nothing, but is refused unless this user has the role and no other one has it.
+    RequireOwnRole {
+        /// The name of the user.
+        user: String,
+        /// The name of the role.
+        role: String,
+    },
 }
 
 impl From<RightsChange> for Command {
@@ -135,12 +156,19 @@ impl fmt::Display for RightsChange {
             Change::AddRole { role } => write!(f, "add role {role:?}"),
             Change::EnsureRole { role } => write!(f, "add role {role:?} if it is new"),
             Change::RemoveRole { role } => write!(f, "remove role {role:?}"),
-            Change::GrantKeys { role, permission } => {
+            Change::GrantKeys { role, permission } | Change::AddKeys { role, permission } => {
                 let (level, keys) = (permission.level.as_str(), Keys::from(&permission.span));
                 write!(f, "let role {role:?} {level} {keys}")
             }
             Change::RevokeKeys { role, span } => {
                 write!(f, "take {} from role {role:?}", Keys::from(span))
+            }
+            Change::TakeKeys { role, permission } => {
+                let (level, keys) = (permission.level.as_str(), Keys::from(&permission.span));
+                write!(f, "take the right to {level} {keys} from role {role:?}")
+            }
+            Change::RequireOwnRole { user, role } => {
+                write!(f, "require that only user {user:?} has the role {role:?}")
             }
             Change::Deny { who } => write!(f, "revoke {who:?}"),
             Change::Allow { who } => write!(f, "allow {who:?}"),
@@ -214,4 +242,7 @@ pub enum RightsRefusal {
         /// The limit.
         limit: u64,
     },
+    /// The role does not belong to the user alone.
+    #[error("the role {0:?} does not belong to this user alone")]
+    RoleShared(String),
 }

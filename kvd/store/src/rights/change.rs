@@ -7,7 +7,7 @@ use kvd_api::codec;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::names::{is_reserved_name, is_same_client};
 use kvd_api::rights::{
-    BOUND_BYTES_MAX, DENIED_BYTES_MAX, DENIED_MAX, ISSUED_MAX, Issued, NAME_BYTES_MAX,
+    BOUND_BYTES_MAX, DENIED_BYTES_MAX, DENIED_MAX, ISSUED_MAX, Issued, Level, NAME_BYTES_MAX,
     PasswordHash, Permission, RANGES_MAX, RANGES_OF_ROLE_MAX, ROLES_MAX, ROLES_OF_USER_MAX, ROOT,
     RightsChange, RightsRefusal, RightsTable, Stamp, USERS_AND_ROLES_BYTES_MAX, USERS_MAX, User,
 };
@@ -78,6 +78,9 @@ impl Draft<'_> {
                 serial,
                 certificate,
             } => self.note_issued(serial, certificate),
+            RightsChange::AddKeys { role, permission } => self.add_keys(&role, permission),
+            RightsChange::TakeKeys { role, permission } => self.take_keys(&role, permission),
+            RightsChange::RequireOwnRole { user, role } => self.require_own_role(&user, &role),
             _ => Err(RightsRefusal::BadName("unknown change".to_owned())),
         }
     }
@@ -179,6 +182,42 @@ impl Draft<'_> {
         let position = permissions.iter().position(|it| it.span == *span);
         permissions.remove(position.ok_or(RightsRefusal::KeysNotGranted)?);
         Ok(())
+    }
+
+    fn add_keys(&mut self, name: &str, mut added: Permission) -> Done {
+        if self
+            .level(name, &added.span)
+            .is_some_and(|it| it != added.level)
+        {
+            added.level = Level::ReadWrite;
+        }
+        self.grant_keys(name, added)
+    }
+
+    fn take_keys(&mut self, name: &str, Permission { span, level }: Permission) -> Done {
+        let left = match (self.level(name, &span), level) {
+            (Some(Level::ReadWrite), Level::Read) => Level::Write,
+            (Some(Level::ReadWrite), Level::Write) => Level::Read,
+            (Some(Level::Read), Level::Write) | (Some(Level::Write), Level::Read) => {
+                return Err(RightsRefusal::KeysNotGranted);
+            }
+            _ => return self.revoke_keys(name, &span),
+        };
+        self.grant_keys(name, Permission { span, level: left })
+    }
+
+    /// The level of a role's permission for exactly this span.
+    fn level(&self, role: &str, span: &Span) -> Option<Level> {
+        let mut permissions = self.table.roles.get(role)?.iter();
+        permissions.find(|it| it.span == *span).map(|it| it.level)
+    }
+
+    fn require_own_role(&self, name: &str, role: &str) -> Done {
+        let users = self.table.users.iter();
+        let holders = users.filter(|(_, it)| it.roles.contains(role));
+        require(holders.map(|(holder, _)| holder).eq([name]), || {
+            RightsRefusal::RoleShared(cut(role, NAME_BYTES_MAX))
+        })
     }
 
     fn deny(&mut self, who: String) -> Done {

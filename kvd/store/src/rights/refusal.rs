@@ -94,16 +94,18 @@ impl Rights {
             ));
         }
         let (option, key) = match keys.simplified() {
-            Keys::Key(key) => (String::new(), key),
-            Keys::Prefix(prefix) => (" --prefix".to_owned(), prefix),
-            Keys::Between(start, end) => (format!(" --range={}", quoted(end)), start),
-            Keys::From(start) => (" --from-key".to_owned(), start),
+            Keys::Key(key) => (String::new(), Some(key)),
+            // kvctl refuses an empty key, which may be an empty variable.
+            Keys::Prefix(b"") => (" --all-keys".to_owned(), None),
+            Keys::Between(b"" | b"\0", end) => {
+                (format!(" --all-keys --range={}", quoted(end)), None)
+            }
+            Keys::Prefix(prefix) => (" --prefix".to_owned(), Some(prefix)),
+            Keys::Between(start, end) => (format!(" --range={}", quoted(end)), Some(start)),
+            Keys::From(start) => (" --from-key".to_owned(), Some(start)),
         };
-        commands.push(command(
-            "role grant",
-            &format!(" --{verb}{option}"),
-            &[role.as_bytes(), key],
-        ));
+        let words: Vec<&[u8]> = std::iter::once(role.as_bytes()).chain(key).collect();
+        commands.push(command("role grant", &format!(" --{verb}{option}"), &words));
         commands
     }
 
