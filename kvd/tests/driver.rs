@@ -30,6 +30,7 @@ mod reads;
 mod released;
 mod repair;
 mod requests;
+mod rights;
 mod sessions;
 mod sizes;
 mod slow_disk;

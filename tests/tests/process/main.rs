@@ -57,6 +57,7 @@ mod quorum;
 mod released_data;
 mod renewal;
 mod resume;
+mod rights;
 mod rolling;
 mod scenarios;
 mod segments;

@@ -14,7 +14,7 @@ const SLOW: Duration = Duration::from_millis(1500);
 const TRIES: usize = 4;
 
 /// Starts the nodes of a cluster inside this process, as a program that embeds them.
-fn start_here(cluster: &Cluster) -> Vec<Node> {
+pub(crate) fn start_here(cluster: &Cluster) -> Vec<Node> {
     let start = |file| {
         let sources = Sources {
             file: Some(file),

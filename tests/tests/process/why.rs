@@ -6,7 +6,7 @@ use kvd_tests::{Cluster, Flood, Load, NodeProcess, dump, eventually};
 use serde_json::Value;
 
 use crate::rolling::finish;
-use crate::slow_disk::{stop, three_nodes};
+use crate::slow_disk::{start_here, stop, three_nodes};
 
 fn name(node: usize) -> String {
     format!("n{}", node + 1)
@@ -244,7 +244,9 @@ fn why_names_the_hand_over_for_a_disk_that_hangs() {
 /// With one node stopped, a majority needs the disks of both others.
 #[test]
 fn why_names_a_slow_disk() {
-    let (mut cluster, nodes) = three_nodes();
+    let cluster = Cluster::builder().set("raft", "election_timeout", "2s");
+    let mut cluster = cluster.not_started().build();
+    let nodes = start_here(&cluster);
     let leader = cluster.leader();
     let stopped = (leader + 1) % 3;
     let follower = (leader + 2) % 3;
@@ -260,7 +262,8 @@ fn why_names_a_slow_disk() {
         let node = running.iter().find(|(own, _)| *own == place);
         node.expect("it runs").1.slow_disk(delay);
     };
-    // Shorter than the election timeout, or leadership would leave the disk.
+    // Several syncs in a row must take less than the election timeout, or leadership would leave the
+    // disk.
     set_delay(leader, Duration::from_millis(150));
     let slow = format!("the disk of n{} is slow. ", leader + 1);
     expect_slow(&cluster, &slow);

@@ -1,5 +1,7 @@
 //! Tests the etcd API in a cluster that still has members of a release.
 
+use std::net::TcpStream;
+
 use kvd_etcd_proto::client::tonic::Code;
 use kvd_etcd_proto::{Method, PutRequest, PutResponse};
 use kvd_tests::{Cluster, etcd_client, eventually, open_runtime};
@@ -18,6 +20,7 @@ fn etcd_api_writes_only_when_all_members_can_read_its_commands() {
         cluster.nodes[0].stop();
         cluster.nodes[0].configure(&[("etcd", "listen", address.to_string().into())]);
         cluster.nodes[0].start();
+        eventually("the listener", || TcpStream::connect(address).is_ok());
         let put = || {
             let request = PutRequest {
                 key: "a".into(),

@@ -90,7 +90,10 @@ impl Incoming {
                 Status::internal(format!("grpc: error unmarshalling request: {error}"))
             }),
             Encoding::Json => {
-                json::decode(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))
+                let decoded = json::decode::<T>(&bytes)
+                    .map_err(|error| Status::invalid_argument(error.to_string()));
+                // The gateway of etcd passes the message on over gRPC.
+                decoded.and_then(|message| check_size(message.encoded_len()).map(|()| message))
             }
         };
         // Only transactions can be nested. Both decoders name their limit only in the text.
@@ -180,16 +183,21 @@ fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
     if is_compressed {
         return Err(Status::unimplemented("grpc: compression is not supported"));
     }
-    if bytes > MESSAGE_BYTES_MAX {
-        return Err(Status::resource_exhausted(format!(
-            "grpc: received message larger than max ({bytes} vs. {MESSAGE_BYTES_MAX})"
-        )));
-    }
+    check_size(bytes)?;
     if buffer.len() < PREFIX_BYTES + bytes {
         return Ok(None);
     }
     buffer.advance(PREFIX_BYTES);
     Ok(Some(buffer.split_to(bytes).freeze()))
+}
+
+fn check_size(bytes: usize) -> Result<(), Status> {
+    match bytes <= MESSAGE_BYTES_MAX {
+        true => Ok(()),
+        false => Err(Status::resource_exhausted(format!(
+            "grpc: received message larger than max ({bytes} vs. {MESSAGE_BYTES_MAX})"
+        ))),
+    }
 }
 
 /// Finds the end of a JSON object that arrives in pieces. It looks at each byte once.

@@ -65,6 +65,10 @@ impl Writes {
         }
         replica.authorize_early(principal, command.access())?;
         if let Command::Custom(custom) = &command {
+            // The next refusal would tell which state machines there are.
+            replica
+                .store
+                .authorize(principal.borrowed(), command.access())?;
             replica.store.check_machine_command(custom)?;
         }
         self.check_share(write, replica)?;

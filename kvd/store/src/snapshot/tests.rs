@@ -1,4 +1,4 @@
-use kvd_api::auth::{Principal, Role};
+use kvd_api::auth::{Principal, PrincipalRef, Role};
 use kvd_api::command::{Command, KeyRange, Op, command_crc};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::etcd::{Alarm, EtcdChange};
@@ -8,6 +8,8 @@ use kvd_api::lease::LeaseChange;
 use kvd_api::limits::StoreLimits;
 use kvd_api::members::{MemberEdit, MemberState, MemberUpdate};
 use kvd_api::nested::NestedTxn;
+use kvd_api::rights::{Level, PasswordHash, Permission, RightsChange};
+use kvd_api::span::Span;
 use kvd_api::transaction::{Step, Transaction};
 use proptest::prelude::*;
 
@@ -111,8 +113,63 @@ fn golden_bytes() {
             ("machines".into(), encode(&with_machines())),
             ("history".into(), encode(&with_history())),
             ("etcd".into(), encode(&with_etcd())),
+            ("rights".into(), encode(&with_rights())),
         ],
     );
+}
+
+/// A store with the time of day, rights, the creator of a lease, and a change with its author.
+fn with_rights() -> Store {
+    let (mut store, name) = (with_history(), || "app".to_owned());
+    let permission = Permission {
+        span: Span::prefix("app/".into()),
+        level: Level::ReadWrite,
+    };
+    let changes = vec![
+        RightsChange::AddUser {
+            user: name(),
+            password: Some(PasswordHash::default()),
+        },
+        RightsChange::AddRole { role: name() },
+        RightsChange::GrantKeys {
+            role: name(),
+            permission,
+        },
+        RightsChange::GrantRole {
+            user: name(),
+            role: name(),
+        },
+        RightsChange::Deny { who: "eve".into() },
+        RightsChange::Enable,
+    ];
+    let commands = [
+        Command::Clock {
+            unix_ms: 1_797_000_000_000,
+        },
+        Command::Rights(changes),
+        Command::Lease(LeaseChange::Grant {
+            id: 77,
+            ttl_ms: 5_000,
+        }),
+    ];
+    for command in commands.map(|command| command.encode()) {
+        let envelope = CommandEnvelope {
+            principal: PrincipalRef {
+                role: Role::Internal,
+                name: "n1",
+            },
+            session: SessionRef::None,
+            sequence: 0,
+            done_below: 0,
+            log_time_ms: 0,
+            command_crc: command_crc(&command),
+            command: &command,
+        };
+        store.apply(store.applied_index() + 1, &envelope.encode());
+    }
+    put(&mut store, "app/k".into(), "v".into(), 9);
+    assert!(store.authorship(store.revision()).is_some());
+    store
 }
 
 /// The store of a cluster that added a fourth member and removed the first.

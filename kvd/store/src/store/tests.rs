@@ -10,6 +10,7 @@ use super::super::snapshot::{SnapshotContext, SnapshotReader, SnapshotWriter};
 use super::*;
 
 mod agreed;
+mod authors;
 mod etcd;
 mod history;
 mod leases;
@@ -18,6 +19,7 @@ mod operations;
 mod replay;
 mod rights;
 mod sessions;
+mod users;
 
 /// Three replicas that apply the same log. They must agree after each entry.
 struct Cluster {

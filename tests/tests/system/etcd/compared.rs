@@ -20,6 +20,7 @@ use test_tier::skip;
 use generator::Generator;
 use pair::{Diverged, Pair};
 use report::Report;
+use server::Way;
 use watches::Watches;
 
 /// Number of requests between two comparisons of the watchers. Each waits up to 100 ms for etcd.
@@ -76,7 +77,9 @@ async fn compare(pair: &mut Pair<'_>, requests: usize) -> Result<(), Diverged> {
         period(pair, &mut watches).await?;
     }
     for request in generator::large_requests() {
-        pair.send(&request).await?;
+        for way in [Way::Grpc, Way::Gateway] {
+            pair.send_over(way, &request).await?;
+        }
     }
     loop {
         period(pair, &mut watches).await?;

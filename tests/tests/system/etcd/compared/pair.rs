@@ -40,6 +40,14 @@ impl<'a> Pair<'a> {
     }
 
     pub(super) async fn send(&mut self, request: &Request) -> Result<(), Diverged> {
+        let way = match self.generator.chance(0.1) {
+            true => Way::Gateway,
+            false => Way::Grpc,
+        };
+        self.send_over(way, request).await
+    }
+
+    pub(super) async fn send_over(&mut self, way: Way, request: &Request) -> Result<(), Diverged> {
         let node = self.generator.below(self.kvd.len());
         if let Some((difference, error)) = only_for_kvd(request) {
             let expected = json!({"code": error.code() as i32, "message": error.text()});
@@ -47,10 +55,6 @@ impl<'a> Pair<'a> {
             answers.removed.push(difference);
             return self.judge(request, Way::Grpc, &answers).await;
         }
-        let way = match self.generator.chance(0.1) {
-            true => Way::Gateway,
-            false => Way::Grpc,
-        };
         let answers = self.ask(node, way, request).await;
         self.generator.observe(request, &answers.etcd);
         self.report.count_request(request, way, &answers.etcd);

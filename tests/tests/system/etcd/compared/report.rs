@@ -138,7 +138,8 @@ impl Report {
         }
         assert!(
             self.mismatches.is_empty(),
-            "kvd does not answer as etcd does"
+            "kvd does not answer as etcd does: {:?}",
+            self.mismatches.keys()
         );
     }
 

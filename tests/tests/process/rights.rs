@@ -1,0 +1,3 @@
+//! Tests users, roles and revocation.
+
+mod model;
