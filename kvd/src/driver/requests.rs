@@ -1,6 +1,5 @@
 //! Dispatches requests: checks rights, and hands each kind to the part that answers it.
 
-use kvd_api::access::Access;
 use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{
@@ -22,13 +21,13 @@ use crate::peers::wire::peer::ForwardedWrite;
 use crate::peers::wire::relay::RelayedChange;
 
 impl Driver {
-    /// Decides rights by the present state of the store.
+    /// Decides the rights for a request that another part of the node answers.
     pub(crate) fn authorize(
         &self,
         principal: &Principal,
-        access: Access<'_>,
+        request: &Request,
     ) -> Result<(), Refusal> {
-        self.replica.store.authorize(principal.borrowed(), access)
+        self.replica.admit(principal, request, request.row())
     }
 
     /// The refusal of a request for which the principal lacks the right, or this node the state.

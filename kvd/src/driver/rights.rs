@@ -4,11 +4,11 @@
 //! |---|---|
 //! | write | every replica, when it applies the entry; before that the leader, to spare the log |
 //! | linearizable read | the node, when it has caught up and answers |
-//! | local read, watch | the node, at each answer |
+//! | local read, watch | the node, when the request arrives and at each answer |
 //! | any other | the node, when the request arrives |
 
 use kvd_api::access::Access;
-use kvd_api::auth::{Operation, Principal};
+use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::command::{Command, STRICT_VERSION};
 use kvd_api::envelope::CommandEnvelope;
 use kvd_api::protocol::{Refusal, Request};
@@ -30,20 +30,18 @@ impl Replica {
             request,
             Request::Watch { .. } | Request::WatchAuthors { .. }
         );
-        let reads_own_state =
-            row.access.operation == Operation::Read && (is_watch || row.needs == Needs::OwnState);
-        if reads_own_state && self.has_old_rights() && !self.store.rights().is_admin(who) {
-            return Err(self.elsewhere("this node is catching up after its start".to_owned()));
-        }
-        let is_decided_later = row.needs == Needs::ClusterState
-            && matches!(
-                row.access.operation,
-                Operation::Read | Operation::Write | Operation::Status
-            )
-            && !matches!(request, Request::MemberTable);
-        match is_decided_later {
-            true => self.store.admit(who),
-            false => self.store.authorize(who, row.access),
+        let needs_cluster = row.needs == Needs::ClusterState && !is_watch;
+        match row.access.operation {
+            Operation::Read | Operation::Write if needs_cluster => self.store.admit(who),
+            Operation::Status => self.store.admit(who),
+            // These rights do not come from the table.
+            _ if who.role == Role::Admin && !who.is_anonymous() => {
+                self.store.authorize(who, row.access)
+            }
+            _ if self.has_old_rights() => {
+                Err(self.elsewhere("this node is catching up after its start".to_owned()))
+            }
+            _ => self.store.authorize(who, row.access),
         }
     }
 

@@ -109,7 +109,7 @@ impl EventLoop {
     /// Checks the rights for a request that the driver does not answer, and passes it to its part.
     fn answer_beside_driver(&mut self, principal: &Principal, request: &Request, reply: Reply) {
         let row = request.row();
-        if let Err(refusal) = self.shared.driver.authorize(principal, row.access) {
+        if let Err(refusal) = self.shared.driver.authorize(principal, request) {
             return reply.send(Response::Refused(refusal));
         }
         match (row.part, request) {
