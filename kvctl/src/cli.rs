@@ -545,7 +545,7 @@ pub(crate) struct IdentityArgs {
     /// key of its node, also after it has expired: remove the member if it is not used.
     #[arg(long, conflicts_with_all = ["bundle", "id"])]
     pub(crate) token: bool,
-    /// Time after which `kvd join` refuses the token.
+    /// Time in which the node must reach the cluster; otherwise it is removed.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1h", requires = "token", conflicts_with_all = ["bundle", "id"])]
     pub(crate) ttl: Duration,
 }

@@ -11,6 +11,7 @@ mod rights;
 mod shell;
 mod state;
 mod table;
+mod trust;
 mod version;
 
 use std::ffi::OsString;

@@ -16,6 +16,7 @@ pub(crate) mod members;
 pub(crate) mod records;
 pub(crate) mod rights;
 pub(crate) mod schema;
+pub(crate) mod trust;
 
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -491,6 +491,7 @@ impl Driver {
         self.watches.expire(replica);
         self.leases.expire(replica);
         self.members.expire(replica);
+        self.members.tokens.tick(self.clock.unix_ms, replica);
         self.checkpoints.watch_reports(replica);
         self.outbox.note_commit(replica);
     }
@@ -605,6 +606,13 @@ impl Driver {
                 by,
                 "this node was removed from the cluster: it takes no part any more"
             );
+            if self.replica.store.applied_index() == 0 {
+                let name = &self.replica.options.name;
+                tracing::error!(
+                    "it has never joined: its token has expired, or an administrator has removed \
+                     it. kvctl member add {name}=ADDR --token makes a new token"
+                );
+            }
         }
         self.replica.told_removed = true;
         // A leader does not answer a node that it has removed, so the reads would wait for a

@@ -21,6 +21,7 @@ use crate::tls::without_resumption;
 pub struct Foreign {
     own: Option<Arc<Own>>,
     roots: Option<Arc<RootCertStore>>,
+    authorities: Arc<[CertificateDer<'static>]>,
 }
 
 /// What the server shows.
@@ -56,9 +57,18 @@ impl Foreign {
     ///
     /// If the file cannot be read, or has no certificate.
     pub fn with_authorities(self, file: &Path) -> Result<Foreign, CredentialError> {
-        let roots = roots_of(&parse_certificates("CA", &read(file)?)?)?;
-        let roots = Some(Arc::new(roots));
-        Ok(Foreign { roots, ..self })
+        let authorities = parse_certificates("CA", &read(file)?)?;
+        Ok(Foreign {
+            roots: Some(Arc::new(roots_of(&authorities)?)),
+            authorities: authorities.into(),
+            ..self
+        })
+    }
+
+    /// The certificates of the authorities whose clients are accepted beside those of the cluster.
+    #[must_use]
+    pub fn authorities(&self) -> &[CertificateDer<'static>] {
+        &self.authorities
     }
 
     /// Whether a client's chain is valid at this moment under one of these authorities.

@@ -46,7 +46,32 @@ pub(crate) fn statement(
     [format!("kvd {verb} {cluster}\n").as_bytes(), authority].concat()
 }
 
+/// The bytes that an authority signs to become the only trusted one.
+pub(crate) fn sole_statement(cluster: ClusterId, authority: &CertificateDer<'_>) -> Vec<u8> {
+    [format!("kvd trust only {cluster}\n").as_bytes(), authority].concat()
+}
+
 impl Credentials {
+    /// Returns the CA bundle that has only this authority, in PEM. The authority must be trusted
+    /// already and sign the change itself, so no other one can remove it in this way.
+    ///
+    /// # Errors
+    ///
+    /// See [`TrustError`].
+    pub fn trust_only(&self, authority: &str, signature: &[u8]) -> Result<String, TrustError> {
+        let certificates = parse_certificates("CA", authority.as_bytes())?;
+        let ([certificate], [block]) = (&certificates[..], &pem_blocks(authority)[..]) else {
+            return Err(TrustError::NotOne);
+        };
+        let statement = sole_statement(self.identity().cluster(), certificate);
+        let is_signer = |it: &CertificateDer<'_>| has_signed(it, &statement, signature);
+        if !is_signer(certificate) || !self.authorities().iter().any(is_signer) {
+            return Err(TrustError::NotSigned);
+        }
+        Credentials::of(certificates.clone(), self.chain(), self.key())?;
+        Ok(block.clone())
+    }
+
     /// Adds an authority to the CA bundle `present`, or removes it, and returns the new bundle. All
     /// are PEM. A change that is in force already needs no valid signature, so it can be repeated
     /// after its signer was removed.

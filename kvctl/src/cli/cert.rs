@@ -86,9 +86,12 @@ pub(crate) struct RenewArgs {
     /// files.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Vec<PathBuf>,
-    /// Give each file NAME.pem a new P-256 key, which replaces the one in NAME.key.
-    #[arg(long, requires = "file")]
+    /// Give each node a new P-256 key; with --file, each NAME.pem one that replaces NAME.key.
+    #[arg(long)]
     pub(crate) new_key: bool,
+    /// Renew only this node, and this user; repeated for several nodes.
+    #[arg(long, value_name = "NODE", conflicts_with_all = ["file", "authority"])]
+    pub(crate) node: Vec<String>,
     /// A further DNS name or IP address for the certificate of a node, or of every node.
     #[arg(long, value_name = "[NODE=]HOST")]
     pub(crate) host: Vec<FurtherHost>,
@@ -97,12 +100,15 @@ pub(crate) struct RenewArgs {
 /// `cert retire`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Ends the replacement that cert renew --authority began. Clients that lack the new ca.pem or a certificate of the new authority are shut out."
+    after_help = "Ends the replacement that cert renew --authority began. Each node gets a new key, and trusts only the new authority. Clients that lack the new ca.pem or a certificate of the new authority are shut out."
 )]
 pub(crate) struct RetireArgs {
     /// Private keys of both authorities; by default ca.key beside the CA certificate.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca_key: Option<PathBuf>,
+    /// Leave the nodes their keys. Whoever has the bundle of a node keeps its key then.
+    #[arg(long)]
+    pub(crate) keep_keys: bool,
     /// Change nothing; print which authority would be retired on which nodes.
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -43,7 +43,7 @@ pub(crate) struct TokenArgs {
     /// Name and address of the new node.
     #[arg(value_name = "NODE=ADDR", required_unless_present = "bundle")]
     pub(crate) member: Option<String>,
-    /// Time after which `kvd join` refuses the token.
+    /// Time in which the node must reach the cluster; otherwise it is removed.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1h")]
     pub(crate) ttl: Duration,
     /// The member that the new node replaces once it has caught up.

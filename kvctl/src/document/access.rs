@@ -32,6 +32,8 @@ pub(crate) struct CertificateIssued {
 pub(crate) struct Certificates {
     /// Those of the files first, then those of the nodes.
     pub(crate) certificates: Vec<Certificate>,
+    /// The authorities that the nodes trust; null for `cert inspect`.
+    pub(crate) trust: Option<super::trust::TrustReport>,
 }
 
 /// A certificate. If there is an `error`, all other fields but `where` are null.

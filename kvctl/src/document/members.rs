@@ -85,7 +85,7 @@ pub(crate) struct OpenToken {
     pub(crate) address: String,
     /// `waiting` or `expired`.
     pub(crate) state: &'static str,
-    /// When it expires, as RFC 3339 in UTC; null if it was not made on this machine.
+    /// When it expires, as RFC 3339 in UTC; null if that is not known.
     pub(crate) expires: Option<String>,
 }
 

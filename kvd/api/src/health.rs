@@ -16,7 +16,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use self::links::MissingLinks;
-pub use self::survey::{Contact, Packets, Survey, Vitals, grouped};
+pub use self::survey::{Contact, Packets, Survey, TrustedAuthority, Vitals, grouped};
 use crate::wording::{agreeing, counted};
 
 /// A sync of the log is slow if it takes this long: it comes near the default election timeout.

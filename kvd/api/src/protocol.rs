@@ -378,6 +378,13 @@ pub enum Request {
         /// How long the client waits for the response.
         timeout_ms: u32,
     },
+    /// Lets the asked node drop all authorities but one, in one step. Response: [`Response::Done`].
+    TrustOnly {
+        /// The certificate of an authority that the node trusts, in PEM.
+        authority: String,
+        /// The signature of that authority.
+        signature: Bytes,
+    },
 }
 
 impl Request {

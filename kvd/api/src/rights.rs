@@ -10,6 +10,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::auth::{Credential, Principal};
+use crate::control::TrustChange;
 use crate::span::Span;
 
 mod change;
@@ -47,6 +48,12 @@ pub const DENIED_MAX: usize = 4_096;
 pub const DENIED_BYTES_MAX: usize = 128;
 /// The most certificates that are remembered. Those that end first make room for new ones.
 pub const ISSUED_MAX: usize = 4_096;
+/// The most changes of trust that are remembered. The oldest one makes room for a new one.
+pub const TRUST_CHANGES_MAX: usize = 32;
+/// The size of the certificate and the signature in one of them.
+pub const TRUST_CHANGE_BYTES_MAX: usize = 4_096;
+/// The most join tokens that are remembered. Those that have ended make room for new ones.
+pub const JOIN_TOKENS_MAX: usize = 256;
 /// The most changes in one command.
 pub const CHANGES_MAX: usize = 512;
 
@@ -67,6 +74,11 @@ pub struct RightsTable {
     pub denied: BTreeMap<String, Stamp>,
     /// The certificates of clients that the cluster was told of, by serial number.
     pub issued: BTreeMap<String, (Issued, Stamp)>,
+    /// Signed changes of the authorities, for nodes that have missed them; the oldest first. Each
+    /// node checks the signatures itself.
+    pub trust: Vec<(TrustChange, Stamp)>,
+    /// The join tokens that were not used, by the id of their node.
+    pub join_tokens: BTreeMap<u64, JoinToken>,
 }
 
 impl RightsTable {
@@ -167,6 +179,19 @@ pub struct Issued {
     pub is_admin: bool,
     /// Its end, in milliseconds since 1970.
     pub expires_ms: u64,
+}
+
+/// A join token whose node has not reached the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinToken {
+    /// The name of the node.
+    pub node: String,
+    /// Its address.
+    pub address: String,
+    /// The end of the token, in milliseconds since 1970 by the leader's clock.
+    pub expires_ms: u64,
+    /// A leader has seen the end pass. This is final, and the node is removed.
+    pub is_expired: bool,
 }
 
 /// Who has made an entry, and when.

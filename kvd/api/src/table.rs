@@ -194,6 +194,7 @@ impl Request {
             }
             Request::Deny { .. } => Row::certificates(Operate, DENY_PROTOCOL).changing(),
             Request::Trust(_) => Row::certificates(Operate, CONTROL_PROTOCOL).changing(),
+            Request::TrustOnly { .. } => Row::certificates(Operate, RIGHTS_PROTOCOL).changing(),
         }
     }
 }

@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod authorities;
 pub mod backup;
 pub mod bootstrap;
 pub mod bundle;

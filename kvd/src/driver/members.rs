@@ -17,6 +17,7 @@ mod addresses;
 mod plan;
 mod reconcile;
 mod relays;
+mod tokens;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -31,6 +32,7 @@ use self::addresses::Moves;
 use self::plan::{check_quorum, founded_table, refusal_of};
 use self::reconcile::due_edits;
 use self::relays::Relays;
+use self::tokens::Tokens;
 use super::Output;
 use super::replica::Replica;
 use super::writes::Origin;
@@ -59,6 +61,7 @@ pub(super) struct Members {
     looked_at_tick: u64,
     moves: Moves,
     pub(super) relays: Relays,
+    pub(super) tokens: Tokens,
     /// Addresses from an administrator that the shell has not taken yet.
     suggested: Vec<(NodeId, String)>,
 }
@@ -214,6 +217,7 @@ impl Members {
         self.take_asked(replica)
             || leave_joint(replica)
             || self.advance_job(replica)
+            || self.follow_tokens(replica)
             || self.reconcile(replica)
             || self.follow_moves(replica)
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use raft_core::NodeId;
-use raft_net::{Endpoint, Lane, SendError};
+use raft_net::{Endpoint, Foreign, Lane, SendError};
 
 use super::known_problems::KnownProblems;
 use crate::driver::{Driver, Note};
@@ -26,6 +26,8 @@ pub(crate) struct Shared {
     pub(crate) clock_us: u64,
     /// When the last read was asked that a quorum has confirmed, in milliseconds since 1970.
     pub(crate) confirmed_ms: Option<u64>,
+    /// The further certificates of the etcd API, if the node serves it.
+    pub(crate) foreign: Option<Foreign>,
 }
 
 impl Shared {

@@ -2,4 +2,5 @@
 
 pub(crate) mod certificates;
 pub(crate) mod certified;
+mod changes;
 pub(crate) mod expiry;

@@ -27,6 +27,8 @@ pub struct CertificateFacts {
     pub hosts: Vec<String>,
     /// Its key is an Ed25519 key. Some gRPC libraries refuse a node or a client with such a key.
     pub has_ed25519_key: bool,
+    /// The SHA-256 of its public key, a `SubjectPublicKeyInfo` in DER, in hexadecimal digits.
+    pub key_fingerprint: String,
 }
 
 impl CertificateFacts {
@@ -48,6 +50,7 @@ impl CertificateFacts {
             validity: Validity::of(certificate)?,
             hosts: names.filter_map(|name| host_of(&name)).collect(),
             has_ed25519_key: parsed.public_key().algorithm.algorithm == OID_SIG_ED25519,
+            key_fingerprint: fingerprint(parsed.public_key().raw),
         })
     }
 
@@ -66,4 +69,9 @@ impl CertificateFacts {
         let all = parse_certificates("certificate", pem).map_err(unreadable)?;
         all.iter().map(CertificateFacts::of).collect()
     }
+}
+
+fn fingerprint(key: &[u8]) -> String {
+    let hash = ring::digest::digest(&ring::digest::SHA256, key);
+    format!("{:0>64}", hex(hash.as_ref()))
 }

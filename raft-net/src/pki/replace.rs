@@ -6,7 +6,7 @@ use rustls_pki_types::CertificateDer;
 use super::renew::parse;
 use super::{Authority, PkiError, read_certificate};
 use crate::identity::ClusterId;
-use crate::trust::{pem_blocks, statement};
+use crate::trust::{pem_blocks, sole_statement, statement};
 
 impl Authority {
     /// Loads each authority of a CA bundle whose key is in `keys_pem`, in the order of the bundle.
@@ -65,6 +65,27 @@ impl Authority {
     /// If the key cannot sign.
     pub fn sign_trust(&self, other: &Authority, trusted: bool) -> Result<Vec<u8>, PkiError> {
         let statement = statement(self.cluster, &read_certificate(&other.ca_pem)?, trusted);
+        Ok(self.issuer.key().sign(&statement)?)
+    }
+
+    /// Signs that nodes are to stop trusting the authority with this certificate, which is PEM.
+    ///
+    /// # Errors
+    ///
+    /// If the text has no certificate, or the key cannot sign.
+    pub fn sign_distrust(&self, other_pem: &str) -> Result<Vec<u8>, PkiError> {
+        let statement = statement(self.cluster, &read_certificate(other_pem)?, false);
+        Ok(self.issuer.key().sign(&statement)?)
+    }
+
+    /// Signs that nodes are to trust no other authority. Nodes check the signature with
+    /// [`Credentials::trust_only`](crate::Credentials::trust_only).
+    ///
+    /// # Errors
+    ///
+    /// If the key cannot sign.
+    pub fn sign_trust_only(&self) -> Result<Vec<u8>, PkiError> {
+        let statement = sole_statement(self.cluster, &read_certificate(&self.ca_pem)?);
         Ok(self.issuer.key().sign(&statement)?)
     }
 }

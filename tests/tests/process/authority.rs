@@ -1,12 +1,16 @@
 //! Replaces the authority of a running cluster.
 
+mod copies;
+mod joining;
+mod keys;
+
 use std::fs;
 use std::process::Command;
 
 use kvd::client::Client;
 use kvd::durable_file;
-use kvd_tests::{Background, Cluster, PATIENCE, client_options, open_runtime};
-use raft_net::pki::{Authority, Validity, read_certificate};
+use kvd_tests::{Background, Cluster, NodeProcess, PATIENCE, Ran, client_options, open_runtime};
+use raft_net::pki::{Authority, CertificateFacts, Validity, read_certificate};
 use raft_net::{Credentials, Identity, pem_blocks};
 
 /// Why a link was closed, in the log of its other side.
@@ -32,6 +36,34 @@ fn trusted_by_nodes(cluster: &Cluster) -> Vec<String> {
     files
         .map(|file| fs::read_to_string(file).expect("joined"))
         .collect()
+}
+
+/// Copies the files of the administrator into the directory `copy`.
+fn copy_secrets(cluster: &Cluster) {
+    let copy = cluster.home().join("copy");
+    fs::create_dir(&copy).expect("a new directory");
+    for name in ["ca.pem", "ca.key", "admin.pem", "admin.key"] {
+        fs::copy(cluster.secrets().join(name), copy.join(name)).expect("init wrote it");
+    }
+}
+
+/// Runs `kvctl` with the files in `copy`.
+fn from_copy(cluster: &Cluster, line: &str) -> Ran {
+    let address = cluster.nodes[0].address;
+    let files = "--ca copy/ca.pem --cert copy/admin.pem --key copy/admin.key";
+    cluster.kvctl_line(&format!("-e {address} {files} {line}"))
+}
+
+fn fingerprint(pem: &str) -> String {
+    let facts = CertificateFacts::of_pem(pem.as_bytes()).expect("a certificate");
+    facts[0].key_fingerprint.clone()
+}
+
+/// Whether one line of a node's log has all these words.
+fn has_logged(node: &NodeProcess, words: &[&str]) -> bool {
+    let log = node.log();
+    log.lines()
+        .any(|line| words.iter().all(|word| line.contains(word)))
 }
 
 #[test]
@@ -129,12 +161,13 @@ fn replace_authority(cluster: &Cluster) {
     cluster.kvctl_line("cert retire").ok();
 }
 
-/// A link that closes loses the writes that a follower has forwarded.
+/// A link that closes loses the writes that a follower has forwarded. It can stay only if the keys do.
 #[test]
 fn links_outlast_the_authority_under_which_they_were_made() {
     let cluster = Cluster::start();
     for _ in 0..2 {
-        replace_authority(&cluster);
+        cluster.kvctl_line("cert renew --authority").ok();
+        cluster.kvctl_line("cert retire --keep-keys").ok();
     }
     cluster.kvctl_line("health --wait 60s --require-all").ok();
     for node in &cluster.nodes {

@@ -4,7 +4,11 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use kvd::bundle::Bundle;
-use kvd_tests::{Cluster, NodeProcess, PATIENCE, Ran, eventually, free_port, run_command};
+use kvd::client::{Client, Consistency};
+use kvd_tests::{
+    Cluster, NodeProcess, PATIENCE, Ran, client_options, eventually, free_port, open_runtime,
+    run_command,
+};
 use raft_net::pki::{Validity, read_certificate};
 
 /// Adds n2, and returns it with its token.
@@ -65,6 +69,55 @@ fn cluster_refuses_the_node_of_a_revoked_token() {
     join(&cluster, &token).ok();
     node.start();
     assert_eq!(node.wait_exit(PATIENCE).code(), Some(67));
+}
+
+#[test]
+fn cluster_refuses_a_token_after_its_end_whatever_its_date_says() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let (mut node, token) = create(&cluster, "1ms");
+    let (bundle, mut terms) = Bundle::from_token(&token).unwrap();
+    terms.expires_s = None;
+    join(&cluster, &bundle.to_token(&terms).unwrap()).ok();
+    node.start();
+    assert_eq!(node.wait_exit(PATIENCE).code(), Some(67));
+    assert!(node.log().contains("kvctl member add n2=ADDR --token"));
+
+    let listed = cluster.kvctl_line("member list");
+    assert_eq!(listed.text().lines().count(), 1, "{listed:?}");
+    let help = format!("kvctl member add n2={} --token", node.address);
+    assert!(listed.stderr.contains("its token expired") && listed.stderr.contains(&help));
+    create(&cluster, "1h");
+    assert_eq!(cluster.kvctl_line("member list").stderr, "");
+}
+
+#[test]
+fn node_that_joined_in_time_outlives_its_token() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let (mut node, token) = create(&cluster, "1h");
+    let (bundle, _) = Bundle::from_token(&token).unwrap();
+    let table = |cluster: &Cluster| {
+        open_runtime().block_on(async {
+            let client = Client::new(client_options(cluster, PATIENCE));
+            client.rights(Consistency::Linearizable).await.unwrap()
+        })
+    };
+    assert!(table(&cluster).join_tokens.contains_key(&bundle.node_id));
+    join(&cluster, &token).ok();
+    node.start();
+    eventually("the end of the token to be forgotten", || {
+        table(&cluster).join_tokens.is_empty()
+    });
+    node.kill();
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    node.start();
+    eventually("n2 to vote", || {
+        cluster
+            .kvctl_line("health")
+            .text()
+            .contains("2 of 2 voters")
+    });
+    assert!(table(&cluster).join_tokens.is_empty());
 }
 
 #[test]

@@ -3,14 +3,17 @@
 //! There are two while one replaces the other, the old one first. Nodes keep certificates of the old
 //! one, which every client trusts. Clients get certificates of the new one, which every node trusts.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kvd_api::health::TrustedAuthority;
 use kvd_client::durable_file;
-use raft_net::pki::{AUTHORITY_DAYS, Authority};
+use raft_net::pki::{AUTHORITY_DAYS, Authority, CertificateFacts, read_certificate};
 use raft_net::{ClusterId, pem_blocks};
 
+use crate::command::trust::Trust;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 
@@ -37,8 +40,11 @@ impl Authorities {
         };
         let read = |file: &Path| fs::read_to_string(file).map_err(|error| wrong(file, &error));
         let ca_pem = read(ca_file)?;
-        let all = Authority::all_from_pem(cluster, &ca_pem, &read(&key_file)?)
+        let mut all = Authority::all_from_pem(cluster, &ca_pem, &read(&key_file)?)
             .map_err(|error| wrong(&key_file, &error))?;
+        // An authority that is in the file twice must not count as its own successor.
+        let mut keys = BTreeSet::new();
+        all.retain(|authority| keys.insert(authority.key_pem().to_owned()));
         if all.is_empty() {
             return Err(wrong(
                 &key_file,
@@ -59,7 +65,31 @@ impl Authorities {
         &self.all
     }
 
-    /// Signs the certificates of new nodes.
+    /// Signs the certificates of new nodes: the oldest authority that the nodes trust. This
+    /// directory may be a copy from before a retirement.
+    pub(crate) fn for_new_nodes(&self, trust: &Trust) -> Result<&Authority, Fault> {
+        for authority in &self.all {
+            if trust.is_common(&describe(&authority.own_pem())?) {
+                return Ok(authority);
+            }
+        }
+        let file = self.key_file.display();
+        Err(Fault::no(format!("{file} has no key that all nodes trust"))
+            .with_known("nothing was changed")
+            .with_help("kvctl cert list shows the authorities; use the newest ca.pem and ca.key"))
+    }
+
+    /// The certificates in `ca.pem` of all authorities but the newest, with or without a key.
+    pub(crate) fn others(&self) -> Result<BTreeMap<TrustedAuthority, String>, Fault> {
+        let mut others = BTreeMap::new();
+        for block in pem_blocks(&self.ca_pem) {
+            others.insert(describe(&block)?, block);
+        }
+        others.remove(&describe(&self.newest().own_pem())?);
+        Ok(others)
+    }
+
+    /// The authority that was there before a replacement.
     pub(crate) fn oldest(&self) -> &Authority {
         &self.all[0]
     }
@@ -112,18 +142,16 @@ impl Authorities {
         fs::remove_file(&file).map_err(|error| failed(&file, &error))
     }
 
-    /// Removes the certificates of the replaced authorities, and moves their keys into a file of
-    /// their own, which is returned.
+    /// Removes the certificates of all authorities but the newest, and moves their keys into a file
+    /// of their own, which is returned.
     pub(crate) fn forget_replaced(&mut self) -> Result<PathBuf, Fault> {
         let retired = self.key_file.with_added_extension("retired");
-        let mut certificates = pem_blocks(&self.ca_pem);
         let mut keys = pem_blocks(&read_or_empty(&self.key_file)?);
         for old in self.replaced() {
             add_key(&retired, old.key_pem())?;
-            certificates.retain(|block| *block != old.own_pem());
             keys.retain(|block| block != old.key_pem());
         }
-        self.store_certificates(&certificates.concat())?;
+        self.store_certificates(&self.newest().own_pem())?;
         write(&self.key_file, &keys.concat(), 0o600)?;
         Ok(retired)
     }
@@ -138,6 +166,12 @@ impl Authorities {
     fn successor_file(&self) -> PathBuf {
         self.key_file.with_added_extension("next")
     }
+}
+
+/// The authority whose certificate is the first one in a PEM text.
+pub(crate) fn describe(pem: &str) -> Result<TrustedAuthority, Fault> {
+    let facts = CertificateFacts::of(&read_certificate(pem)?)?;
+    Ok(TrustedAuthority::new(&facts.name, facts.key_fingerprint))
 }
 
 /// Adds a key to those in a file, unless it is there already.

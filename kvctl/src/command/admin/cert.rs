@@ -4,7 +4,9 @@ mod issue;
 mod list;
 mod renew;
 mod replace;
+mod retire;
 mod revoke;
+mod trusted;
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +31,7 @@ pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
         CertVerb::List => list::run(global, &session()?).await,
         CertVerb::Inspect { files } => list::inspect(&files),
         CertVerb::Renew(args) => renew::run(&args, global, session).await,
-        CertVerb::Retire(args) => replace::retire(&args, global, &session()?).await,
+        CertVerb::Retire(args) => retire::run(&args, global, &session()?).await,
         CertVerb::Revoke(args) => revoke::run(&args, global, &session()?).await,
     }
 }

@@ -1,6 +1,7 @@
 //! `kvctl member`: lists and changes the members of the cluster.
 
 mod awaited;
+mod expiry;
 mod http_ports;
 mod new_node;
 mod remaining;
@@ -35,11 +36,7 @@ pub(crate) async fn run(
     let client = session.client();
     let answer = match verb {
         MemberVerb::List { tokens: true } => token::list(&client).await,
-        MemberVerb::List { .. } => client
-            .member_list()
-            .await
-            .map(|table| Answer::done(List(table)))
-            .map_err(Fault::from),
+        MemberVerb::List { .. } => list(&client, session).await,
         MemberVerb::Add {
             nodes,
             identity,
@@ -86,6 +83,23 @@ pub(crate) async fn run(
     };
     client.close().await;
     answer
+}
+
+async fn list(client: &Client, session: &Session) -> Result<Answer, Fault> {
+    let table = client.member_list().await?;
+    match expiry::tokens(client).await {
+        Ok(tokens) => {
+            for token in expiry::expired(&tokens, &table) {
+                session.printer.note(expiry::explain(token));
+            }
+        }
+        // The list is needed most when the cluster is in trouble.
+        Err(Fault { what, .. }) => {
+            let note = format!("note: expired tokens are not shown: {what}");
+            session.printer.note(note);
+        }
+    }
+    Ok(Answer::done(List(table)))
 }
 
 /// Changes the members, without writing bundles.
@@ -232,7 +246,9 @@ async fn join(
         return Ok(Answer::done(changed));
     }
     if identity.id.is_empty() {
-        let bundles = new_node::bundles(&new, args, global, client, &table).await?;
+        let trust = new_node::trust(session).await;
+        let bundles = new_node::bundles(&new, args, global, client, &table, &trust).await?;
+        expiry::lift(client, &new).await?;
         let terms = new_node::terms(session).await?;
         new_node::write_bundles(&new, &bundles, &terms, &args.extras.to_extras())?;
     }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::status::Status;
 use crate::cli::HealthArgs;
 use crate::command::Answer;
+use crate::command::trust::Trust;
 use crate::connect::Session;
 use crate::document::cluster::HealthVerdict;
 use crate::fault::{Fault, MAJORITY_LOST};
@@ -28,6 +29,7 @@ struct Checked {
     state: State,
     survives: usize,
     text: String,
+    trust: Trust,
 }
 
 impl Checked {
@@ -38,20 +40,24 @@ impl Checked {
             state,
             survives: 0,
             text: format!("{}: {why}", state.as_str()),
+            trust: Trust::default(),
         }
     }
 
     /// A cluster that has answered a read.
-    fn serving(status: &Status, require_all: bool) -> Checked {
+    fn serving(status: &Status, trust: Trust, require_all: bool) -> Checked {
         let unmet = require_all.then(|| unmet(status)).flatten();
         let mut parts = vec![status.health.to_string()];
         parts.extend(unmet.clone());
         parts.extend(status.warnings());
+        parts.extend(trust.local_differences());
+        parts.push(trust.summary());
         Checked {
             passes: unmet.is_none(),
             state: status.health.state,
             survives: status.health.survives,
             text: parts.join("; "),
+            trust,
         }
     }
 
@@ -61,6 +67,7 @@ impl Checked {
             state: self.state,
             survives: self.survives,
             reason: self.text.clone(),
+            trust: self.trust.report(),
         };
         let text = self.text;
         match self.passes {
@@ -95,8 +102,9 @@ async fn check_once(session: &Session, budget: Duration, require_all: bool) -> C
         Some(cause) => Err(outage(cause, &status)),
     };
     client.close().await;
+    let trust = Trust::of(&status.survey).seen_from(session);
     match served {
-        Ok(()) => Checked::serving(&status, require_all),
+        Ok(()) => Checked::serving(&status, trust, require_all),
         Err(why) => Checked::unavailable(&why),
     }
 }

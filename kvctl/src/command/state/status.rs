@@ -14,6 +14,7 @@ use crate::cli::{StatusArgs, TopArgs};
 use crate::command::Answer;
 use crate::command::nodes::chosen;
 use crate::command::table::{columns, table};
+use crate::command::trust::Trust;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::cluster::{
@@ -187,6 +188,7 @@ impl Status {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = self.health.problem_lines();
         warnings.extend(grouped(&self.survey.notes));
+        warnings.extend(Trust::of(&self.survey).differences());
         warnings.extend(self.health.slow_lines());
         warnings.extend(self.health.missing_links.iter().cloned());
         // Halted nodes report the alarm about two lines themselves.

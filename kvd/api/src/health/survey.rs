@@ -1,6 +1,7 @@
 //! What an observer has learned about the members of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,43 @@ pub struct Vitals {
     pub round_trips_us: BTreeMap<String, u64>,
     /// The packets that the node has sent on each of these links.
     pub packets: BTreeMap<String, Packets>,
+    /// The authorities of the cluster that the node trusts; at most [`Vitals::AUTHORITIES_MAX`].
+    #[serde(deserialize_with = "vec_at_most::<_, _, { Vitals::AUTHORITIES_MAX }>")]
+    pub authorities: Vec<TrustedAuthority>,
+    /// The same for its `etcd.client_ca`.
+    #[serde(deserialize_with = "vec_at_most::<_, _, { Vitals::AUTHORITIES_MAX }>")]
+    pub etcd_authorities: Vec<TrustedAuthority>,
+}
+
+impl Vitals {
+    /// The most authorities of one kind that a node reports.
+    pub const AUTHORITIES_MAX: usize = 64;
+}
+
+/// A certificate authority. Name and key identify it, also after its certificate was renewed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TrustedAuthority {
+    /// Its common name, cut to 128 characters.
+    pub name: String,
+    /// The SHA-256 of its public key, in hexadecimal digits.
+    pub fingerprint: String,
+}
+
+impl TrustedAuthority {
+    /// The authority with this name and this fingerprint of its key.
+    pub fn new(name: &str, fingerprint: String) -> TrustedAuthority {
+        let name = name.chars().take(128).collect();
+        TrustedAuthority { name, fingerprint }
+    }
+}
+
+/// The escaped name, and the first 128 bits of the fingerprint.
+impl fmt::Display for TrustedAuthority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fingerprint = self.fingerprint.escape_debug().to_string();
+        write!(f, "{:?} (key {fingerprint:.32})", self.name)
+    }
 }
 
 /// The counts of packets that one end of a link has sent since the link was made.

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{Issued, PasswordHash, Permission};
 use crate::access::Keys;
 use crate::command::Command;
+use crate::control::TrustChange;
+use crate::protocol::MemberAddress;
 use crate::span::Span;
 
 /// A change of the table. All changes of a [`Command::Rights`] take effect, or none. They make no
@@ -126,6 +128,27 @@ pub enum RightsChange {
         /// The name of the role.
         role: String,
     },
+    /// Remembers a signed change of the authorities, in place of one about the same certificate.
+    NoteTrust(TrustChange),
+    /// Forgets all changes of the authorities.
+    ForgetTrust,
+    /// Sets the time in which a new node must reach the cluster.
+    OpenJoinToken {
+        /// The node. It need not be a member yet.
+        member: MemberAddress,
+        /// The time from this change on.
+        ttl_ms: u64,
+    },
+    /// Lifts that limit, unless the token has expired. The leader does this when the node arrives.
+    CloseJoinToken {
+        /// The id of the node.
+        member: u64,
+    },
+    /// Ends an open token. The leader does this when its time is over, and then removes the node.
+    ExpireJoinToken {
+        /// The id of the node.
+        member: u64,
+    },
 }
 
 impl From<RightsChange> for Command {
@@ -172,6 +195,24 @@ impl fmt::Display for RightsChange {
             }
             Change::Deny { who } => write!(f, "revoke {who:?}"),
             Change::Allow { who } => write!(f, "allow {who:?}"),
+            Change::NoteTrust(change) => match change.trusted {
+                true => f.write_str("note that an authority is trusted"),
+                false => f.write_str("note that an authority is retired"),
+            },
+            Change::ForgetTrust => f.write_str("forget the changes of the authorities"),
+            Change::OpenJoinToken { member, ttl_ms } => {
+                write!(
+                    f,
+                    "give node {:?} a join token for {ttl_ms} ms",
+                    member.name
+                )
+            }
+            Change::CloseJoinToken { member } => {
+                write!(f, "close the join token of node {member:016x}")
+            }
+            Change::ExpireJoinToken { member } => {
+                write!(f, "let the join token of node {member:016x} expire")
+            }
             Change::NoteIssued {
                 serial,
                 certificate,
@@ -245,4 +286,10 @@ pub enum RightsRefusal {
     /// The role does not belong to the user alone.
     #[error("the role {0:?} does not belong to this user alone")]
     RoleShared(String),
+    /// The node is being removed, because its token has expired.
+    #[error("the join token of {0:?} has expired")]
+    JoinTokenExpired(String),
+    /// No leader has stated the time of day.
+    #[error("the cluster does not know the time of day")]
+    NoClock,
 }

@@ -48,7 +48,8 @@ HasMet           Operate 5 Nothing      Survey       Other false 0
 RelayMemberChange Operate 5 ClusterState Driver      Other true  0
 Rights      ManageRights 5 ClusterState Driver       Other false 0
 OwnRights        Status  5 ClusterState Driver       Other false 0
-WatchAuthors     Read    5 ClusterState Driver       Long  false 1";
+WatchAuthors     Read    5 ClusterState Driver       Long  false 1
+TrustOnly        Operate 5 Nothing      Certificates Other true  0";
 
 fn write(command: &Command) -> Request {
     Request::Write {

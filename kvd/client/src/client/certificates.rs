@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use kvd_api::control::{PreparedRenewal, TrustChange};
+use kvd_api::health::TrustedAuthority;
 use kvd_api::protocol::{Request, Response};
 
 use super::direct::{NodeError, done, refused};
@@ -109,5 +110,35 @@ impl Client {
         change: TrustChange,
     ) -> Result<(), NodeError> {
         done(self.ask_node(node, Request::Trust(change)).await?)
+    }
+
+    /// Lets a node drop all authorities but one, which has signed that. When this returns, the
+    /// change is stored and in use. The call may be repeated.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn trust_only(
+        &self,
+        node: &NodeReport,
+        authority: String,
+        signature: Bytes,
+    ) -> Result<(), NodeError> {
+        let request = Request::TrustOnly {
+            authority,
+            signature,
+        };
+        done(self.ask_node(node, request).await?)
+    }
+
+    /// Returns the authorities of the cluster that a node trusts.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn authorities(&self, node: &NodeReport) -> Result<Vec<TrustedAuthority>, NodeError> {
+        let answer = self.ask_node(node, Request::Vitals).await?;
+        let Response::Vitals(vitals) = answer else {
+            return Err(refused(answer));
+        };
+        Ok(vitals.authorities)
     }
 }

@@ -66,6 +66,7 @@ impl Members {
             return false;
         }
         self.looked_at_tick = replica.now;
+        let tokens = &replica.store.rights().table().join_tokens;
         let learners: Vec<(u64, Option<u64>)> = replica
             .store
             .members()
@@ -73,6 +74,7 @@ impl Members {
             .filter(|(id, record)| {
                 record.state == MemberState::Learner && replica.links.contains(&NodeId(*id))
             })
+            .filter(|(id, _)| !tokens.contains_key(id))
             .map(|(id, record)| (id, record.replaces))
             .collect();
         let mut changes = Vec::new();

@@ -139,6 +139,7 @@ impl EventLoop {
             started: Instant::now(),
             clock_us: 0,
             confirmed_ms: None,
+            foreign: etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone()),
         };
         observer.record_start(&shared, follows_recovery);
         Ok(EventLoop {

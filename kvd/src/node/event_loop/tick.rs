@@ -1,5 +1,7 @@
 //! What the parts of the loop do with each tick of the clock, and in which order.
 
+use std::time::Duration;
+
 use super::EventLoop;
 use crate::driver::{Input, Note};
 use crate::node::links;
@@ -9,6 +11,9 @@ const FACTS_TICKS: u64 = 100;
 
 /// Ticks between two checks of the members that do not take part.
 const OUTSIDERS_TICKS: u64 = 10;
+
+/// The state of a node counts as recent for this long after a quorum has confirmed it.
+const UP_TO_DATE: Duration = Duration::from_secs(5);
 
 impl EventLoop {
     pub(super) fn tick(&mut self) {
@@ -32,8 +37,8 @@ impl EventLoop {
         let certificate_ends = shared.endpoint.credentials().expires();
         let facts = self.disk.facts.find(certificate_ends);
         shared.driver.step(Input::Facts(facts));
-        let foreign = self.etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone());
-        let warnings = self.certificates.warnings(foreign.as_ref());
+        shared.foreign = self.etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone());
+        let warnings = self.certificates.warnings(shared.foreign.as_ref());
         shared
             .driver
             .step(Note::CertificateWarnings(warnings).into());
@@ -48,6 +53,11 @@ impl EventLoop {
     fn pass_on_changes(&mut self) {
         let shared = &mut self.shared;
         self.disk.freshness.follow(shared);
+        // A node that replays its log passes through changes that were undone later.
+        if shared.had_quorum_within(UP_TO_DATE) {
+            let table = shared.driver.store().rights().table();
+            self.certificates.follow_trust(&table.trust);
+        }
         self.observer.recorder.flush();
         self.links.note_outsiders(shared);
         if let Some(state) = self.backups.changed_state() {

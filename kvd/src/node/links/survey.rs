@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvd_api::health::Vitals;
+use kvd_api::health::{TrustedAuthority, Vitals};
 use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_client::authorities::described;
 use raft_core::NodeId;
+use raft_net::CertificateDer;
 use tokio::sync::oneshot;
 
 use super::addresses::Addresses;
@@ -71,6 +73,11 @@ impl Sources<'_> {
             vitals.round_trips_us.insert(member.name.clone(), us);
             let packets = vitals.packets.entry(member.name).or_default();
             (packets.sent, packets.lost) = (stats.sent_packets, stats.lost_packets);
+        }
+        let credentials = self.shared.endpoint.credentials();
+        vitals.authorities = reported(credentials.authorities());
+        if let Some(foreign) = &self.shared.foreign {
+            vitals.etcd_authorities = reported(foreign.authorities());
         }
         vitals
     }
@@ -167,4 +174,9 @@ impl Survey {
             let _ = answer.send(overview.clone());
         }
     }
+}
+
+fn reported(authorities: &[CertificateDer<'_>]) -> Vec<TrustedAuthority> {
+    let all = described(authorities).into_iter();
+    all.take(Vitals::AUTHORITIES_MAX).collect()
 }

@@ -4,6 +4,8 @@
 //! One task does both, one step at a time, so that the certificates in use are always the ones on
 //! the disk.
 
+mod trust;
+
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
@@ -13,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
-use kvd_api::control::{PreparedRenewal, TrustChange};
+use kvd_api::control::PreparedRenewal;
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::{durable_file, key_pair};
@@ -22,7 +24,7 @@ use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList,
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-use super::expiry;
+use super::{changes, expiry};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::node::clients::Reply;
@@ -75,6 +77,10 @@ struct Renewal {
 }
 
 enum Order {
+    /// Look for changed files.
+    Check,
+    /// Make the changes of the authorities that the table of rights has.
+    FollowTrust(trust::Noted),
     /// Load the files now.
     Load,
     LoadFrom(PathBuf, oneshot::Sender<Result<(), String>>),
@@ -91,6 +97,8 @@ pub(crate) struct Certificates {
     orders: mpsc::UnboundedSender<Order>,
     endpoint: Arc<Endpoint>,
     warned: Option<Instant>,
+    /// What the task was last told to follow.
+    noted_trust: trust::Noted,
     unusable: watch::Receiver<Option<String>>,
 }
 
@@ -106,6 +114,8 @@ impl Certificates {
             access: config.access,
             listeners: listeners.iter().flatten().map(SocketAddr::ip).collect(),
             new_key: None,
+            missed_trust: Vec::new(),
+            trust_failure: None,
             endpoint: endpoint.clone(),
             seen: loaded.clone(),
             refused: None,
@@ -116,6 +126,7 @@ impl Certificates {
             orders,
             endpoint,
             warned: None,
+            noted_trust: Vec::new(),
             unusable,
         }
     }
@@ -128,6 +139,14 @@ impl Certificates {
     /// Loads the files of a directory, which replaces the present one if they can be used.
     pub(crate) fn load_from(&self, dir: PathBuf, done: oneshot::Sender<Result<(), String>>) {
         self.order(Order::LoadFrom(dir, done));
+    }
+
+    /// Makes the changes of the authorities in the table of rights, whenever they are others.
+    pub(crate) fn follow_trust(&mut self, noted: &trust::Noted) {
+        if self.noted_trust != *noted {
+            self.noted_trust.clone_from(noted);
+            self.order(Order::FollowTrust(noted.clone()));
+        }
     }
 
     fn order(&self, order: Order) {
@@ -173,6 +192,10 @@ struct Keeper {
     listeners: Vec<IpAddr>,
     /// The key that waits for its certificate. It is stored only together with that.
     new_key: Option<NewKey>,
+    /// The changes in the table of rights, until they are made.
+    missed_trust: trust::Noted,
+    /// Why that has failed, as it was logged.
+    trust_failure: Option<String>,
     endpoint: Arc<Endpoint>,
     /// The files at the last check.
     seen: Stamp,
@@ -189,20 +212,32 @@ impl Keeper {
         let mut clock = tokio::time::interval(CHECK_INTERVAL);
         clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            tokio::select! {
-                order = orders.recv() => match order {
-                    None => return,
-                    // The error is logged.
-                    Some(Order::Load) => drop(self.load_from(self.dir.clone()).await),
-                    // The caller may have stopped waiting.
-                    Some(Order::LoadFrom(dir, done)) => drop(done.send(self.load_from(dir).await)),
-                    Some(Order::Answer { by, request, reply }) => {
-                        reply.send_result(self.answer(&by, *request).await);
-                    }
-                },
-                _ = clock.tick() => self.check().await,
+            let order = tokio::select! {
+                order = orders.recv() => order,
+                _ = clock.tick() => Some(Order::Check),
+            };
+            let Some(order) = order else { return };
+            self.obey(order).await;
+            self.catch_up().await;
+        }
+    }
+
+    async fn obey(&mut self, order: Order) {
+        let before = self.endpoint.credentials();
+        match order {
+            Order::Check => self.check().await,
+            // The error is logged.
+            Order::Load => drop(self.load_from(self.dir.clone()).await),
+            // The caller may have stopped waiting.
+            Order::LoadFrom(dir, done) => drop(done.send(self.load_from(dir).await)),
+            Order::FollowTrust(noted) => self.missed_trust = noted,
+            Order::Answer { by, request, reply } => {
+                let answer = self.answer(&by, *request).await;
+                changes::log(&by, &before, &self.endpoint.credentials());
+                return reply.send_result(answer);
             }
         }
+        changes::log(changes::FILES, &before, &self.endpoint.credentials());
     }
 
     #[expect(
@@ -245,16 +280,11 @@ impl Keeper {
                 tracing::info!(by, who, "a client is to be refused");
                 self.deny(who).await
             }
-            Request::Trust(change) => {
-                tracing::info!(
-                    by,
-                    trusted = change.trusted,
-                    "change of an authority received"
-                );
-                let access = self.access;
-                in_background(&self.dir, move |dir| store_trust(dir, access, &change)).await?;
-                self.load_stored().await
-            }
+            Request::Trust(change) => self.change_trust(change).await,
+            Request::TrustOnly {
+                authority,
+                signature,
+            } => self.trust_only(authority, signature).await,
             _ => Ok(Response::Refused(Refusal::Unsupported)),
         }
     }
@@ -380,27 +410,6 @@ impl Keeper {
             Err(why) => Err(format!("it was stored but cannot be used: {why}")),
         }
     }
-}
-
-/// Adds an authority to `ca.pem`, or removes it. The change is checked against the files, because
-/// the next start reads those.
-fn store_trust(dir: &Path, access: Access, change: &TrustChange) -> Result<(), String> {
-    let file = dir.join("ca.pem");
-    let stored = Credentials::load_with(dir, access)
-        .map_err(|error| format!("{}: {error}", dir.join(file_of(&error)).display()))?;
-    let present = std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
-    let changed = stored
-        .change_trust(
-            &present,
-            &change.authority,
-            change.trusted,
-            &change.signature,
-        )
-        .map_err(|error| format!("{}: {error}", file.display()))?;
-    if changed == present {
-        return Ok(());
-    }
-    durable_file::update(&file, changed.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
 }
 
 /// Adds a line to the deny list, unless it is there already.

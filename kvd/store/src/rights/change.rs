@@ -1,5 +1,7 @@
 //! Applies changes to a copy of the table, which replaces the table if all of them pass.
 
+mod nodes;
+
 use std::sync::Arc;
 
 use kvd_api::auth::{Credential, PrincipalRef};
@@ -81,6 +83,19 @@ impl Draft<'_> {
             RightsChange::AddKeys { role, permission } => self.add_keys(&role, permission),
             RightsChange::TakeKeys { role, permission } => self.take_keys(&role, permission),
             RightsChange::RequireOwnRole { user, role } => self.require_own_role(&user, &role),
+            RightsChange::NoteTrust(change) => self.note_trust(change),
+            RightsChange::ForgetTrust => {
+                self.table.trust.clear();
+                Ok(())
+            }
+            RightsChange::OpenJoinToken { member, ttl_ms } => self.open_join_token(member, ttl_ms),
+            RightsChange::CloseJoinToken { member } => self.close_join_token(member),
+            RightsChange::ExpireJoinToken { member } => {
+                if let Some(token) = self.table.join_tokens.get_mut(&member) {
+                    token.is_expired = true;
+                }
+                Ok(())
+            }
             _ => Err(RightsRefusal::BadName("unknown change".to_owned())),
         }
     }

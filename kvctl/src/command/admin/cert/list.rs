@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use kvd_client::client::{Client, NodeReport};
+use kvd_client::client::{Client, ClusterHealth, NodeReport};
 use raft_net::CertificateDer;
 use raft_net::pki::CertificateFacts;
 use serde_json::Value;
 
-use super::shown;
+use super::{shown, trusted};
 use crate::cli::Global;
 use crate::command::Answer;
 use crate::command::nodes::check_answered;
@@ -29,13 +29,13 @@ pub(super) async fn run(global: &Global, session: &Session) -> Result<Answer, Fa
     let mut all = read_file(&files.ca)?;
     all.extend(read_file(&files.cert)?);
     let client = session.client();
-    let status = client.cluster_status().await;
+    let ClusterHealth { status, survey, .. } = client.cluster_health().await;
     for node in &status.nodes {
         all.push(of_node(&client, node).await);
     }
     client.close().await;
     check_answered(&status, session.options.timeout)?;
-    Ok(answer(all))
+    Ok(trusted::beside(answer(all), &survey, session))
 }
 
 /// Shows the certificates in files.
@@ -168,7 +168,11 @@ impl View for List {
             }
         };
         let certificates = self.0.iter().map(one).collect();
-        Certificates { certificates }.to_json()
+        Certificates {
+            certificates,
+            trust: None,
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

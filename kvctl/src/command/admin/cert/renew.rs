@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::Extras;
-use kvd_client::client::{CertificateFiles, NodeReport};
+use kvd_client::client::{CertificateFiles, ClusterStatus, NodeReport};
 use kvd_client::durable_file;
 use raft_net::Identity;
 use raft_net::pki::{plain_key, replace_key};
@@ -20,11 +20,16 @@ use super::{load_authorities, replace};
 use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
 use crate::command::admin::authorities::Authorities;
-use crate::command::nodes::check_answered;
+use crate::command::nodes::{check_answered, chosen};
 use crate::connect::{Session, certificate_files};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::Printer;
+
+/// What remains after nodes have got new keys.
+const OLD_KEYS: &str = "note: the certificates of a node's old key stay valid until they expire. \
+    Whoever has that key can pose as the node, and so read and change all data. To end that, run \
+    kvctl cert renew --authority and then kvctl cert retire.";
 
 pub(super) async fn run(
     args: &RenewArgs,
@@ -107,8 +112,8 @@ async fn renew_all(
         done.fold(fault, Fault::with_known)
     })?;
     if args.authority && !args.same_key {
-        replace::introduce(&mut authorities, &client, &cluster_status).await?;
-        let own = Signer::new(&authorities, args.days).renew_file(&files.cert);
+        replace::introduce(&mut authorities, &client, &cluster_status, &session.printer).await?;
+        let own = Signer::new(&authorities, args.days).renew_own(&files.cert, &files.key);
         let own = all.drain(..).fold(own, Renewed::after);
         all = vec![Renewed::authority(&authorities)?, own];
     }
@@ -117,17 +122,39 @@ async fn renew_all(
     }
     let mut signer = Signer::new(&authorities, args.days);
     (signer.renewed_ca, signer.extras) = (renewed_ca, extras);
-    for node in &cluster_status.nodes {
+    signer.replaces_keys = args.new_key;
+    let nodes = nodes_to_renew(args, &cluster_status)?;
+    for node in &nodes {
         all.push(signer.update_node(&client, node, &members).await);
     }
     client.close().await;
-    if cluster_status.nodes.iter().any(|node| node.status.is_err()) {
+    if args.new_key {
+        session.printer.note(OLD_KEYS);
+    }
+    if nodes.iter().any(|node| node.status.is_err()) {
         session.printer.note(
             "Run the command again when all nodes can be reached. For a node that can never be reached from here: copy its node.pem here, \
              kvctl cert renew --file node.pem, and copy it back; the node loads it by itself.",
         );
     }
     Ok(answer(all, &session.printer))
+}
+
+fn nodes_to_renew<'a>(
+    args: &RenewArgs,
+    status: &'a ClusterStatus,
+) -> Result<Vec<&'a NodeReport>, Fault> {
+    if !args.node.is_empty() {
+        let named = chosen(status, &args.node)?;
+        return Ok(named.into_iter().map(|(_, node)| node).collect());
+    }
+    // A learner that is away learns of a new authority by itself.
+    let catches_up = |node| args.authority && !args.same_key && replace::is_awaited(node, status);
+    Ok(status
+        .nodes
+        .iter()
+        .filter(|node| !catches_up(node))
+        .collect())
 }
 
 fn member_of(node: &NodeReport) -> Option<MemberAddress> {

@@ -19,6 +19,7 @@ use crate::cli::{Global, IdentityArgs, NewNodeArgs};
 use crate::command::admin::authorities::Authorities;
 use crate::command::admin::init;
 use crate::command::nodes::{check_answered, chosen, fault_of};
+use crate::command::trust::Trust;
 use crate::connect::{Session, authority_file};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -213,11 +214,13 @@ pub(super) async fn bundles(
     global: &Global,
     client: &Client,
     table: &MemberList,
+    trust: &Trust,
 ) -> Result<Vec<Bundle>, Fault> {
     let greeting = client.connect().await?;
     let (cluster, name) = (ClusterId(greeting.cluster), &greeting.cluster_name);
     let authorities = Authorities::load(cluster, &authority_file(global)?, args.ca_key.as_deref())?;
-    let (authority, extras) = (authorities.oldest(), args.extras.to_extras());
+    let authority = authorities.for_new_nodes(trust)?;
+    let extras = args.extras.to_extras();
     let bundle = |it: &NewNode| {
         let present = table.members.iter().map(|member| member.address.clone());
         let present = present.filter(|member| new.iter().all(|it| it.node.id != member.id));
@@ -227,6 +230,15 @@ pub(super) async fn bundles(
             .bundle_with(authority, name, members, true, args.days, &extras)?)
     };
     new.iter().map(bundle).collect()
+}
+
+/// The authorities of the nodes, without a long wait for members that do not answer.
+pub(super) async fn trust(session: &Session) -> Trust {
+    let impatient = session.client_with(ClientOptions {
+        timeout: SILENCE,
+        ..session.options.clone()
+    });
+    Trust::of(&impatient.cluster_health().await.survey)
 }
 
 /// The status of the cluster, without a long wait for members that do not answer.

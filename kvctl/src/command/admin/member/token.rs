@@ -1,7 +1,7 @@
 //! `kvctl member add --token`: adds nodes whose bundles are lines of text.
 //!
-//! The cluster knows a token only as a member that has not joined. The time at which a token expires
-//! is in the token, and for `--tokens` in the directory `tokens` beside the contexts.
+//! The end of a token is in the token, for `kvd join`, and in the cluster, which enforces it. Older
+//! releases do not keep it, so `--tokens` also finds it in the directory `tokens` beside the contexts.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_client::client::Client;
 use serde_json::Value;
 
-use super::{awaited, change, new_node};
+use super::{awaited, change, expiry, new_node};
 use crate::cli::{Global, NewNodeArgs, TokenVerb};
 use crate::command::Answer;
 use crate::command::confirm::name_cluster;
@@ -68,7 +68,9 @@ pub(crate) async fn run(
 /// Prints an existing bundle as a token. It needs no cluster.
 pub(crate) fn of_bundle(file: &Path, ttl: Duration, global: &Global) -> Result<Answer, Fault> {
     let (bundle, terms) = read_bundle(file)?;
-    print(&bundle, terms, ttl, &Printer::new(global))
+    let printer = Printer::new(global);
+    printer.note("note: only kvd join checks the end of this token; the bundle in it stays valid");
+    print(&bundle, terms, ttl, &printer)
 }
 
 fn read_bundle(file: &Path) -> Result<(Bundle, JoinTerms), Fault> {
@@ -109,9 +111,11 @@ pub(super) async fn create(
     // The cluster explains a name or address that is taken better than a bundle does.
     let planned = client.change_members(changes.clone(), true).await;
     planned.map_err(|error| awaited::name_learner(&new, &table, error.into()))?;
-    let bundles = new_node::bundles(&new, args.new, global, client, &table).await?;
+    let trust = new_node::trust(session).await;
+    let bundles = new_node::bundles(&new, args.new, global, client, &table, &trust).await?;
     let terms = new_node::terms(session).await?;
     let terms = args.new.extras.to_extras().terms_of(name, terms);
+    expiry::set(client, new[0].member(), args.ttl, &session.printer).await?;
     let changed = client
         .change_members(changes, false)
         .await
@@ -188,19 +192,26 @@ async fn awaited(client: &Client) -> Result<Vec<MemberLine>, Fault> {
 }
 
 pub(super) async fn list(client: &Client) -> Result<Answer, Fault> {
-    let row = |member: MemberLine| {
-        let end = read_expiry(member.address.id);
-        let is_over = end.is_some_and(|end| end <= SystemTime::now());
-        OpenToken {
-            node: member.address.name,
-            address: member.address.address,
-            state: if is_over { "expired" } else { "waiting" },
-            expires: end.map(|end| humantime::format_rfc3339_seconds(end).to_string()),
+    let awaited = awaited(client).await?;
+    let (tokens, table) = (expiry::tokens(client).await?, client.member_list().await?);
+    let mut rows = Vec::new();
+    for MemberLine { address, .. } in awaited {
+        let token = tokens.get(&address.id);
+        if token.is_none_or(|token| !token.is_expired) {
+            let end = token
+                .map(expiry::end_of)
+                .or_else(|| read_expiry(address.id));
+            rows.push(OpenToken::new(address.name, address.address, end));
         }
-    };
-    Ok(Answer::done(List(
-        awaited(client).await?.into_iter().map(row).collect(),
-    )))
+    }
+    for token in expiry::expired(&tokens, &table) {
+        let end = Some(expiry::end_of(token));
+        rows.push(OpenToken {
+            state: "expired",
+            ..OpenToken::new(token.node.clone(), token.address.clone(), end)
+        });
+    }
+    Ok(Answer::done(List(rows)))
 }
 
 async fn revoke(
@@ -231,6 +242,16 @@ async fn revoke(
 }
 
 impl OpenToken {
+    fn new(node: String, address: String, end: Option<SystemTime>) -> OpenToken {
+        let is_over = end.is_some_and(|end| end <= SystemTime::now());
+        OpenToken {
+            node,
+            address,
+            state: if is_over { "expired" } else { "waiting" },
+            expires: end.map(|end| humantime::format_rfc3339_seconds(end).to_string()),
+        }
+    }
+
     fn fields(&self) -> [&str; 4] {
         [
             &self.node,

@@ -8,7 +8,8 @@ const OPEN_TO_ALL: &str = "Hello OpenSession Write Read Status Members Health Me
     Concerns Scan ScanOn Certificate Events ReadAt Watch KeepLease Leases HistoryLimits Line \
     Vitals Survey OwnRights WatchAuthors";
 const OPERATING: &str = "DiscardLog TransferLeader ChangeMembers Scrub RenewCertificate \
-    FindMembers Deny Control Trust DenyList HasSeen PrepareRenewal HasMet RelayMemberChange";
+    FindMembers Deny Control Trust DenyList HasSeen PrepareRenewal HasMet RelayMemberChange \
+    TrustOnly";
 const BACKING_UP: &str = "Backup BackupOn";
 
 /// What a client that sends this request is told that it may not do.

@@ -12,7 +12,7 @@ use crate::command::admin::cert::shown;
 use crate::document::Document as _;
 use crate::document::access::{Renewal, Renewals};
 use crate::fault::Fault;
-use crate::output::{View, record};
+use crate::output::{Printer, View, record};
 
 /// Whose certificate it is.
 pub(super) enum Owner {
@@ -116,8 +116,8 @@ impl Renewed {
     /// The second renewal of a file in one run. The report includes what the first did to the key.
     pub(super) fn after(mut self, first: Renewed) -> Renewed {
         if let (Ok(second), Ok(first)) = (&mut self.outcome, first.outcome) {
-            let ends = second.ends;
-            *second = Outcome { ends, ..first };
+            second.has_new_key |= first.has_new_key;
+            second.key_file = second.key_file.take().or(first.key_file);
         }
         self
     }
@@ -142,12 +142,14 @@ impl Renewed {
         })
     }
 
-    /// Fails unless the certificate was renewed.
-    pub(in crate::command::admin::cert) fn check(&self) -> Result<(), Fault> {
-        match self.outcome {
-            Ok(_) => Ok(()),
-            Err(_) => Err(Fault::no(self.sentence())),
+    /// Prints what was done as a note. Fails unless the certificate was renewed.
+    pub(in crate::command::admin::cert) fn report(&self, printer: &Printer) -> Result<(), Fault> {
+        if self.outcome.is_err() {
+            return Err(Fault::no(self.sentence()));
         }
+        printer.note(self.sentence());
+        self.note().into_iter().for_each(|note| printer.note(note));
+        Ok(())
     }
 
     fn name(&self) -> String {

@@ -24,6 +24,8 @@ pub(in crate::command::admin::cert) struct Signer<'a> {
     pub(super) renewed_ca: Option<String>,
     /// The hosts that the user wants in the certificates of nodes.
     pub(super) extras: Extras,
+    /// Each node gets a new key, not only one that has an Ed25519 key.
+    pub(in crate::command::admin::cert) replaces_keys: bool,
 }
 
 /// A certificate that is to be renewed.
@@ -74,6 +76,7 @@ impl Signer<'_> {
             days: None,
             renewed_ca: None,
             extras: Extras::default(),
+            replaces_keys: false,
         }
     }
 
@@ -103,7 +106,7 @@ impl Signer<'_> {
     }
 
     /// Renews the certificate in a file, in place. Its key stays.
-    pub(in crate::command::admin::cert) fn renew_file(&self, file: &Path) -> Renewed {
+    pub(super) fn renew_file(&self, file: &Path) -> Renewed {
         let renew = || {
             let present = Present::in_file(file)?;
             let (renewed, outcome) = self.sign(&present, &self.changes_of_file(&present))?;
@@ -128,14 +131,21 @@ impl Signer<'_> {
         Renewed::new(Owner::File(file.to_owned()), renew())
     }
 
-    /// Renews the user's own certificate, and replaces an Ed25519 key if its file can be written.
-    pub(super) fn renew_own(&self, file: &Path, key_file: &Path) -> Renewed {
-        if !Present::in_file(file).is_ok_and(|present| present.facts.has_ed25519_key) {
-            return self.renew_file(file);
-        }
+    /// Renews the user's own certificate. If the key file can be written, an Ed25519 key is
+    /// replaced. So is the key at a change of the authority: it lies beside the old `ca.key`.
+    pub(in crate::command::admin::cert) fn renew_own(
+        &self,
+        file: &Path,
+        key_file: &Path,
+    ) -> Renewed {
+        let note = match Present::in_file(file) {
+            Ok(it) if !self.for_clients.is_issuer_of(&it.certificate) => old_key_stays,
+            Ok(it) if it.facts.has_ed25519_key => key_stays,
+            _ => return self.renew_file(file),
+        };
         let renewed = self.renew_file_and_key(file, key_file);
         match renewed.error() {
-            Some(why) => self.renew_file(file).with_note(key_stays(why)),
+            Some(why) => self.renew_file(file).with_note(note(why)),
             None => renewed,
         }
     }
@@ -156,7 +166,7 @@ impl Signer<'_> {
         changes
     }
 
-    /// Renews the certificate that a node uses. Its key and its hosts stay.
+    /// Renews the certificate that a node uses. Its hosts stay.
     pub(in crate::command::admin::cert) async fn renew_node(
         &self,
         client: &Client,
@@ -164,8 +174,18 @@ impl Signer<'_> {
     ) -> Renewed {
         let renew = async {
             let present = Present::of_node(client, node).await?;
-            self.deliver(client, node, &present, &Changes::default())
-                .await
+            let mut changes = Changes::default();
+            let new_key = self.replaces_keys;
+            let prepared = client.prepare_renewal(node, new_key).await;
+            match prepared {
+                Err(NodeError::Older) if new_key => {
+                    let outcome = self.deliver(client, node, &present, &changes).await?;
+                    return Ok(outcome.with_note(old_key_stays(&text(NodeError::Older))));
+                }
+                Err(NodeError::Older) => {}
+                prepared => changes.key = prepared.map_err(text)?.key.map(Vec::from),
+            }
+            self.deliver(client, node, &present, &changes).await
         };
         Renewed::new(Owner::of(node), renew.await)
     }
@@ -187,9 +207,12 @@ impl Signer<'_> {
         members: &[MemberAddress],
     ) -> Result<Outcome, String> {
         let present = Present::of_node(client, node).await?;
-        let prepared = client.prepare_renewal(node, present.facts.has_ed25519_key);
+        let prepared =
+            client.prepare_renewal(node, self.replaces_keys || present.facts.has_ed25519_key);
         let prepared = match prepared.await {
-            Err(NodeError::Older) => return self.renew_older(client, node, &present).await,
+            Err(NodeError::Older) if !self.replaces_keys => {
+                return self.renew_older(client, node, &present).await;
+            }
             prepared => prepared.map_err(text)?,
         };
         let listeners = prepared.listeners.iter().map(ToString::to_string);
@@ -200,7 +223,7 @@ impl Signer<'_> {
         changes.key = prepared.key.map(Vec::from);
         match self.deliver(client, node, &present, &changes).await {
             // A node may be unable to write its key file, and its certificate must not expire for it.
-            Err(why) if changes.key.is_some() => {
+            Err(why) if changes.key.is_some() && !self.replaces_keys => {
                 changes.key = None;
                 let outcome = self.deliver(client, node, &present, &changes).await;
                 Ok(outcome.map_err(|_| why.clone())?.with_note(key_stays(&why)))
@@ -243,6 +266,13 @@ impl Signer<'_> {
 
 fn key_stays(why: &str) -> String {
     format!("its Ed25519 key, which some gRPC clients refuse, could not be replaced: {why}")
+}
+
+fn old_key_stays(why: &str) -> String {
+    format!(
+        "it keeps its key, so each copy of that key stays of use ({why}). Replace the authority \
+         once more when that is fixed"
+    )
 }
 
 fn text(error: impl ToString) -> String {

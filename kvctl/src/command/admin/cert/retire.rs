@@ -1,0 +1,234 @@
+//! `kvctl cert retire`: ends a replacement, so that the nodes trust only the new authority.
+//!
+//! Whoever has a copy of the old key may have added authorities, and may go on doing so. So each
+//! node drops all others in one step, and the result is read back. See `docs/design/016`.
+
+use std::collections::BTreeSet;
+
+use kvd_api::control::TrustChange;
+use kvd_api::health::TrustedAuthority;
+use kvd_api::rights::RightsChange;
+use kvd_client::client::{
+    CertificateFiles, Client, ClusterHealth, NodeError, NodeReport, Reachability,
+};
+use raft_net::Credentials;
+use raft_net::pki::Validity;
+
+use super::load_authorities;
+use super::renew::Signer;
+use super::replace::{Members, again, check_all_answer, not_noted, note, tell_all, trusting};
+use crate::cli::{Global, RetireArgs};
+use crate::command::Answer;
+use crate::command::admin::authorities::{Authorities, describe};
+use crate::command::confirm::{confirm, name_cluster};
+use crate::command::nodes::{check_answered, chosen, fault_of};
+use crate::command::trust::Trust;
+use crate::connect::{Session, certificate_files, credential_fault};
+use crate::document::access::AuthoritiesRetired;
+use crate::fault::Fault;
+use crate::output::{Printer, Sentence};
+
+/// How to reach a node that the holder of another authority has given a certificate.
+const FOREIGN_NODES: &str = "if the nodes have certificates of another authority, append the tls/ca.pem of one to your ca.pem";
+
+pub(super) async fn run(
+    args: &RetireArgs,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let files = certificate_files(global)?;
+    let mut authorities = load_authorities(&files, args.ca_key.as_deref())?;
+    if authorities.replaced().is_empty() {
+        return Err(
+            Fault::no(format!("{}: no authority was replaced", files.ca.display()))
+                .with_help("kvctl cert renew --authority begins a replacement"),
+        );
+    }
+    let client = session.client();
+    let cluster = survey(&client, &authorities, session).await?;
+    let answered = check_answered(&cluster.status, session.options.timeout);
+    answered.map_err(|fault| fault.with_known(FOREIGN_NODES))?;
+    let members = chosen(&cluster.status, &[])?;
+    check_all_answer(&members, &cluster.status)?;
+    let old = old_authorities(&authorities, &Trust::of(&cluster.survey))?;
+    let nodes: Vec<String> = members.iter().map(|(name, _)| name.to_string()).collect();
+    if !args.dry_run {
+        name_cluster(&client, &session.printer, "retiring the old authority").await?;
+        confirm(&question(&nodes), global)?;
+        let retirement = Retirement {
+            authorities: &authorities,
+            client: &client,
+            members: &members,
+            printer: &session.printer,
+        };
+        retirement.carry_out(&files, args.keep_keys).await?;
+        let retired = authorities.forget_replaced()?;
+        session.printer.note(format_args!(
+            "The old key is in {}. No node trusts it, so you may remove that file.",
+            retired.display()
+        ));
+    }
+    client.close().await;
+    Ok(answer(old, nodes, args.dry_run))
+}
+
+/// Asks all nodes. The user's certificate is of the new authority, which the holder of a copy of the
+/// old key may have removed. A certificate of the old one serves then, until the new one is back.
+async fn survey(
+    client: &Client,
+    authorities: &Authorities,
+    session: &Session,
+) -> Result<ClusterHealth, Fault> {
+    let cluster = client.cluster_health().await;
+    let refuses =
+        |node: &NodeReport| matches!(node.status, Err(Reachability::CertificateRejected(_)));
+    let own = session.options.credentials.as_ref();
+    let Some(own) = own.filter(|_| cluster.status.nodes.iter().any(refuses)) else {
+        return Ok(cluster);
+    };
+    let old = authorities.oldest();
+    let issued = old.issue(own.identity(), Validity::days(1), &[])?;
+    let [ca, cert, key] = [old.ca_pem(), &issued.cert_pem, &issued.key_pem].map(str::as_bytes);
+    client.use_credentials(Credentials::from_pem(ca, cert, key).map_err(credential_fault)?);
+    Ok(client.cluster_health().await)
+}
+
+/// All authorities but the new one, whether the user or a node knows them.
+fn old_authorities(
+    authorities: &Authorities,
+    trust: &Trust,
+) -> Result<BTreeSet<TrustedAuthority>, Fault> {
+    let mut old: BTreeSet<_> = authorities.others()?.into_keys().collect();
+    old.extend(trust.authorities().cloned());
+    old.remove(&describe(&authorities.newest().own_pem())?);
+    Ok(old)
+}
+
+fn question(nodes: &[String]) -> String {
+    format!(
+        "The new authority will vouch for {}. Clients with the old ca.pem or an old certificate \
+         will be shut out. Retire?",
+        nodes.join(", ")
+    )
+}
+
+fn answer(old: BTreeSet<TrustedAuthority>, nodes: Vec<String>, dry_run: bool) -> Answer {
+    let retired: Vec<String> = old.into_iter().map(|it| it.name).collect();
+    let verb = if dry_run { "would be" } else { "are" };
+    Answer::done(Sentence {
+        text: format!(
+            "certificates of {:?} {verb} refused by {}",
+            retired.join(", "),
+            nodes.join(", ")
+        ),
+        facts: AuthoritiesRetired {
+            ok: true,
+            dry_run,
+            retired,
+            nodes,
+        },
+    })
+}
+
+/// The steps that change the nodes.
+struct Retirement<'a> {
+    authorities: &'a Authorities,
+    client: &'a Client,
+    members: &'a Members<'a>,
+    printer: &'a Printer,
+}
+
+impl Retirement<'_> {
+    async fn carry_out(&self, files: &CertificateFiles, keeps_keys: bool) -> Result<(), Fault> {
+        self.renew_all(files, keeps_keys).await.map_err(again)?;
+        self.drop_others().await.map_err(again)?;
+        self.read_back().await
+    }
+
+    /// Gives this user and all nodes certificates of the new authority.
+    async fn renew_all(&self, files: &CertificateFiles, keeps_keys: bool) -> Result<(), Fault> {
+        let new = self.authorities.newest();
+        // A node may have joined with a bundle that was made from an older copy of ca.pem.
+        let change = trusting(new, self.authorities.oldest())?;
+        tell_all(&change, self.client, self.members).await?;
+        let mut signer = Signer::of(new);
+        signer
+            .renew_own(&files.cert, &files.key)
+            .report(self.printer)?;
+        let own = Credentials::load_files(&files.ca, &files.cert, &files.key);
+        self.client.use_credentials(own.map_err(credential_fault)?);
+        // The first keys of the nodes lie in their bundles, beside the old key of the authority.
+        signer.replaces_keys = !keeps_keys;
+        for (_, node) in self.members {
+            let renewed = signer.renew_node(self.client, node).await;
+            renewed.report(self.printer)?;
+        }
+        Ok(())
+    }
+
+    async fn drop_others(&self) -> Result<(), Fault> {
+        let (new, removals) = (self.authorities.newest(), self.removals()?);
+        let noted = removals.iter().cloned().map(RightsChange::NoteTrust);
+        let noted = std::iter::once(RightsChange::ForgetTrust).chain(noted);
+        if let Err(why) = note(self.client, noted.collect()).await {
+            self.printer.note(not_noted(&why));
+        }
+        for (name, node) in self.members {
+            let signature = new.sign_trust_only()?.into();
+            match self.client.trust_only(node, new.own_pem(), signature).await {
+                Err(NodeError::Older) => {
+                    for removal in &removals {
+                        tell_all(removal, self.client, &vec![(*name, *node)]).await?;
+                    }
+                }
+                told => told.map_err(|error| fault_of(name, &error))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// A signed removal of each other authority in the user's `ca.pem`.
+    fn removals(&self) -> Result<Vec<TrustChange>, Fault> {
+        let removal = |authority: String| {
+            Ok(TrustChange {
+                signature: self.authorities.newest().sign_distrust(&authority)?.into(),
+                trusted: false,
+                authority,
+            })
+        };
+        self.authorities
+            .others()?
+            .into_values()
+            .map(removal)
+            .collect()
+    }
+
+    /// Checks that each member trusts only the new authority. The members are asked for again,
+    /// because one may have been added meanwhile.
+    async fn read_back(&self) -> Result<(), Fault> {
+        let new = [describe(&self.authorities.newest().own_pem())?];
+        let status = self.client.cluster_status().await;
+        let mut members = chosen(&status, &[])?;
+        members.retain(|(_, node)| self.members.iter().all(|(_, it)| it.id != node.id));
+        check_all_answer(&members, &status)?;
+        for (name, node) in self.members.iter().chain(&members) {
+            match self.client.authorities(node).await {
+                Ok(trusted) if trusted == new => {}
+                Ok(trusted) => return Err(still_trusts(name, &trusted)),
+                Err(NodeError::Older) => self.printer.note(format_args!(
+                    "warning: {name} runs an older release, so it may trust further authorities; \
+                     check that its tls/ca.pem has one certificate"
+                )),
+                Err(error) => return Err(again(fault_of(name, &error))),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn still_trusts(name: &str, trusted: &[TrustedAuthority]) -> Fault {
+    let trusted: Vec<String> = trusted.iter().map(ToString::to_string).collect();
+    Fault::no(format!("{name} still trusts {}", trusted.join(" and ")))
+        .with_known("somebody has the key of the new authority, or changes the files of that node")
+        .with_help("run the command again, and then replace the authority once more")
+}

@@ -1,0 +1,100 @@
+//! Holds join tokens to their time, by the clocks of the cluster.
+//!
+//! A token is open in the table of rights until a leader decides about it. If its node has had a
+//! link in time, the leader closes the token, and the node is a member like any other. Otherwise
+//! the token expires and the node is removed. A node with a token in the table is never promoted.
+
+use std::collections::BTreeSet;
+
+use kvd_api::command::Command;
+use kvd_api::members::MemberState;
+use kvd_api::rights::{JoinToken, RightsChange};
+use raft_core::{MemberChange, NodeId};
+
+use super::{Members, propose_change};
+use crate::driver::replica::Replica;
+
+/// How long after its end a token is kept for a node that was never added.
+const ADDING_MS_MAX: u64 = 24 * 3_600_000;
+
+/// What this node has seen of the open tokens.
+#[derive(Debug, Default)]
+pub(in crate::driver) struct Tokens {
+    /// The time of day at the last tick, until the leader has checked the tokens against it.
+    unchecked_ms: Option<u64>,
+    /// The nodes that had a link to this one in time. Followers note them too, because there may be
+    /// no leader until the time is over.
+    punctual: BTreeSet<u64>,
+}
+
+impl Tokens {
+    pub(in crate::driver) fn tick(&mut self, unix_ms: Option<u64>, replica: &Replica) {
+        let tokens = &replica.store.rights().table().join_tokens;
+        self.unchecked_ms = unix_ms.filter(|_| !tokens.is_empty());
+        self.punctual.retain(|id| tokens.contains_key(id));
+        let Some(now_ms) = self.unchecked_ms else {
+            return;
+        };
+        let is_in_time = |id: &u64| tokens.get(id).is_some_and(|it| now_ms < it.expires_ms);
+        let linked = replica.links.iter().map(|id| id.0);
+        self.punctual.extend(linked.filter(is_in_time));
+    }
+
+    /// The change that is due for a token that has not expired.
+    fn decide(
+        &self,
+        (member, token): (u64, &JoinToken),
+        state: Option<MemberState>,
+        now_ms: u64,
+    ) -> Option<RightsChange> {
+        let is_over = token.expires_ms <= now_ms;
+        let close = RightsChange::CloseJoinToken { member };
+        match state {
+            // The token comes first, so its node may still be added.
+            None => (token.expires_ms.saturating_add(ADDING_MS_MAX) <= now_ms).then_some(close),
+            // An administrator has decided.
+            Some(MemberState::Voter | MemberState::Removed) => Some(close),
+            Some(_) if self.punctual.contains(&member) => Some(close),
+            Some(_) => is_over.then_some(RightsChange::ExpireJoinToken { member }),
+        }
+    }
+}
+
+impl Members {
+    /// Takes the next step that the tokens call for, at most once per tick. Returns whether there
+    /// was one.
+    pub(super) fn follow_tokens(&mut self, replica: &mut Replica) -> bool {
+        let Some(now_ms) = self.tokens.unchecked_ms else {
+            return false;
+        };
+        if self.under_way(replica).is_some() {
+            return false;
+        }
+        self.tokens.unchecked_ms = None;
+        let late = late_learners(replica);
+        if !late.is_empty() {
+            return propose_change(&late, replica).is_ok();
+        }
+        let (tokens, members) = (replica.store.rights().table(), replica.store.members());
+        let open = tokens.join_tokens.iter().filter(|(_, it)| !it.is_expired);
+        let due = open.filter_map(|(id, token)| {
+            let state = members.get(*id).map(|record| record.state);
+            self.tokens.decide((*id, token), state, now_ms)
+        });
+        let due: Vec<RightsChange> = due.collect();
+        if due.is_empty() {
+            return false;
+        }
+        self.edit = replica.propose_internal(&Command::Rights(due)).ok();
+        self.edit.is_some()
+    }
+}
+
+/// Removes the learners whose tokens have expired.
+fn late_learners(replica: &Replica) -> Vec<MemberChange> {
+    let tokens = &replica.store.rights().table().join_tokens;
+    let learners = replica.node.configuration().learners.iter();
+    let is_late = |id: &&NodeId| tokens.get(&id.0).is_some_and(|token| token.is_expired);
+    let late = learners.filter(is_late);
+    late.map(|id| MemberChange::Remove(*id)).collect()
+}

@@ -1,0 +1,39 @@
+//! Logs how the certificate of a node and its authorities have changed, and who has changed them.
+
+use kvd_client::authorities::described;
+use raft_net::Credentials;
+use raft_net::pki::CertificateFacts;
+
+/// The author of changes that the node finds in its directory.
+pub(super) const FILES: &str = "(changed files)";
+
+pub(super) fn log(by: &str, before: &Credentials, after: &Credentials) {
+    let [old, new] = [before, after].map(|it| described(it.authorities()));
+    for added in new.difference(&old) {
+        let (name, key) = (&added.name, &added.fingerprint);
+        tracing::info!(by, name, key, "authority trusted");
+    }
+    for removed in old.difference(&new) {
+        let (name, key) = (&removed.name, &removed.fingerprint);
+        tracing::info!(by, name, key, "authority retired");
+    }
+    if before.certificate() != after.certificate() {
+        log_certificate(by, before, after);
+    }
+}
+
+fn log_certificate(by: &str, before: &Credentials, after: &Credentials) {
+    let facts = [before, after].map(|it| CertificateFacts::of(it.certificate()));
+    let [Ok(old), Ok(new)] = facts else {
+        return tracing::info!(by, "certificate replaced");
+    };
+    tracing::info!(
+        by,
+        name = new.name,
+        serial = new.serial,
+        old_serial = old.serial,
+        key = new.key_fingerprint,
+        new_key = old.key_fingerprint != new.key_fingerprint,
+        "certificate replaced"
+    );
+}
