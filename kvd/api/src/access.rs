@@ -2,7 +2,7 @@
 //! leases.
 
 use crate::auth::Operation;
-use crate::command::{Command, KeyRange, Op};
+use crate::command::{CmpOp, Command, Compare, IMPOSSIBLE_VERSION, KeyRange, Op, Test};
 use crate::etcd::EtcdChange;
 use crate::lease::LeaseChange;
 use crate::nested::{Action, NestedTxn};
@@ -119,7 +119,7 @@ impl<'a, E> Needs<'_, 'a, E> {
             Command::Op(op) => self.of_op(op),
             Command::Txn(txn) => {
                 for compare in &txn.compare {
-                    self.read(Keys::Key(&compare.key))?;
+                    self.of_compare(compare)?;
                 }
                 let mut ops = txn.then.iter().chain(&txn.otherwise);
                 ops.try_for_each(|op| self.of_op(op))
@@ -179,11 +179,19 @@ impl<'a, E> Needs<'_, 'a, E> {
 
     fn of_condition(&mut self, condition: &'a Condition) -> Result<(), E> {
         match condition {
-            Condition::Key(compare) => self.read(Keys::Key(&compare.key)),
+            Condition::Key(compare) => self.of_compare(compare),
             Condition::Lease { key, .. } => self.read(Keys::Key(key)),
             // A refusal would tell that the lock is held. The store lets the condition fail instead.
             Condition::Held { .. } => Ok(()),
         }
+    }
+
+    fn of_compare(&mut self, compare: &'a Compare) -> Result<(), E> {
+        // It tells nothing. The HTTP endpoint marks writes that have an `Idempotency-Key` with it.
+        if let Test::Version(CmpOp::NotEqual, IMPOSSIBLE_VERSION..) = compare.test {
+            return Ok(());
+        }
+        self.read(Keys::Key(&compare.key))
     }
 
     fn of_step(&mut self, step: &'a Step) -> Result<(), E> {

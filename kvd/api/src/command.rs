@@ -231,6 +231,10 @@ pub struct Compare {
     pub test: Test,
 }
 
+/// No key is ever written this often. A condition that a key has another version than this or a
+/// higher one always holds, so it needs no right to the key.
+pub const IMPOSSIBLE_VERSION: u64 = 1 << 63;
+
 /// A transaction: runs `then` if all conditions hold, else `otherwise`, in one step and with one
 /// revision.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -2,10 +2,12 @@
 //!
 //! On a loopback address it is plain HTTP and gives everybody who can connect the rights of the
 //! client `http`. On any other address it requires TLS and a client certificate, which has the same
-//! rights as over QUIC; only `/livez` and `/readyz` need none. Web pages of others must not use it
-//! through a browser: a request with an `Origin` or from another site is refused, and on loopback
-//! one with a foreign `Host`.
+//! rights as over QUIC; only `/livez` and `/readyz` need none. While auth is enabled, a token from
+//! `/login` takes the place of both. Web pages of others must not use the endpoint through a
+//! browser: a request with an `Origin` or from another site is refused, and on loopback one with a
+//! foreign `Host`.
 
+mod authors;
 mod body;
 mod caller;
 mod cluster;
@@ -17,6 +19,7 @@ mod idempotency;
 mod lease;
 mod list;
 mod live;
+mod login;
 mod openapi;
 mod page;
 mod probe;
@@ -26,6 +29,7 @@ mod target;
 mod txn;
 mod value;
 mod watch;
+mod whoami;
 mod write_headers;
 mod writer;
 
@@ -136,6 +140,8 @@ pub(super) async fn serve(
         .route("/txn", post(txn::run))
         .route("/watch/", watch.clone())
         .route("/watch/{*key}", watch)
+        .route("/login", post(login::log_in))
+        .route("/whoami", get(whoami::whoami))
         .route("/status", get(status))
         .route(
             "/version",
@@ -382,7 +388,8 @@ impl Endpoint {
             if let Request::Write { timeout_ms, .. }
             | Request::ReadAt { timeout_ms, .. }
             | Request::Leases { timeout_ms, .. }
-            | Request::Watch { timeout_ms, .. } = &mut request
+            | Request::Watch { timeout_ms, .. }
+            | Request::WatchAuthors { timeout_ms, .. } = &mut request
             {
                 *timeout_ms = ms_until(deadline).min(*timeout_ms);
             }

@@ -85,6 +85,11 @@ impl Seat {
         self.is_client = true;
     }
 
+    /// Lets the connection stay this long from now on. It can still be displaced.
+    pub(super) fn prolong(&mut self, time: Duration) {
+        self.deadline.as_mut().reset(Instant::now() + time);
+    }
+
     /// Waits until the connection must end.
     pub(super) async fn lost(&mut self) {
         poll_fn(|context| match self.is_lost(context) {

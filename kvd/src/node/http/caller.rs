@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, Extension, FromRequestParts, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use axum::serve::IncomingStream;
@@ -15,8 +15,10 @@ use kvd_api::protocol::Response;
 use raft_net::CertificateDer;
 
 use super::connections::{Bounded, Place};
+use super::login::{self, is_login, login_required, not_logged_in};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
+use crate::node::logins::LoginError;
 use crate::node::tls::certified::certified;
 
 /// What a connection tells about its client.
@@ -25,13 +27,33 @@ pub(super) struct Caller {
     /// The client owns the first certificate in this chain, which a handshake has verified. It is
     /// empty if the client has shown none, and `None` for somebody on this machine.
     chain: Option<Arc<[CertificateDer<'static>]>>,
+    pub(super) address: IpAddr,
     pub(super) place: Place,
+}
+
+/// What a request tells about its client.
+#[derive(Clone)]
+pub(super) struct Proofs {
+    pub(super) caller: Caller,
+    token: Option<Arc<str>>,
+}
+
+/// Why a client is not served.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unserved {
+    #[error("{0}")]
+    Certificate(String),
+    #[error("{0}")]
+    Login(LoginError),
 }
 
 impl Connected<IncomingStream<'_, Bounded>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Bounded>) -> Caller {
-        let place = stream.io().place.clone();
-        Caller { chain: None, place }
+        Caller {
+            chain: None,
+            address: stream.remote_addr().ip(),
+            place: stream.io().place.clone(),
+        }
     }
 }
 
@@ -39,6 +61,7 @@ impl Connected<IncomingStream<'_, Secured>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Secured>) -> Caller {
         Caller {
             chain: Some(stream.io().chain().into()),
+            address: stream.remote_addr().ip(),
             place: stream.io().get_ref().place.clone(),
         }
     }
@@ -47,7 +70,7 @@ impl Connected<IncomingStream<'_, Secured>> for Caller {
 impl Caller {
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
-    pub(super) fn principal(&self, site: &Site) -> Result<Principal, String> {
+    fn principal(&self, site: &Site) -> Result<Principal, String> {
         match &self.chain {
             Some(chain) => certified(&site.endpoint, chain),
             None => Ok(http_principal()),
@@ -57,6 +80,26 @@ impl Caller {
     /// Whether the client has connected with TLS and shown no certificate.
     pub(super) fn is_anonymous(&self) -> bool {
         self.chain.as_ref().is_some_and(|chain| chain.is_empty())
+    }
+}
+
+impl Proofs {
+    /// The client at this moment. A token wins over a certificate, but does not make up for one that
+    /// is refused. While auth is off, tokens are ignored.
+    pub(super) async fn principal(&self, site: &Site) -> Result<Principal, Unserved> {
+        let certified = self.caller.principal(site).map_err(Unserved::Certificate);
+        let is_refused = certified.is_err() && !self.caller.is_anonymous();
+        if let Some(token) = self.token.as_ref().filter(|_| !is_refused) {
+            match site.logins.bearer(token).await {
+                Err(LoginError::AuthOff) => {}
+                owner => return owner.map_err(Unserved::Login),
+            }
+        }
+        // Some routes answer without a request to the store, which would refuse a denied client.
+        let principal = certified?;
+        let admitted = site.logins.rights().admit(principal.borrowed());
+        admitted.map_err(|refusal| Unserved::Certificate(format!("{refusal}\n")))?;
+        Ok(principal)
     }
 }
 
@@ -72,21 +115,45 @@ pub(super) async fn admit(
     mut request: Request,
     next: Next,
 ) -> HttpResponse {
-    let is_local = caller.chain.is_none();
-    let checked = check_headers(request.headers(), is_local);
-    match checked.and_then(|()| caller.principal(&site)) {
-        Ok(principal) => {
-            caller.place.note_request();
-            request.extensions_mut().insert(principal);
-            let Some(refusal) = caller.place.refusal() else {
-                return next.run(request).await;
-            };
-            close(match is_served_beyond_the_limit(request.uri().path()) {
-                true => next.run(request).await,
-                false => refused(Response::Refused(refusal)),
-            })
-        }
-        Err(why) => (StatusCode::FORBIDDEN, why).into_response(),
+    if let Err(why) = check_headers(&request, caller.chain.is_none()) {
+        return (StatusCode::FORBIDDEN, why).into_response();
+    }
+    caller.place.note_request();
+    // A client whose token has ended may go on sending it when it logs in again.
+    let token = login::token(request.headers()).filter(|_| !is_login(&request));
+    let proofs = Proofs { caller, token };
+    let principal = match proofs.principal(&site).await {
+        Ok(principal) => principal,
+        Err(Unserved::Certificate(why)) => return (StatusCode::FORBIDDEN, why).into_response(),
+        Err(Unserved::Login(error)) => return not_logged_in(error),
+    };
+    let may_log_in = principal.borrowed().is_anonymous() && !is_login(&request);
+    let place = proofs.caller.place.clone();
+    request.extensions_mut().insert(principal);
+    request.extensions_mut().insert(proofs);
+    let response = serve_at(&place, request, next).await;
+    // The store refuses an anonymous caller only while auth is enabled.
+    match may_log_in && response.status() == StatusCode::FORBIDDEN {
+        true => in_place_of(&response, login_required()),
+        false => response,
+    }
+}
+
+async fn serve_at(place: &Place, request: Request, next: Next) -> HttpResponse {
+    let Some(refusal) = place.refusal() else {
+        return next.run(request).await;
+    };
+    close(match is_served_beyond_the_limit(request.uri().path()) {
+        true => next.run(request).await,
+        false => refused(Response::Refused(refusal)),
+    })
+}
+
+/// `new`, which closes the connection if `old` would have.
+fn in_place_of(old: &HttpResponse, new: HttpResponse) -> HttpResponse {
+    match old.headers().contains_key(header::CONNECTION) {
+        true => close(new),
+        false => new,
     }
 }
 
@@ -106,11 +173,15 @@ impl FromRequestParts<Arc<Site>> for Endpoint {
 }
 
 /// Refuses web pages. A browser would send their requests with the rights of its user.
-pub(super) fn check_headers(headers: &HeaderMap, is_local: bool) -> Result<(), String> {
+pub(super) fn check_headers(request: &Request, is_local: bool) -> Result<(), String> {
+    let headers = request.headers();
     // Elements such as `<script>` and `<img>` send no `Origin`. The site `none` is the address bar.
     let mut sites = headers.get_all("sec-fetch-site").iter();
     let is_foreign = sites.any(|site| site != "same-origin" && site != "none");
-    if is_foreign || headers.contains_key(header::ORIGIN) {
+    // Browsers send `Origin` with every POST, also with that of the form on the live page.
+    let site = headers.get("sec-fetch-site");
+    let is_own_form = is_login(request) && site.is_some_and(|site| site == "same-origin");
+    if is_foreign || headers.contains_key(header::ORIGIN) && !is_own_form {
         return Err("requests from web pages are refused\n".to_owned());
     }
     // With TLS the browser has compared the certificate of the node with the name in the address.

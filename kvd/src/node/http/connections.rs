@@ -9,9 +9,9 @@
 //! watches never take what other requests need.
 //!
 //! With TLS, a connection has a seat in the [lobby](crate::node::lobby) until it has shown a
-//! certificate.
+//! certificate or a token.
 
-use std::future::{Future as _, pending};
+use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -24,7 +24,7 @@ use kvd_api::protocol::Refusal;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::node::lobby::Seat;
 
@@ -84,6 +84,21 @@ struct Taken {
     kind: Kind,
     /// Something was asked and nothing written since: a request is being handled.
     is_asked: bool,
+    guest: Option<Guest>,
+}
+
+/// A connection in the lobby.
+struct Guest {
+    seat: Seat,
+    /// Where it gets a place if it shows a token.
+    places: UsualPlaces,
+}
+
+/// The places that `limits.http_clients` counts.
+#[derive(Clone)]
+pub(super) struct UsualPlaces {
+    permits: Arc<Semaphore>,
+    count: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -102,6 +117,7 @@ impl Place {
             permit,
             kind,
             is_asked: false,
+            guest: None,
         })))
     }
 
@@ -109,6 +125,36 @@ impl Place {
     /// itself if it has read the request together with the handshake, or with an earlier request.
     pub(super) fn note_request(&self) {
         self.taken().is_asked = true;
+    }
+
+    /// Lets a connection in the lobby stay this long, unless it is displaced.
+    pub(super) fn stay_in_lobby(&self, time: Duration) {
+        if let Some(guest) = &mut self.taken().guest {
+            guest.seat.prolong(time);
+        }
+    }
+
+    /// Changes from the lobby to a usual place. If none becomes free, the connection keeps its seat
+    /// and is beyond the limit.
+    pub(super) async fn leave_lobby(&self) {
+        let Some(places) = self.taken().guest.as_ref().map(|it| it.places.clone()) else {
+            return;
+        };
+        self.note_request();
+        let permit = timeout(WAIT_MAX, places.permits.acquire_owned()).await;
+        let Ok(Ok(permit)) = permit else {
+            self.taken().kind = Kind::Extra(places.count);
+            return;
+        };
+        self.free_seat();
+        let mut taken = self.taken();
+        (taken.permit, taken.kind) = (Some(permit), Kind::Usual);
+    }
+
+    fn free_seat(&self) {
+        if let Some(guest) = self.taken().guest.take() {
+            guest.seat.leave_as_client();
+        }
     }
 
     /// The refusal of requests on a connection beyond the limit.
@@ -130,10 +176,12 @@ impl Place {
             what: "HTTP watchers".into(),
             limit: watchers.count.into(),
         })?;
+        self.free_seat();
         *self.taken() = Taken {
             permit: Some(permit),
             kind: Kind::Watcher,
             is_asked: true,
+            guest: None,
         };
         Ok(())
     }
@@ -146,8 +194,7 @@ impl Place {
 
 /// The places of the connections for requests.
 pub(super) struct Places {
-    usual: Arc<Semaphore>,
-    connections_max: usize,
+    pub(super) usual: UsualPlaces,
     extra: Arc<Semaphore>,
     /// The last connection has waited in vain, so the next one need not.
     is_stuck: bool,
@@ -156,8 +203,10 @@ pub(super) struct Places {
 impl Places {
     pub(super) fn new(connections_max: usize) -> Places {
         Places {
-            usual: Arc::new(Semaphore::new(connections_max.max(1))),
-            connections_max,
+            usual: UsualPlaces {
+                permits: Arc::new(Semaphore::new(connections_max.max(1))),
+                count: connections_max,
+            },
             extra: Arc::new(Semaphore::new(EXTRA_PLACES)),
             is_stuck: false,
         }
@@ -176,8 +225,8 @@ impl Places {
         };
         let (permit, kind) = tokio::select! {
             biased;
-            permit = self.usual.clone().acquire_owned() => (permit, Kind::Usual),
-            permit = extra => (permit, Kind::Extra(self.connections_max)),
+            permit = self.usual.permits.clone().acquire_owned() => (permit, Kind::Usual),
+            permit = extra => (permit, Kind::Extra(self.usual.count)),
         };
         self.is_stuck = kind != Kind::Usual;
         Place::new(Some(permit.expect("nobody closes the semaphores")), kind)
@@ -215,7 +264,6 @@ impl Listener for Bounded {
 pub(super) struct Connection {
     stream: TcpStream,
     pub(super) place: Place,
-    seat: Option<Seat>,
     /// When something was last read or written.
     active: Instant,
     check: Pin<Box<Sleep>>,
@@ -226,33 +274,30 @@ impl Connection {
         Connection {
             stream,
             place,
-            seat: None,
             active: Instant::now(),
             check: Box::pin(sleep(CHECK_EVERY)),
         }
     }
 
     /// A connection whose reads and writes fail when it loses this seat.
-    pub(super) fn in_lobby(stream: TcpStream, seat: Seat) -> Connection {
-        Connection {
-            seat: Some(seat),
-            ..Connection::new(stream, Place::new(None, Kind::Lobby))
-        }
+    pub(super) fn in_lobby(stream: TcpStream, seat: Seat, places: UsualPlaces) -> Connection {
+        let place = Place::new(None, Kind::Lobby);
+        place.taken().guest = Some(Guest { seat, places });
+        Connection::new(stream, place)
     }
 
     /// Frees the seat of a client that has shown its certificate.
     pub(super) fn leave_lobby(&mut self) {
-        if let Some(seat) = self.seat.take() {
-            seat.leave_as_client();
-        }
+        self.place.free_seat();
     }
 
     /// Waits until the connection loses its seat.
     pub(super) async fn seat_lost(&mut self) {
-        match &mut self.seat {
-            Some(seat) => seat.lost().await,
-            None => pending().await,
-        }
+        poll_fn(|context| match self.check_seat(context) {
+            Ok(()) => Poll::Pending,
+            Err(_) => Poll::Ready(()),
+        })
+        .await;
     }
 
     /// Takes a place after the handshake, which does not count as a request.
@@ -262,7 +307,8 @@ impl Connection {
     }
 
     fn check_seat(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        if self.seat.as_mut().is_some_and(|it| it.is_lost(context)) {
+        let guest = &mut self.place.taken().guest;
+        if guest.as_mut().is_some_and(|it| it.seat.is_lost(context)) {
             let why = "the client did not show a certificate in time";
             return Err(io::Error::new(io::ErrorKind::TimedOut, why));
         }

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange};
 use kvd_api::history::{Position, WatchQuery};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_client::text::json::change_json;
 use serde_json::{Value, json};
 
 use self::search::Search;
-use super::conditions::{Parsed, number, unknown};
+use super::authors::Authors;
+use super::conditions::{Parsed, flag, number, unknown};
 use super::target::{Target, encode, limit};
 use super::{Endpoint, bad_request, refused};
 
@@ -26,11 +26,12 @@ struct Wanted {
     limit: u32,
     /// The newest revision of interest.
     revision: Option<u64>,
+    shows_authors: bool,
 }
 
 impl Wanted {
     fn parse(uri: &Uri) -> Parsed<Wanted> {
-        const KNOWN: &str = "limit=N, rev=N, key=KEY";
+        const KNOWN: &str = "limit=N, rev=N, authors, key=KEY";
         let target = Target::parse(uri)?;
         if target.key.is_empty() {
             return Err("the path lacks a key".to_owned());
@@ -42,21 +43,27 @@ impl Wanted {
             key: target.key,
             limit: LIMIT_DEFAULT,
             revision: None,
+            shows_authors: false,
         };
         for (name, value) in target.parameters {
             match name.as_str() {
                 "limit" => wanted.limit = limit(&value, ANSWER_ITEMS_CEILING as u32)?,
                 "rev" => wanted.revision = Some(number(&name, &value)?),
+                "authors" => wanted.shows_authors = flag(&name, &value)?,
                 _ => return Err(unknown(&name, KNOWN)),
             }
         }
         Ok(wanted)
     }
 
-    fn json(&self, search: &Search) -> Value {
+    fn json(&self, search: &Search, authors: &Authors) -> Value {
         let (key, limit) = (encode(&self.key), self.limit);
-        let link = |revision| format!("/history/?key={key}&rev={revision}&limit={limit}");
-        let changes = search.found().iter().map(|it| change_json(it, false));
+        let flag = if self.shows_authors { "&authors" } else { "" };
+        let link = |revision| format!("/history/?key={key}&rev={revision}&limit={limit}{flag}");
+        let changes = search
+            .found()
+            .iter()
+            .map(|it| authors.change_json(it, false));
         json!({
             "v": 1,
             "changes": changes.collect::<Vec<_>>(),
@@ -72,12 +79,12 @@ pub(super) async fn history(endpoint: Endpoint, uri: Uri) -> HttpResponse {
         Err(why) => return bad_request(&why),
     };
     match find(&endpoint, &wanted).await {
-        Ok(search) => Json(wanted.json(&search)).into_response(),
+        Ok((search, authors)) => Json(wanted.json(&search, &authors)).into_response(),
         Err(response) => refused(response),
     }
 }
 
-async fn find(endpoint: &Endpoint, wanted: &Wanted) -> Result<Search, Response> {
+async fn find(endpoint: &Endpoint, wanted: &Wanted) -> Result<(Search, Authors), Response> {
     let newest = endpoint.newest_revision().await?;
     let asked = wanted.revision.unwrap_or(newest);
     if asked > newest {
@@ -85,15 +92,19 @@ async fn find(endpoint: &Endpoint, wanted: &Wanted) -> Result<Search, Response> 
         return Err(Response::Refused(Refusal::BadRequest { why }));
     }
     let mut search = Search::new(asked, wanted.limit as usize);
+    let mut authors = Authors::default();
     while let Some(from) = search.question() {
         let query = WatchQuery::new(KeyRange::Key(wanted.key.clone()), Position::at(from));
-        match endpoint.changes(&query, 1).await {
-            Ok(answer) => search.take(from, answer),
+        match endpoint.changes(&query, wanted.shows_authors, 1).await {
+            Ok((answer, more)) => {
+                search.take(from, answer);
+                authors.extend(more);
+            }
             Err(Response::Refused(Refusal::NoSuchRevision { oldest, .. })) => {
                 search.note_oldest(oldest);
             }
             Err(response) => return Err(response),
         }
     }
-    Ok(search)
+    Ok((search, authors))
 }

@@ -7,7 +7,7 @@
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use bytes::Bytes;
-use kvd_api::command::{CmpOp, Compare, Test};
+use kvd_api::command::{CmpOp, Compare, IMPOSSIBLE_VERSION, Test};
 use ring::digest::{Context, SHA256};
 
 use super::conditions::Parsed;
@@ -15,9 +15,6 @@ use crate::driver::session_of_key;
 
 const HEADER: &str = "Idempotency-Key";
 const KEY_BYTES_MAX: usize = 255;
-
-/// No key is ever written this often.
-const IMPOSSIBLE_VERSION: u64 = 1 << 63;
 
 /// A request with an `Idempotency-Key`.
 pub(super) struct Keyed {

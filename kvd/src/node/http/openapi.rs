@@ -15,6 +15,7 @@ const SOURCE: &str = concat!(
     include_str!("openapi/requests.toml"),
     include_str!("openapi/responses.toml"),
     include_str!("openapi/data.toml"),
+    include_str!("openapi/auth.toml"),
     include_str!("openapi/cluster.toml"),
 );
 

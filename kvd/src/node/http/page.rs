@@ -20,6 +20,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/graphs.js"),
     include_str!("page/chart.js"),
     include_str!("page/keys.js"),
+    include_str!("page/login.js"),
     include_str!("page/follow.js"),
 );
 

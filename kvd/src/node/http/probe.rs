@@ -1,7 +1,9 @@
 //! Answers callers without a certificate, such as load balancers. They learn whether the node is
-//! alive and ready, and nothing else.
+//! alive and ready, and nothing else. While auth is enabled they may also log in, and a valid token
+//! makes them clients.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, RawQuery, Request, State};
@@ -10,8 +12,13 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 
 use super::caller::{Caller, check_headers, http_principal, shield};
+use super::login::{self, is_login, log_in, login_required, not_logged_in};
 use super::{Endpoint, Site, alive, close, ready};
+use crate::node::logins::LoginError;
 use crate::node::tls::certified::NO_CERTIFICATE;
+
+/// How long a login may keep its seat in the lobby. It may have to wait for others.
+const LOGIN_STAY: Duration = Duration::from_secs(45);
 
 /// Keeps callers without a certificate from the routes. A layer of the routes themselves would run
 /// after the routing, whose header `Allow` tells which paths exist.
@@ -29,18 +36,37 @@ async fn gate(
     if !caller.is_anonymous() {
         return next.run(request).await;
     }
-    close(shield(answer(site, request).await).await)
+    let token = login::token(request.headers()).filter(|_| !is_login(&request));
+    let owner = match token {
+        Some(token) => Some(site.logins.bearer(&token).await),
+        None => None,
+    };
+    let response = match owner {
+        Some(Ok(_)) => {
+            caller.place.leave_lobby().await;
+            return next.run(request).await;
+        }
+        None | Some(Err(LoginError::AuthOff)) => answer(site, caller, request).await,
+        Some(Err(error)) => not_logged_in(error),
+    };
+    close(shield(response).await)
 }
 
-async fn answer(site: Arc<Site>, request: Request) -> HttpResponse {
-    if let Err(why) = check_headers(request.headers(), false) {
+async fn answer(site: Arc<Site>, caller: Caller, request: Request) -> HttpResponse {
+    if let Err(why) = check_headers(&request, false) {
         return (StatusCode::FORBIDDEN, why).into_response();
+    }
+    let takes_tokens = site.logins.rights().table().is_enabled;
+    if takes_tokens && is_login(&request) {
+        caller.place.stay_in_lobby(LOGIN_STAY);
+        return log_in(State(site), ConnectInfo(caller), request).await;
     }
     let endpoint = Endpoint::new(site, http_principal());
     let (head, _) = request.into_parts();
     let whole = match (head.method, head.uri.path()) {
         (Method::GET | Method::HEAD, "/livez") => alive(endpoint).await,
         (Method::GET | Method::HEAD, "/readyz") => ready(endpoint, RawQuery(None)).await,
+        _ if takes_tokens => return login_required(),
         _ => return (StatusCode::FORBIDDEN, NO_CERTIFICATE).into_response(),
     };
     match whole.status().is_success() {

@@ -1,7 +1,7 @@
 //! Accepts connections from other machines, with TLS.
 //!
-//! Each connection begins in the [lobby](crate::node::lobby). Only a valid certificate of a client
-//! gets it one of the places that `limits.http_clients` counts.
+//! Each connection begins in the [lobby](crate::node::lobby). Only a valid certificate of a client,
+//! or a token, gets it one of the places that `limits.http_clients` counts.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use raft_net::{Endpoint, SecureStream};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::connections::{Connection, Places};
+use super::connections::{Connection, Places, UsualPlaces};
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::Lobby;
 use crate::node::tls::certified::certified;
@@ -36,6 +36,7 @@ pub(super) struct Secured {
 struct Reception {
     endpoint: Arc<Endpoint>,
     problems: KnownProblems,
+    places: UsualPlaces,
     waiting: mpsc::Sender<Accepted>,
     served: mpsc::Sender<Accepted>,
 }
@@ -50,13 +51,14 @@ impl Secured {
         let (served, accepted) = mpsc::channel(1);
         let (waiting, clients) = mpsc::channel(WAITING_MAX);
         let places = Places::new(connections_max);
-        tokio::spawn(place_all(clients, places, served.clone()));
         let reception = Reception {
             endpoint,
             problems: KnownProblems::default(),
+            places: places.usual.clone(),
             waiting,
-            served,
+            served: served.clone(),
         };
+        tokio::spawn(place_all(clients, places, served));
         tokio::spawn(reception.accept_all(listener));
         Ok(Secured { address, accepted })
     }
@@ -68,7 +70,7 @@ impl Reception {
         loop {
             let (stream, remote) = Listener::accept(&mut listener).await;
             let seat = lobby.enter(remote.ip()).await;
-            let connection = Connection::in_lobby(stream, seat);
+            let connection = Connection::in_lobby(stream, seat, self.places.clone());
             tokio::spawn(self.clone().receive(connection, remote));
         }
     }

@@ -8,7 +8,7 @@ mod events;
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::extract::{ConnectInfo, Path, RawQuery};
+use axum::extract::{Extension, Path, RawQuery};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use futures_util::stream;
@@ -17,14 +17,15 @@ use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 
 use self::events::Events;
-use super::caller::Caller;
+use super::authors::Authors;
+use super::caller::Proofs;
 use super::conditions::{Parsed, flag, number, parameters, unknown};
 use super::{Endpoint, TIMEOUT_MS, bad_request, refused, status_code};
 
 const EVENT_STREAM: &str = "text/event-stream";
 
-/// How long the node waits for changes until it answers without any. The certificate of a quiet
-/// watcher is checked this often.
+/// How long the node waits for changes until it answers without any. The certificate and the token
+/// of a quiet watcher are checked this often.
 const WAIT_MS: u32 = 4_000;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -34,6 +35,7 @@ const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 struct Options {
     is_prefix: bool,
     shows_previous: bool,
+    shows_authors: bool,
     /// The first revision.
     from: Option<u64>,
     /// The last revision that the client has.
@@ -47,8 +49,9 @@ impl Options {
             match name.as_str() {
                 "prefix" => options.is_prefix = flag(&name, &value)?,
                 "prev" => options.shows_previous = flag(&name, &value)?,
+                "authors" => options.shows_authors = flag(&name, &value)?,
                 "rev" => options.from = Some(number(&name, &value)?),
-                _ => return Err(unknown(&name, "prefix, prev, rev=N")),
+                _ => return Err(unknown(&name, "prefix, prev, authors, rev=N")),
             }
         }
         if let Some(id) = headers.get(LAST_EVENT_ID) {
@@ -61,7 +64,7 @@ impl Options {
 
 pub(super) async fn watch(
     endpoint: Endpoint,
-    ConnectInfo(caller): ConnectInfo<Caller>,
+    Extension(proofs): Extension<Proofs>,
     key: Option<Path<String>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -80,7 +83,7 @@ pub(super) async fn watch(
     let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let is_event_source = accepted.is_some_and(|it| it.contains(EVENT_STREAM));
     let events = Events::new(options.shows_previous, is_event_source);
-    if let Err(refusal) = caller.place.become_watcher(&endpoint.site.watchers) {
+    if let Err(refusal) = proofs.caller.place.become_watcher(&endpoint.site.watchers) {
         return not_begun(Response::Refused(refusal), &events);
     }
     let from = match first_revision(&endpoint, &options).await {
@@ -96,14 +99,15 @@ pub(super) async fn watch(
     let mut query = WatchQuery::new(range, Position::at(from));
     query.want_previous = options.shows_previous;
     // The first answer comes at once, because a refusal needs the status code.
-    let first = match endpoint.changes(&query, 1).await {
+    let first = match endpoint.changes(&query, options.shows_authors, 1).await {
         Ok(changes) => Some(changes),
         Err(response) => return not_begun(response, &events),
     };
     let watcher = Watcher {
         endpoint,
-        caller,
+        proofs,
         query,
+        shows_authors: options.shows_authors,
         events,
         first,
     };
@@ -144,28 +148,34 @@ impl Endpoint {
     pub(super) async fn changes(
         &self,
         query: &WatchQuery,
+        shows_authors: bool,
         timeout_ms: u32,
-    ) -> Result<Changes, Response> {
-        let request = Request::Watch {
-            query: query.clone(),
-            timeout_ms,
+    ) -> Result<(Changes, Authors), Response> {
+        let query = query.clone();
+        let request = match shows_authors {
+            true => Request::WatchAuthors { query, timeout_ms },
+            false => Request::Watch { query, timeout_ms },
         };
-        let response = self.ask_with_history(request).await;
-        let Response::Changes(changes) = response else {
-            return Err(response);
-        };
-        Ok(changes)
+        match self.ask_with_history(request).await {
+            Response::Changes(changes) => Ok((changes, Authors::default())),
+            Response::AuthoredChanges { changes, authors } => {
+                let authors = Authors::of(&changes, authors);
+                Ok((changes, authors))
+            }
+            response => Err(response),
+        }
     }
 }
 
 /// A client that receives changes.
 struct Watcher {
     endpoint: Endpoint,
-    caller: Caller,
+    proofs: Proofs,
     query: WatchQuery,
+    shows_authors: bool,
     events: Events,
     /// The answer that showed that the watch can begin.
-    first: Option<Changes>,
+    first: Option<(Changes, Authors)>,
 }
 
 /// Waits for the next part of the stream. After a refusal there is one more, which says why there
@@ -174,18 +184,23 @@ async fn next_part(
     watcher: Option<Watcher>,
 ) -> Option<(Result<String, Infallible>, Option<Watcher>)> {
     let mut watcher = watcher?;
+    let (endpoint, query) = (&watcher.endpoint, &watcher.query);
     let answer = match watcher.first.take() {
         Some(changes) => Ok(changes),
-        None => watcher.endpoint.changes(&watcher.query, WAIT_MS).await,
+        None => {
+            endpoint
+                .changes(query, watcher.shows_authors, WAIT_MS)
+                .await
+        }
     };
-    // The stream is one request, so its certificate is not checked anywhere else again.
-    if let Err(why) = watcher.caller.principal(&watcher.endpoint.site) {
-        return Some((Ok(watcher.events.end(&why)), None));
+    // The stream is one request, so its certificate and token are not checked anywhere else again.
+    if let Err(why) = watcher.proofs.principal(&endpoint.site).await {
+        return Some((Ok(watcher.events.end(&why.to_string())), None));
     }
     match answer {
-        Ok(changes) => {
+        Ok((changes, authors)) => {
             watcher.query.from = changes.next;
-            Some((Ok(watcher.events.take(&changes)), Some(watcher)))
+            Some((Ok(watcher.events.take(&changes, &authors)), Some(watcher)))
         }
         Err(Response::Refused(refusal)) => Some((Ok(watcher.events.refuse(&refusal)), None)),
         Err(_) => None,
@@ -228,10 +243,11 @@ mod tests {
         let all = Options {
             is_prefix: true,
             shows_previous: true,
+            shows_authors: true,
             from: Some(7),
             last: None,
         };
-        assert_eq!(parse("prefix&prev&rev=7", &headers), Ok(all));
+        assert_eq!(parse("prefix&prev&authors&rev=7", &headers), Ok(all));
         for (query, word) in [
             ("rev=x", "rev"),
             ("prefix=no", "prefix"),

@@ -94,10 +94,19 @@ function timeOf(us, nowUs) {
 
 // Returns the text of an answer. Links of the node are taken relative to the page, which a proxy
 // may serve under any path.
-async function read(link, patienceMs) {
-  const options = { cache: "no-store", signal: AbortSignal.timeout(patienceMs) };
+async function read(link, patienceMs, more = {}) {
+  const options = { cache: "no-store", signal: AbortSignal.timeout(patienceMs), ...more };
   const answer = await fetch(`.${link}`, options);
   const text = await answer.text();
-  if (!answer.ok) throw new Error(text.trim());
+  if (!answer.ok) throw Object.assign(new Error(text.trim()), { status: answer.status });
   return text;
 }
+
+// The token of a login. Only this page has it, so a reload logs out.
+const token = {
+  text: null,
+  // The options of a request that needs it.
+  get options() {
+    return this.text ? { headers: { Authorization: `Bearer ${this.text}` } } : {};
+  },
+};

@@ -56,6 +56,7 @@ function show(view) {
   changeChart({ view });
   showWords(view);
   followKeys(view);
+  followRights();
 }
 
 function showSilence(error) {
@@ -74,6 +75,8 @@ async function ask() {
     if (heard && view.version !== heard.view.version) return location.reload();
     heard = { view, at: Date.now() };
   } catch (error) {
+    // The certificate was revoked.
+    if (error.status === 403) forgetRights();
     return showSilence(error);
   }
   show(heard.view);

@@ -34,7 +34,7 @@ const preview = (data) => readable(data, PREVIEW_LETTERS).replace(/\n/g, "\\n");
 // Skips empty pages: the node ends a page when it has searched for long.
 async function readPage(link) {
   try {
-    const text = await read(link, READ_PATIENCE_MS);
+    const text = await read(link, READ_PATIENCE_MS, token.options);
     const answer = JSON.parse(text);
     const isEmpty = !(answer.items ?? answer.changes).length;
     return isEmpty && answer.next ? readPage(answer.next) : { answer, bytes: text.length };
@@ -62,6 +62,16 @@ class Pager {
 
   open(link) {
     return this.#turnTo([link]);
+  }
+
+  // Empties the list, and ignores the answers that are under way.
+  close(note) {
+    this.#lastAsked++;
+    [this.#links, this.isBusy, this.hasFailed] = [[], false, false];
+    fill(this.list, []);
+    say(this.note, note);
+    this.note.className = "faint";
+    this.back.disabled = this.forward.disabled = true;
   }
 
   get canRefresh() {
@@ -124,11 +134,12 @@ function listNote({ items, revision }, link) {
   return `${keys} at revision ${revision}${caveat}`;
 }
 
-function changeRow({ revision, event, value }) {
+function changeRow({ revision, event, value, author, time }) {
   const shown = event === "delete" ? html("i", "trouble", "deleted")
     : value === "" ? html("i", "faint", "empty")
     : html("code", "", readable(value, VALUE_LETTERS));
-  return html("li", "", html("span", "revision", `rev ${revision}`), shown);
+  const by = author ? [html("span", "author faint", `${preview(author)}, `, timeOf(Date.parse(time) * 1000, Date.now() * 1000))] : [];
+  return html("li", "", html("span", "revision", `rev ${revision}`), shown, ...by);
 }
 
 // A key that was not changed lately has a value, but no kept change.
@@ -151,19 +162,24 @@ function listLink() {
   return `/get/?prefix&key=${inLink(browser.prefix)}&limit=${PAGE_ITEMS}${consistency}`;
 }
 
+// Begins anew in a prefix, or shows no keys if it is `undefined`.
+function browseFrom(prefix) {
+  Object.assign(browser, { prefix: prefix ?? "", items: [], chosen: null });
+  $("prefix").value = typeof prefix === "string" ? prefix : "";
+  say($("chosen"), "");
+  historyPages.close("Choose a key to see its changes.");
+  keyPages.close("");
+  if (prefix !== undefined) keyPages.open(listLink());
+}
+
 // Without a quorum, what this node has is better than nothing.
 function followKeys(view) {
   browser.isLocal = view.health.state === "unavailable";
   const seen = `${browser.isLocal} ${view.nodes.find((node) => node.name === view.node)?.last_applied}`;
   const isDue = performance.now() - browser.refreshedAt >= REFRESH_MS;
-  if (browser.seen === null) {
-    keyPages.open(listLink());
-  } else if (isDue && keyPages.canRefresh && (seen !== browser.seen || keyPages.hasFailed)) {
-    keyPages.refresh(listLink());
-    if (!browser.isLocal) historyPages.refresh();
-  } else {
-    return;
-  }
+  if (!isDue || !keyPages.canRefresh || (seen === browser.seen && !keyPages.hasFailed)) return;
+  keyPages.refresh(listLink());
+  if (!browser.isLocal) historyPages.refresh();
   Object.assign(browser, { seen, refreshedAt: performance.now() });
 }
 
@@ -181,5 +197,5 @@ $("list").addEventListener("click", ({ target }) => {
     button.setAttribute("aria-pressed", button === chosen);
   }
   say($("chosen"), chosen.title);
-  historyPages.open(`/history/?key=${inLink(browser.chosen.key)}&limit=${PAGE_ITEMS}`);
+  historyPages.open(`/history/?key=${inLink(browser.chosen.key)}&limit=${PAGE_ITEMS}&authors`);
 });

@@ -7,6 +7,8 @@ use kvd_api::history::Changes;
 use kvd_api::protocol::Refusal;
 use kvd_client::text::json;
 
+use crate::node::http::authors::Authors;
+
 /// A comment, which shows proxies and clients that the connection lives.
 const KEEP_ALIVE: &str = ":\n\n";
 
@@ -38,12 +40,12 @@ impl Events {
     }
 
     /// The text for an answer of the node.
-    pub(super) fn take(&mut self, answer: &Changes) -> String {
+    pub(super) fn take(&mut self, answer: &Changes, authors: &Authors) -> String {
         let mut text = String::new();
         for change in &answer.changes {
             self.close_before(change.revision, &mut text);
             text += if self.open.is_some() { "," } else { "data: [" };
-            text += &json::text(&json::change_json(change, self.shows_previous));
+            text += &json::text(&authors.change_json(change, self.shows_previous));
             self.open = Some(change.revision);
         }
         self.close_before(answer.next.revision, &mut text);

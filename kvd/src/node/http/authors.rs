@@ -1,0 +1,44 @@
+//! `?authors`: who has made each change, and when.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+use kvd_api::history::{Authorship, Changes, KeyChange};
+use kvd_client::text::json::change_json;
+use serde_json::{Value, json};
+
+/// The authors of some revisions, or nothing if the client has not asked for them.
+#[derive(Debug, Default)]
+pub(super) struct Authors(Option<BTreeMap<u64, Authorship>>);
+
+impl Authors {
+    /// The authors in an answer of the node, which has one for each change.
+    pub(super) fn of(changes: &Changes, authors: Vec<Option<Authorship>>) -> Authors {
+        let pairs = changes.changes.iter().zip(authors);
+        let known = pairs.filter_map(|(change, author)| Some((change.revision, author?)));
+        Authors(Some(known.collect()))
+    }
+
+    /// Adds those of another answer.
+    pub(super) fn extend(&mut self, more: Authors) {
+        if let Some(more) = more.0 {
+            self.0.get_or_insert_default().extend(more);
+        }
+    }
+
+    /// A change in JSON, with `author` and `time` if they were asked for.
+    pub(super) fn change_json(&self, change: &KeyChange, shows_previous: bool) -> Value {
+        let mut json = change_json(change, shows_previous);
+        if let Some(authors) = &self.0 {
+            let known = authors.get(&change.revision);
+            json["author"] = json!(known.map(|it| it.author.user()));
+            json["time"] = json!(known.map(|it| time(it.unix_ms)));
+        }
+        json
+    }
+}
+
+fn time(unix_ms: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(unix_ms);
+    humantime::format_rfc3339_millis(time).to_string()
+}
