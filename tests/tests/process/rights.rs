@@ -1,3 +1,4 @@
 //! Tests users, roles and revocation.
 
+mod http;
 mod model;

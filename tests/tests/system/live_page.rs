@@ -128,6 +128,53 @@ fn keys_are_listed_in_pages_with_their_history_and_stay_text() {
 }
 
 #[test]
+fn keys_follow_the_login_and_the_rights() {
+    if let Err(missing) = need_programs(&["chromium"]) {
+        return skip(&missing);
+    }
+    let cluster = Cluster::builder().nodes(1).build();
+    let kvctl = |line| drop(cluster.kvctl_line(line).ok());
+    let add = ["user", "add", "ada", "--password-stdin"];
+    cluster.kvctl_with(&add, b"sesame").ok();
+    kvctl("role add app");
+    kvctl("role grant app app/ --prefix --read");
+    kvctl("user grant ada app");
+    kvctl("put app/1 red");
+    kvctl("put other/hidden blue");
+    let mut tab = open(&cluster.nodes[0]);
+    tab.wait_for_text("#list", "other/hidden");
+    assert_eq!(tab.value(&format!("{}.hidden", element("#account"))), true);
+
+    let is_empty = "!document.querySelector('#list li, #history li')";
+    kvctl("auth enable");
+    tab.wait_for_text("#rights", "only after a login");
+    tab.wait_until(is_empty);
+    log_in(&mut tab, "wrong");
+    tab.wait_for_text("#login-note", "wrong user name or password");
+    assert_eq!(tab.value(OVERFLOWING), json!([]));
+    log_in(&mut tab, "sesame");
+    tab.wait_for_text("#rights", "ada may read the keys under app/.");
+    tab.wait_for_text("#list-pager", "1 key at");
+    tab.click("#list button");
+    tab.wait_for_text("#history .author", "admin");
+
+    kvctl("user revoke ada app");
+    tab.wait_for_text("#rights", "may read no key");
+    tab.wait_until(is_empty);
+    kvctl("user grant ada app");
+    tab.wait_for_text("#list", "app/1");
+    kvctl("user password ada --remove");
+    tab.wait_for_text("#login-note", "Logged out");
+    tab.wait_until(is_empty);
+}
+
+fn log_in(tab: &mut Tab, password: &str) {
+    tab.value(&format!("{}.value = 'ada'", element("#user")));
+    tab.value(&format!("{}.value = '{password}'", element("#password")));
+    tab.click("#login button");
+}
+
+#[test]
 fn what_nodes_say_stays_text() {
     if let Err(missing) = need_programs(&["chromium"]) {
         return skip(&missing);

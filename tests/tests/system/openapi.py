@@ -7,6 +7,8 @@ Then schemathesis generates requests in these PHASES, EXAMPLES for each operatio
 """
 
 import json
+import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -152,6 +154,29 @@ def tour_of_watches():
     ask(400, "watchAllKeys")
 
 
+def tour_of_logins():
+    """Enables auth for a while. The environment names the program kvctl and its cluster."""
+
+    def kvctl(line):
+        command = [os.environ["KVCTL"], *line.split()]
+        subprocess.run(command, input=b"sesame", check=True, capture_output=True)
+
+    login = {"user": "ada", "password": "sesame"}
+    ask(409, "logIn", body=login)
+    kvctl("user add ada --password-stdin")
+    kvctl("role add tour")
+    kvctl("role grant tour tour/ --prefix")
+    kvctl("user grant ada tour")
+    kvctl("auth enable")
+    ask(401, "getKey", {"key": "tour/1"})
+    token = {"Authorization": "Bearer " + ask(200, "logIn", body=login).json()["token"]}
+    assert ask(200, "getCaller", headers=token).json()["permissions"]
+    ask(403, "getKey", {"key": "other"}, headers=token)
+    history = ask(200, "getHistory", {"key": "tour/1"}, query={"authors": "true"}, headers=token)
+    assert history.json()["changes"][0]["author"]
+    kvctl("auth disable")
+
+
 def generate_requests():
     Path("openapi.json").write_text(json.dumps(DOCUMENT))
     arguments = f"""run openapi.json --url {ORIGIN} --checks {",".join(CHECKS)}
@@ -170,6 +195,7 @@ def main():
     tour_of_keys()
     tour_of_leases()
     tour_of_watches()
+    tour_of_logins()
     generate_requests()
     operations = [it for path in DOCUMENT["paths"].values() for it in path.values()]
     finite = {it["operationId"] for it in operations if "watches" not in it["tags"]}

@@ -24,7 +24,11 @@ fn no_answer_contradicts_the_description() {
         true => ["examples,coverage,fuzzing,stateful", "200"],
         false => ["examples,fuzzing,stateful", "5"],
     };
+    let kvctl = cluster.kvctl_command(&[]);
+    let context = kvctl.get_envs().filter_map(|(name, it)| Some((name, it?)));
     let output = Command::new("python3")
+        .env("KVCTL", kvctl.get_program())
+        .envs(context)
         .args([SCRIPT, &format!("http://{}", node.http), &seed])
         .args(phases_and_examples)
         .env("PYTHONPATH", packages)

@@ -88,3 +88,50 @@ impl<T> Line<T> {
         self.records.note(source, outcome, now);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn source(host: u8, name: &str) -> Source {
+        Source::new([10, 0, 0, host].into(), name)
+    }
+
+    /// A line whose jobs say whether their password is right.
+    fn after_failures(from: &Source, failures: u32, now: Instant) -> Line<Outcome> {
+        let mut line = Line::default();
+        for _ in 0..failures {
+            line.note(from, Outcome::Wrong, now);
+        }
+        line
+    }
+
+    fn checks_right_one(line: &mut Line<Outcome>, now: Instant) -> bool {
+        matches!(line.step(now), Step::Check(next) if next.job == Outcome::Right)
+    }
+
+    #[test]
+    fn guesser_delays_the_user_at_another_address_by_one_second() {
+        let (guesser, now) = (source(1, "ada"), Instant::now());
+        let mut line = after_failures(&guesser, 1_000, now);
+        line.join(guesser, Outcome::Wrong, now);
+        line.join(source(2, "ada"), Outcome::Right, now);
+        assert!(matches!(line.step(now), Step::Refuse(Outcome::Wrong, _)));
+        assert!(matches!(line.step(now), Step::Sleep(time) if time == SHARED_DELAY_MAX));
+        assert!(checks_right_one(&mut line, now + SHARED_DELAY_MAX));
+    }
+
+    #[test]
+    fn full_line_has_room_for_another_address_and_for_a_known_user() {
+        let now = Instant::now();
+        for honest in [source(2, "ada"), source(1, "known")] {
+            let mut line = after_failures(&source(1, "first"), 1_000, now);
+            line.note(&source(1, "known"), Outcome::Right, now);
+            for name in 0..WAITING_MAX {
+                line.join(source(1, &name.to_string()), Outcome::Wrong, now);
+            }
+            assert_eq!(line.join(honest, Outcome::Right, now), Some(Outcome::Wrong));
+            assert!(checks_right_one(&mut line, now + SHARED_DELAY_MAX));
+        }
+    }
+}
