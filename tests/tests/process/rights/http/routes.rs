@@ -38,8 +38,10 @@ const WRITES: [&str; 5] = [
     r#"POST /txn {"then": [{"put": {"key": "KEY", "value": "red"}}]}"#,
 ];
 
+type Headers = &'static [(&'static str, &'static str)];
+
 /// Writes whose answer tells something about the key, with their conditions.
-const READING_WRITES: [(&str, &[(&str, &str)], u16); 7] = [
+const READING_WRITES: [(&str, Headers, u16); 7] = [
     ("PUT /set/KEY?if-absent blue", &[], 409),
     ("PUT /set/KEY?if-version=999&ttl=1h blue", &[], 409),
     ("PUT /set/KEY blue", &[("If-None-Match", "*")], 412),
