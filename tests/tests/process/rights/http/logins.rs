@@ -84,21 +84,11 @@ fn refusals_tell_nothing_and_secrets_stay_out_of_logs_and_bundles() {
     }
 
     node.wait_logged("login failed");
-    let texts = [node.log(), bundle_text(&cluster)];
+    let texts = [node.log(), cluster.kvctl_line("debug bundle -").ok()];
     assert!(texts[1].contains("n1"));
     for secret in [PASSWORD, GUESS, &token[token.len() - 40..token.len() - 1]] {
         assert!(texts.iter().all(|text| !text.contains(secret)), "{secret}");
     }
-}
-
-/// All files of `kvctl debug bundle`.
-fn bundle_text(cluster: &Cluster) -> String {
-    let file = cluster.home().join("bundle.tar.gz");
-    let path = file.to_string_lossy();
-    cluster.kvctl(&["debug", "bundle", &path]).ok();
-    let mut tar = std::process::Command::new("tar");
-    tar.args(["-xOf", &path]);
-    kvd_tests::run_command(tar, b"").ok()
 }
 
 #[test]
