@@ -57,6 +57,8 @@ pub struct Config {
     pub watchers: usize,
     /// `limits.leases`: leases of the cluster beyond which this node takes no new one.
     pub leases: usize,
+    /// `limits.token_lifetime`: how long the tokens that this node gives out are valid.
+    pub token_lifetime: Duration,
     /// The HTTP endpoint.
     pub http: HttpConfig,
     /// The listener of the etcd API; `None` turns it off.

@@ -14,7 +14,8 @@ in two ways, the error names the option that decides. Input from a pipe is
 written as it arrives.
 
 --from-etcd copies the keys of one revision, with their leases, and raises the
-cluster's revision above etcd's. It needs an administrator's certificate."
+cluster's revision above etcd's. Users and roles are not copied. It needs an
+administrator's certificate."
 )]
 pub(crate) struct ImportArgs {
     /// The file; `-` reads standard input.

@@ -1,14 +1,13 @@
 //! One call: who makes it, how long it may take, and its ways to the node.
 
+mod rights;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvd_api::access::Access;
-use kvd_api::auth::{Operation, Principal};
+use kvd_api::auth::Principal;
 use kvd_api::command::{Command, CommandResult};
-use kvd_api::etcd::EtcdChange;
 use kvd_api::protocol::{Refusal, Request, Response};
-use kvd_api::span::Span;
 use kvd_etcd_proto::{Error, HeaderResponse, ResponseHeader};
 use kvd_store::view::{Freshness, View};
 use tokio::time::Instant;
@@ -26,10 +25,22 @@ const PATIENCE: Duration = Duration::from_secs(7);
 /// The pause before a node is asked again.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// The caller on one connection.
+/// Whose rights a call has.
 pub(crate) struct User {
     pub(crate) principal: Principal,
     pub(crate) writer: Arc<Writer>,
+    /// It has no certificate, so it gets nothing while auth is off.
+    has_only_token: bool,
+}
+
+impl User {
+    pub(crate) fn new(shared: &Shared, principal: Principal, has_only_token: bool) -> Arc<User> {
+        Arc::new(User {
+            writer: shared.writer(&principal),
+            principal,
+            has_only_token,
+        })
+    }
 }
 
 #[derive(Clone)]
@@ -46,13 +57,7 @@ pub(crate) struct Call {
 impl Call {
     /// The header of an answer about this revision.
     pub(crate) fn header(&self, revision: u64) -> Option<ResponseHeader> {
-        let standing = self.shared.node.standing();
-        Some(ResponseHeader {
-            cluster_id: standing.cluster,
-            member_id: standing.member,
-            revision: revision.cast_signed(),
-            raft_term: standing.term,
-        })
+        self.shared.header(revision)
     }
 
     /// The header of an answer that depends on no revision.
@@ -166,20 +171,12 @@ impl Call {
         view.map(Arc::new).ok_or_else(|| Error::Timeout.into())
     }
 
-    /// Checks the caller's right to read keys from a view.
-    pub(crate) fn may_read(&self, view: &View, span: Option<&Span>) -> Result<(), Status> {
-        let range = span.map(Span::covering);
-        self.authorize(view, Access::new(Operation::Read, range.as_ref()))
-    }
-
-    pub(crate) fn authorize(&self, view: &View, access: Access<'_>) -> Result<(), Status> {
-        let decision = view.store.authorize(self.user.principal.borrowed(), access);
-        decision.map_err(refusals::of_refusal)
-    }
-
     /// Runs a command. A follower may hear the result before it has applied the entry.
     pub(crate) async fn propose(&self, command: &Command) -> Result<CommandResult, Status> {
-        self.user.writer.write(command, self.timeout_ms()).await
+        match self.user.writer.write(command, self.timeout_ms()).await {
+            Ok(result) => Ok(result),
+            Err(status) => Err(self.explain(status).await),
+        }
     }
 
     /// Runs a command, and [catches up](Call::catch_up) with it.
@@ -199,8 +196,8 @@ impl Call {
     }
 
     /// As [`Call::write`], for a change that makes no revision.
-    pub(crate) async fn change(&self, change: EtcdChange) -> Result<CommandResult, Status> {
-        let result = self.propose(&change.into()).await?;
+    pub(crate) async fn change(&self, change: Command) -> Result<CommandResult, Status> {
+        let result = self.propose(&change).await?;
         // As in `catch_up`.
         let _ = self.view(false).await;
         Ok(result)

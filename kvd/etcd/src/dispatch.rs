@@ -4,6 +4,8 @@ use kvd_etcd_proto::{Empty, Method};
 use tonic::Status;
 
 use crate::call::Call;
+use crate::rules::Rule;
+use crate::service::auth::{roles, users};
 use crate::service::{
     auth, cluster, election, health, kv, lease, lock, maintenance, snapshot, watch,
 };
@@ -19,6 +21,10 @@ pub(crate) async fn unary(
 ) -> Result<Answer, Status> {
     if needs_revision(method) {
         call.wait_for_first_revision().await?;
+    }
+    let rule = Rule::of(method);
+    if rule.needs_view() {
+        Box::pin(rule.check(call)).await?;
     }
     match method {
         Method::Range => kv::range(call, request.only().await?).await,
@@ -60,7 +66,24 @@ async fn rare(method: Method, call: &Call, request: Incoming) -> Result<Answer, 
         Method::Downgrade => Err(maintenance::downgrade(&request.only().await?)),
         Method::HealthCheck => health::check(call, &request.only().await?),
 
-        _ => auth::answer(call, method, request.only().await?),
+        Method::AuthEnable => auth::enable(call, request.only().await?).await,
+        Method::AuthDisable => auth::disable(call, request.only().await?).await,
+        Method::AuthStatus => auth::status(call, request.only().await?).await,
+        Method::UserAdd => users::add(call, request.only().await?).await,
+        Method::UserGet => users::get(call, request.only().await?).await,
+        Method::UserList => users::list(call, request.only().await?).await,
+        Method::UserDelete => users::delete(call, request.only().await?).await,
+        Method::UserChangePassword => users::change_password(call, request.only().await?).await,
+        Method::UserGrantRole => users::grant(call, request.only().await?).await,
+        Method::UserRevokeRole => users::revoke(call, request.only().await?).await,
+        Method::RoleAdd => roles::add(call, request.only().await?).await,
+        Method::RoleGet => roles::get(call, request.only().await?).await,
+        Method::RoleList => roles::list(call, request.only().await?).await,
+        Method::RoleDelete => roles::delete(call, request.only().await?).await,
+        Method::RoleGrantPermission => roles::grant(call, request.only().await?).await,
+        Method::RoleRevokePermission => roles::revoke(call, request.only().await?).await,
+
+        _ => unreachable!("{method:?} is answered elsewhere"),
     }
 }
 
@@ -74,6 +97,7 @@ pub(crate) async fn stream(
     if needs_revision(method) {
         call.wait_for_first_revision().await?;
     }
+    Rule::of(method).check(call).await?;
     match method {
         Method::Watch => watch::watch(call, requests, sink).await,
         Method::LeaseKeepAlive => lease::keep_alive(call, requests, sink).await,

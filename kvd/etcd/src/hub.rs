@@ -3,6 +3,9 @@
 //! A watcher is *parked* or *due*. A parked one has had every change up to the hub's latest view,
 //! and costs nothing until one of its keys changes. A due one reads the history by itself, at the
 //! pace of its client, and parks when it has caught up. So the hub keeps no events for anybody.
+//!
+//! A change of the rights makes all watchers due, and each checks its right in the view that it
+//! reads.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
@@ -116,7 +119,7 @@ impl Hub {
     /// Follows the store while there are subscriptions. It never returns.
     pub(crate) async fn run(&self) {
         loop {
-            let next = lock(&self.state).next_revision();
+            let next = lock(&self.state).next_change();
             match next {
                 Some(next) => self.follow(next).await,
                 None => self.wanted.notified().await,
@@ -124,8 +127,8 @@ impl Hub {
         }
     }
 
-    async fn follow(&self, revision: u64) {
-        let asked = self.node.view(Freshness::Revision(revision), VIEW_MS_MAX);
+    async fn follow(&self, next: Freshness) {
+        let asked = self.node.view(next, VIEW_MS_MAX);
         if let Ok(view) = asked.await {
             let mut state = lock(&self.state);
             state.stalled_since = None;
@@ -144,14 +147,17 @@ impl Hub {
 }
 
 impl State {
-    /// The revision to wait for. Without subscriptions the view is released.
-    fn next_revision(&mut self) -> Option<u64> {
+    /// The view to wait for. Without subscriptions the view is released.
+    fn next_change(&mut self) -> Option<Freshness> {
         if self.subscriptions == 0 {
             (self.latest, self.stalled_since) = (None, None);
             return None;
         }
-        let latest = self.latest.as_ref();
-        Some(latest.map_or(0, |view| view.store.revision()) + 1)
+        let seen = self.latest.as_ref().map(|latest| &latest.store);
+        Some(Freshness::Change {
+            revision: seen.map_or(0, Store::revision) + 1,
+            rights_changed_at: seen.map_or(0, |seen| seen.rights().changed_at()),
+        })
     }
 
     fn latest(&self) -> Result<Arc<View>, Status> {
@@ -164,7 +170,9 @@ impl State {
             return;
         }
         let from = seen.map_or(0, |seen| seen.revision() + 1);
-        if from <= view.store.revision() && !self.watchers.is_empty() {
+        if seen.is_some_and(|seen| seen.rights().changed_at() != view.store.rights().changed_at()) {
+            self.wake_all(from);
+        } else if from <= view.store.revision() && !self.watchers.is_empty() {
             match changed_keys(&view.store, from) {
                 Some(keys) => self.wake(self.index.concerned(keys), from),
                 None => self.wake_all(from),
@@ -251,12 +259,14 @@ impl Subscription {
         lock(&self.hub.state).remove(id);
     }
 
-    /// Parks a watcher that has had all changes before `next`. Returns `false` if it stays due,
-    /// because the hub has that revision already.
-    pub(crate) fn park(&self, id: WatcherId, next: u64) -> bool {
+    /// Parks a watcher that has had all changes before `next`, and was checked against the rights of
+    /// this log index. Returns `false` if it stays due, because the hub has more already.
+    pub(crate) fn park(&self, id: WatcherId, next: u64, rights_changed_at: u64) -> bool {
         let mut state = lock(&self.hub.state);
         let latest = state.latest.as_ref();
-        let has_caught_up = latest.is_some_and(|view| view.store.revision() < next);
+        let has_caught_up = latest.is_some_and(|view| {
+            view.store.revision() < next && view.store.rights().changed_at() == rights_changed_at
+        });
         if let Some(watcher) = state.watchers.get_mut(&id) {
             watcher.is_parked = has_caught_up;
         }
@@ -276,19 +286,27 @@ impl Subscription {
     }
 
     /// Waits for the first revision from `from` on that changes a key of these spans. If the
-    /// history does not reach back to `from`, the latest revision counts as that one.
-    pub(crate) async fn next_change(&mut self, spans: &[Span], from: u64) -> Result<u64, Status> {
+    /// history does not reach back to `from`, the latest revision counts as that one. `authorize`
+    /// is asked at the beginning and whenever the rights change.
+    pub(crate) async fn next_change(
+        &mut self,
+        spans: &[Span],
+        from: u64,
+        authorize: impl Fn(&View) -> Result<(), Status>,
+    ) -> Result<u64, Status> {
         let ids = spans.iter().map(|span| self.add(span));
         let ids: Vec<WatcherId> = ids.collect::<Result<_, _>>()?;
         let mut next = from;
         let found = loop {
             let view = self.latest()?;
+            authorize(&view)?;
             if let Some(found) = first_change(&view.store, spans, next).await {
                 break found;
             }
             next = next.max(view.store.revision() + 1);
+            let rights = view.store.rights().changed_at();
             drop(view);
-            if ids.iter().all(|id| self.park(*id, next)) {
+            if ids.iter().all(|id| self.park(*id, next, rights)) {
                 next = next.max(self.first_woken().await?);
             }
         };

@@ -6,14 +6,15 @@
 //!
 //! ```text
 //!   server --> routes --> dispatch --> service/*  --> writer --> commands, in sessions
-//!                 |                        |      --> views  --> reads
-//!                 +--> probes              |      --> hub    --> watches, locks
-//!                                          +--> wire: answers in slices, as protobuf or JSON
+//!                 |          |             |      --> views  --> reads
+//!                 |          +--> rules    |      --> hub    --> watches, locks
+//!                 +--> probes, caller      +--> wire: answers in slices, as protobuf or JSON
 //! ```
 
 #![forbid(unsafe_code)]
 
 mod call;
+mod caller;
 mod dispatch;
 mod hub;
 mod metrics;
@@ -22,6 +23,7 @@ mod pace;
 mod probes;
 mod refusals;
 mod routes;
+mod rules;
 mod server;
 mod service;
 mod shared;
@@ -30,8 +32,9 @@ mod views;
 mod wire;
 mod writer;
 
-pub use node::{BoxFuture, Connection, Node, Standing};
-pub use server::{Caller, Server};
+pub use caller::Caller;
+pub use node::{BoxFuture, Connection, LoginFailure, Node, Standing};
+pub use server::Server;
 
 /// The release of etcd whose answers are given. Clients choose their features by it.
 pub const ETCD_VERSION: &str = "3.6.0";

@@ -1,11 +1,14 @@
 //! What the server needs from a node.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use futures_util::future::BoxFuture;
 use kvd_api::auth::Principal;
 use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_api::rights::PasswordHash;
+use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
 
 /// A running node.
@@ -21,6 +24,41 @@ pub trait Node: Send + Sync + 'static {
 
     /// The node's metrics in Prometheus' text format; `None` if it has stopped.
     fn metrics(&self) -> BoxFuture<'_, Option<String>>;
+
+    /// The users and roles that the node has applied.
+    fn rights(&self) -> Arc<Rights>;
+
+    /// Checks the password of a caller at this address, and returns a token.
+    fn log_in<'a>(
+        &'a self,
+        user: &'a str,
+        password: &'a [u8],
+        from: IpAddr,
+    ) -> BoxFuture<'a, Result<String, LoginFailure>>;
+
+    /// The owner of a token.
+    fn bearer<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Principal, LoginFailure>>;
+
+    /// Hashes a new password, on another thread.
+    fn hash<'a>(&'a self, password: &'a [u8]) -> BoxFuture<'a, Result<PasswordHash, LoginFailure>>;
+}
+
+/// Why a password or a token is refused.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum LoginFailure {
+    /// Auth is not enabled.
+    AuthIsOff,
+    /// The user does not exist, or does not have this password.
+    WrongPassword,
+    /// The token is unknown, or has ended.
+    BadToken,
+    /// Too many logins wait or have failed.
+    TooMany,
+    /// The node has refused.
+    Refused(Refusal),
+    /// The operating system has failed.
+    System(String),
 }
 
 /// A connection to a node. Many requests may be in flight on it.

@@ -5,9 +5,12 @@
 
 use kvd_api::command::OpResult;
 use kvd_api::protocol::{Refusal, Response};
+use kvd_api::rights::RightsRefusal;
 use kvd_etcd_proto::Error;
 use kvd_store::history::NotKept;
 use tonic::Status;
+
+use crate::node::LoginFailure;
 
 pub(crate) fn of_refusal(refusal: Refusal) -> Status {
     let error = match refusal {
@@ -57,9 +60,48 @@ pub(crate) fn of_result(result: &OpResult) -> Status {
         OpResult::FutureRevision => Error::FutureRevision,
         OpResult::TooManyCompared { .. } => Error::TooManyOps,
         OpResult::WriteRefused { why } => return Status::failed_precondition(own(why)),
+        OpResult::RightsRefused(refusal) => return of_rights(refusal),
         _ => return unexpected(),
     };
     error.into()
+}
+
+fn of_rights(refusal: &RightsRefusal) -> Status {
+    let error = match refusal {
+        RightsRefusal::UserExists(_) => Error::UserExists,
+        RightsRefusal::NoSuchUser(_) => Error::UserNotFound,
+        RightsRefusal::RoleExists(_) => Error::RoleExists,
+        RightsRefusal::NoSuchRole(_) => Error::RoleNotFound,
+        RightsRefusal::RoleNotGranted(_) => Error::RoleNotGranted,
+        RightsRefusal::KeysNotGranted => Error::PermissionNotGranted,
+        RightsRefusal::NoRootUser => Error::RootUserNotFound,
+        RightsRefusal::NoRootRole => Error::RootRoleNotFound,
+        RightsRefusal::EmptySpan | RightsRefusal::RootIsNeeded => Error::InvalidAuthManagement,
+        // etcd has no such limits.
+        RightsRefusal::TooMany { .. } => return Status::resource_exhausted(own(refusal)),
+        _ => return Status::invalid_argument(own(refusal)),
+    };
+    error.into()
+}
+
+pub(crate) fn of_login(failure: LoginFailure) -> Status {
+    let error = match failure {
+        // Libraries that were given a password go on without it after this answer.
+        LoginFailure::AuthIsOff => Error::AuthNotEnabled,
+        LoginFailure::WrongPassword => Error::AuthFailed,
+        LoginFailure::BadToken => Error::InvalidAuthToken,
+        LoginFailure::TooMany => Error::TooManyRequests,
+        LoginFailure::Refused(refusal @ Refusal::TooLarge { .. }) => {
+            return Status::invalid_argument(own(&refusal));
+        }
+        LoginFailure::Refused(refusal) => return of_refusal(refusal),
+        LoginFailure::System(why) => return Status::unavailable(own(&why)),
+    };
+    error.into()
+}
+
+pub(crate) fn needs_certificate() -> Status {
+    Status::unauthenticated(own(&"this call needs a client certificate"))
 }
 
 /// The status for a revision that a view was checked to have. A write has taken effect, and the

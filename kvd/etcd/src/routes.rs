@@ -7,26 +7,43 @@ use std::time::Duration;
 use http::uri::Authority;
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
-use kvd_etcd_proto::Method;
+use hyper::body::Incoming as RequestBody;
+use kvd_etcd_proto::{Error, Method};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::call::{Call, User};
+use crate::caller::{Caller, Peer};
+use crate::service::{auth, watch};
 use crate::shared::Shared;
-use crate::wire::{self, Body, Bounds, Encoding, Incoming};
+use crate::wire::{self, Answer, Body, Bounds, Encoding, Incoming};
 use crate::{dispatch, probes};
+
+/// The refused calls of one connection whose requests are still read.
+const SLOW_REFUSALS_MAX: usize = 16;
 
 /// What the requests of one connection share.
 pub(crate) struct Routes {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) bounds: Arc<Bounds>,
-    /// The user, or why there is none.
-    pub(crate) user: Result<Arc<User>, Status>,
-    pub(crate) is_tls: bool,
+    shared: Arc<Shared>,
+    pub(crate) peer: Arc<Peer>,
+    bounds: Arc<Bounds>,
+    before_login: Arc<Bounds>,
+    slow_refusals: Arc<Semaphore>,
 }
 
 impl Routes {
-    pub(crate) async fn respond(&self, request: Request<hyper::body::Incoming>) -> Response<Body> {
+    pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Routes {
+        Routes {
+            peer: Arc::new(Peer::new(shared.clone(), caller)),
+            bounds: Arc::new(Bounds::new(shared.metrics.clone())),
+            before_login: Arc::new(Bounds::before_login(shared.metrics.clone())),
+            slow_refusals: Arc::new(Semaphore::new(SLOW_REFUSALS_MAX)),
+            shared,
+        }
+    }
+
+    pub(crate) async fn respond(&self, request: Request<RequestBody>) -> Response<Body> {
         let (head, body) = request.into_parts();
         let (path, headers) = (head.uri.path(), &head.headers);
         // Any web page can make a browser send requests to loopback, or with its certificate.
@@ -47,16 +64,63 @@ impl Routes {
         if head.method != http::Method::POST {
             return wire::wrong_method("POST");
         }
-        match self.call(encoding, headers) {
-            Ok(call) => {
+        if method == Method::Authenticate {
+            return Box::pin(self.authenticate(encoding, body)).await;
+        }
+        let user = match token(encoding, headers) {
+            Some(token) => Box::pin(self.peer.bearer(token)).await,
+            None => self.peer.user(),
+        };
+        match user {
+            Ok(user) => {
                 let incoming = Incoming::new(body, encoding, self.bounds.clone());
+                let call = self.call(user, encoding, headers);
                 self.run(method, call, incoming).await
             }
-            Err(status) => {
-                skip(body).await;
-                wire::refusal(encoding, &status)
-            }
+            Err(status) => Box::pin(self.refuse(method, encoding, body, status)).await,
         }
+    }
+
+    async fn authenticate(&self, encoding: Encoding, body: RequestBody) -> Response<Body> {
+        let mut counted = Counted::new(&self.shared, Method::Authenticate);
+        let response = async {
+            let request = Incoming::new(body, encoding, self.before_login.clone());
+            let answer = auth::authenticate(&self.shared, &self.peer, request).await?;
+            wire::unary(Answer::new(encoding, &answer), &self.bounds).await
+        };
+        let response = response.await;
+        counted.note(&response);
+        response.unwrap_or_else(|status| wire::refusal(encoding, &status))
+    }
+
+    /// Answers a call that has no user.
+    async fn refuse(
+        &self,
+        method: Method,
+        encoding: Encoding,
+        body: RequestBody,
+        status: Status,
+    ) -> Response<Body> {
+        self.shared.metrics.count(method, status.code());
+        // Further calls are answered at once, so that a stranger cannot make many wait.
+        let Ok(place) = self.slow_refusals.clone().try_acquire_owned() else {
+            return wire::refusal(encoding, &status);
+        };
+        let is_for_login = matches!(
+            Error::of(&status),
+            Some(Error::InvalidAuthToken | Error::UserEmpty)
+        );
+        if method != Method::Watch || !is_for_login {
+            skip(body).await;
+            return wire::refusal(encoding, &status);
+        }
+        let requests = Incoming::new(body, encoding, self.before_login.clone());
+        let (mut sink, response) = wire::stream(encoding, self.before_login.clone());
+        response.filled_by(async move {
+            let _place = place;
+            let ended = watch::refuse_all(encoding, requests, &mut sink, &status).await;
+            sink.end(ended).await;
+        })
     }
 
     /// Whether the caller has rights. A web page can point its own name at loopback, and then read
@@ -66,27 +130,27 @@ impl Routes {
         let is_local = |host: &str| {
             host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         };
-        self.user.is_ok() && (self.is_tls || host.ok().is_none_or(|it| is_local(it.host())))
+        self.peer.is_known() && (self.peer.is_tls || host.ok().is_none_or(|it| is_local(it.host())))
     }
 
-    fn call(&self, encoding: Encoding, headers: &HeaderMap) -> Result<Call, Status> {
+    fn call(&self, user: Arc<User>, encoding: Encoding, headers: &HeaderMap) -> Call {
         let leader = match encoding {
             Encoding::Protobuf => "hasleader",
             Encoding::Json => "grpc-metadata-hasleader",
         };
         let timeout = parse_timeout(text_of(headers, "grpc-timeout"));
-        Ok(Call {
+        Call {
             shared: self.shared.clone(),
-            user: self.user.clone()?,
+            user,
             encoding,
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             needs_leader: text_of(headers, leader) == "true",
-        })
+        }
     }
 
     async fn run(&self, method: Method, call: Call, incoming: Incoming) -> Response<Body> {
         let encoding = call.encoding;
-        let mut counted = Counted::new(&call, method);
+        let mut counted = Counted::new(&self.shared, method);
         if method.answers_with_stream() {
             let (mut sink, response) = wire::stream(encoding, self.bounds.clone());
             return response.filled_by(async move {
@@ -114,9 +178,9 @@ struct Counted {
 }
 
 impl Counted {
-    fn new(call: &Call, method: Method) -> Counted {
+    fn new(shared: &Arc<Shared>, method: Method) -> Counted {
         Counted {
-            shared: call.shared.clone(),
+            shared: shared.clone(),
             method,
             code: Code::Cancelled,
         }
@@ -135,10 +199,32 @@ impl Drop for Counted {
 
 /// Reads the body of a refused request for a moment. An answer that comes before its end resets the
 /// stream, and curl then shows that instead of the refusal.
-async fn skip(mut body: hyper::body::Incoming) {
+async fn skip(mut body: RequestBody) {
     let all = async { while let Some(Ok(_)) = body.frame().await {} };
     // The body of a stream has no end.
     let _ = tokio::time::timeout(Duration::from_millis(100), all).await;
+}
+
+/// The token of a call. The gateway of etcd passes headers on as metadata.
+fn token(encoding: Encoding, headers: &HeaderMap) -> Option<&str> {
+    let given = match encoding {
+        Encoding::Protobuf => headers.get("token"),
+        Encoding::Json => [
+            "grpc-metadata-token",
+            "token",
+            "grpc-metadata-authorization",
+        ]
+        .into_iter()
+        .find_map(|name| headers.get(name)),
+    };
+    let given = given.or_else(|| headers.get(header::AUTHORIZATION))?;
+    // What is no text is a wrong token, not a missing one.
+    let text = given.to_str().unwrap_or("?");
+    let token = match text.split_once(' ') {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim(),
+        _ => text,
+    };
+    Some(token).filter(|token| !token.is_empty())
 }
 
 fn text_of<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {

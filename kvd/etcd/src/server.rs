@@ -7,16 +7,13 @@ use std::time::Duration;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use kvd_api::auth::Principal;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tonic::Status;
 
-use crate::call::User;
+use crate::caller::Caller;
 use crate::node::Node;
 use crate::routes::Routes;
 use crate::shared::Shared;
 use crate::upkeep;
-use crate::wire::Bounds;
 
 /// The most calls on one connection. The Go client makes all its calls on one.
 const STREAMS_MAX: u32 = 8_192;
@@ -34,47 +31,8 @@ const PING_AFTER: Duration = Duration::from_secs(30);
 /// How long a connection with HTTP/1.1 may be idle.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
-/// How long a caller without a certificate may stay. A probe needs much less.
-const GUEST_STAY_MAX: Duration = Duration::from_secs(15);
-
-/// Who is at the other end of a connection.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct Caller {
-    /// Whose rights the calls have. Without any, only the endpoints for probes are served.
-    pub principal: Option<Principal>,
-    /// Whether the connection is encrypted.
-    pub is_tls: bool,
-    /// What calls get without a principal.
-    refusal: Status,
-}
-
-impl Caller {
-    /// A caller with the rights of this principal.
-    pub fn new(principal: Option<Principal>, is_tls: bool) -> Caller {
-        Caller {
-            principal,
-            is_tls,
-            refusal: Status::unauthenticated("kvd: this call needs a client certificate"),
-        }
-    }
-
-    /// A caller whose certificate is refused for this reason.
-    pub fn refused(why: &str) -> Caller {
-        Caller {
-            refusal: Status::unauthenticated(format!("kvd: {why}")),
-            ..Caller::new(None, true)
-        }
-    }
-
-    /// A caller for whom this node has no room. Its calls end with a code that sends it to another.
-    pub fn beyond_limit(why: &str, is_tls: bool) -> Caller {
-        Caller {
-            refusal: Status::unavailable(format!("kvd: {why}")),
-            ..Caller::new(None, is_tls)
-        }
-    }
-}
+/// How long a caller that is refused may stay. A probe needs much less.
+const REFUSED_STAY_MAX: Duration = Duration::from_secs(15);
 
 /// The API of one node. Clones share it.
 #[derive(Clone)]
@@ -117,35 +75,27 @@ impl Server {
         io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         caller: Caller,
     ) {
-        let user = caller.principal.map(|principal| {
-            let writer = self.shared.writer(&principal);
-            Arc::new(User { principal, writer })
-        });
-        let is_guest = user.is_none();
-        let routes = Arc::new(Routes {
-            shared: self.shared.clone(),
-            bounds: Arc::new(Bounds::new(self.shared.metrics.clone())),
-            user: user.ok_or(caller.refusal),
-            is_tls: caller.is_tls,
-        });
+        let routes = Arc::new(Routes::new(self.shared.clone(), caller));
+        let (peer, is_refused) = (routes.peer.clone(), routes.peer.is_refused());
         let service = service_fn(move |request| {
             let routes = routes.clone();
             async move { Ok::<_, Infallible>(routes.respond(request).await) }
         });
-        let builder = builder(is_guest);
+        let builder = builder(is_refused);
         tokio::select! {
             served = builder.serve_connection(TokioIo::new(io), service) => {
                 if let Err(error) = served {
                     tracing::debug!(%error, "etcd client left");
                 }
             }
-            () = tokio::time::sleep(GUEST_STAY_MAX), if is_guest => {}
+            () = tokio::time::sleep(REFUSED_STAY_MAX), if is_refused => {}
+            () = peer.has_lost_password() => {}
         }
     }
 }
 
-fn builder(is_guest: bool) -> Builder<TokioExecutor> {
-    let streams = if is_guest { 4 } else { STREAMS_MAX };
+fn builder(is_refused: bool) -> Builder<TokioExecutor> {
+    let streams = if is_refused { 4 } else { STREAMS_MAX };
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()

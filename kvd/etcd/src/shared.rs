@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kvd_api::auth::Principal;
+use kvd_api::auth::{Principal, Role};
+use kvd_etcd_proto::ResponseHeader;
 use kvd_store::view::Freshness;
 use tokio::sync::{Semaphore, watch};
 
@@ -48,6 +49,22 @@ impl Shared {
             writers: Mutex::default(),
             node,
         }
+    }
+
+    /// The header of an answer about this revision.
+    pub(crate) fn header(&self, revision: u64) -> Option<ResponseHeader> {
+        let standing = self.node.standing();
+        Some(ResponseHeader {
+            cluster_id: standing.cluster,
+            member_id: standing.member,
+            revision: revision.cast_signed(),
+            raft_term: standing.term,
+        })
+    }
+
+    /// The writer for what the server does by itself.
+    pub(crate) fn own_writer(&self) -> Arc<Writer> {
+        self.writer(&Principal::new(Role::Admin, "etcd listener"))
     }
 
     /// The writer of a principal. It outlives connections, because some clients make one for each

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use kvd_api::auth::{Principal, Role};
 use kvd_api::etcd::EtcdChange;
 use tonic::Status;
 
@@ -51,7 +50,7 @@ async fn try_to_publish(shared: &Shared, url: &str) -> Result<(), Status> {
     drop(view);
     let url = url.to_owned();
     let command = EtcdChange::Publish { member, url }.into();
-    let writer = shared.writer(&Principal::new(Role::Admin, "etcd listener"));
+    let writer = shared.own_writer();
     writer.write(&command, PUBLISH_TIMEOUT_MS).await.map(drop)
 }
 

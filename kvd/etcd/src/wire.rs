@@ -33,6 +33,7 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// The bytes of unfinished requests on one connection.
 const RECEIVING_BYTES_MAX: usize = 128 << 20;
+const BEFORE_LOGIN_BYTES_MAX: usize = 64 << 10;
 
 /// The large answers that one connection sends at a time. Each holds a few slices.
 const LARGE_ANSWERS_MAX: usize = 32;
@@ -95,8 +96,17 @@ pub(crate) struct Bounds {
 
 impl Bounds {
     pub(crate) fn new(metrics: Arc<Metrics>) -> Bounds {
+        Bounds::receiving(RECEIVING_BYTES_MAX, metrics)
+    }
+
+    /// The bounds for the requests of callers who have not proved who they are.
+    pub(crate) fn before_login(metrics: Arc<Metrics>) -> Bounds {
+        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, metrics)
+    }
+
+    fn receiving(bytes_max: usize, metrics: Arc<Metrics>) -> Bounds {
         Bounds {
-            receiving: Arc::new(Semaphore::new(RECEIVING_BYTES_MAX)),
+            receiving: Arc::new(Semaphore::new(bytes_max)),
             large_answers: Arc::new(Semaphore::new(LARGE_ANSWERS_MAX)),
             metrics,
         }

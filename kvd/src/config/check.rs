@@ -80,6 +80,7 @@ pub(crate) fn understand(
     let etcd_clients = reader.count("limits.etcd_clients");
     let watchers = reader.count("limits.watchers");
     let leases = reader.count("limits.leases");
+    let token_lifetime = reader.duration("limits.token_lifetime");
     let http = reader.http();
     let etcd = reader.etcd();
     let backup = reader.backup();
@@ -98,6 +99,7 @@ pub(crate) fn understand(
         etcd_clients: etcd_clients?,
         watchers: watchers?,
         leases: leases?,
+        token_lifetime: token_lifetime?,
         http: http?,
         etcd: etcd?,
         backup: backup?,
@@ -410,6 +412,9 @@ impl Reader<'_> {
         }
         if config.etcd_clients == 0 {
             self.wrong("limits.etcd_clients", "must not be 0");
+        }
+        if config.token_lifetime < Duration::from_secs(1) {
+            self.wrong("limits.token_lifetime", "is less than a second");
         }
         if config.leases > LEASES_MAX {
             let label = format!("a cluster has at most {LEASES_MAX} leases");

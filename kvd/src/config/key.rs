@@ -126,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 40] = [
+pub static KEYS: [Key; 41] = [
     required(
         "cluster",
         "id",
@@ -304,6 +304,13 @@ pub static KEYS: [Key; 40] = [
         Kind::Count,
         "1000000",
         "leases of the cluster, beyond which this node takes no new one",
+    ),
+    key(
+        "limits",
+        "token_lifetime",
+        Kind::Duration,
+        "24h",
+        "how long a token from a login at this node is valid",
     ),
     key(
         "http",

@@ -14,9 +14,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Refusal;
 use kvd_api::rights::PasswordHash;
-use kvd_api::rights::password::{
-    PASSWORD_BYTES_MAX, PasswordError, Secret, TOKEN_LIFETIME_MS, Token,
-};
+use kvd_api::rights::password::{PASSWORD_BYTES_MAX, PasswordError, Secret, Token};
 use kvd_store::rights::Rights;
 use kvd_store::store::Store;
 use kvd_store::view::Freshness;
@@ -65,6 +63,7 @@ pub(super) struct Logins(Arc<Inner>);
 struct Inner {
     connector: Connector,
     cluster: u32,
+    token_lifetime: Duration,
     /// The rights that the node has applied.
     posted: watch::Sender<Arc<Rights>>,
     caught_up: Mutex<Option<CaughtUp>>,
@@ -79,10 +78,16 @@ struct CaughtUp {
 }
 
 impl Logins {
-    pub(super) fn new(connector: Connector, cluster: u32, store: &Store) -> Logins {
+    pub(super) fn new(
+        connector: Connector,
+        cluster: u32,
+        token_lifetime: Duration,
+        store: &Store,
+    ) -> Logins {
         Logins(Arc::new(Inner {
             connector,
             cluster,
+            token_lifetime,
             posted: watch::Sender::new(store.shared_rights()),
             caught_up: Mutex::default(),
             hasher: Hasher::default(),
@@ -100,6 +105,11 @@ impl Logins {
     /// The rights that the node has applied. They may lag behind those of the cluster.
     pub(super) fn rights(&self) -> Arc<Rights> {
         self.0.posted.borrow().clone()
+    }
+
+    /// How long a new token is valid.
+    pub(super) fn token_lifetime_ms(&self) -> u64 {
+        u64::try_from(self.0.token_lifetime.as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Checks a password and returns a token. After failures it waits, or refuses to check.
@@ -128,7 +138,7 @@ impl Logins {
             });
         };
         admitted(&rights, user, &hash)?;
-        let expires_ms = now_ms() + TOKEN_LIFETIME_MS;
+        let expires_ms = now_ms().saturating_add(self.token_lifetime_ms());
         Ok(hash.token(&secret, (self.0.cluster, user), expires_ms)?)
     }
 

@@ -1,5 +1,6 @@
 //! Tests the etcd API.
 
+mod auth;
 mod bad_input;
 mod calls;
 mod door;

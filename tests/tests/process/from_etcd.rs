@@ -77,6 +77,13 @@ fn keys_that_etcd_lacks_are_reported_or_pruned() {
     let warning = import("--prefix app/ --quiet").expect_code(0).stderr;
     let expected = "keeps 1166 keys that etcd does not have (such as app/0003)";
     assert!(warning.contains(expected), "{warning}");
+    assert!(!warning.contains("users"), "{warning}");
+    source.kvctl_line("user add app").ok();
+    let warning = import("--prefix none/ --dry-run").expect_code(0).stderr;
+    assert!(
+        warning.contains("users and roles are not copied"),
+        "{warning}"
+    );
 
     assert_eq!(
         import("--prefix app/ --prune -ojson").json()["pruned"],

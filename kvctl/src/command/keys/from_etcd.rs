@@ -99,6 +99,9 @@ impl Import<'_> {
         global: &Global,
     ) -> Result<Answer, Fault> {
         self.source.revision().await?;
+        if self.source.has_users().await? {
+            report::warn_of_users();
+        }
         if self.args.dry_run {
             return self.dry_run().await;
         }

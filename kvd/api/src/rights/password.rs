@@ -19,9 +19,6 @@ use super::{NAME_BYTES_MAX, PasswordHash};
 /// The longest password, in bytes.
 pub const PASSWORD_BYTES_MAX: usize = 1_024;
 
-/// How long a token is valid.
-pub const TOKEN_LIFETIME_MS: u64 = 24 * 3_600_000;
-
 /// The number that OWASP recommends for this function.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not zero");
 

@@ -1,37 +1,55 @@
-//! The service `Auth`. It answers as an etcd that has no users, and whose authentication is off.
+//! The service `Auth`, on the cluster's table of users and roles.
 
-use kvd_etcd_proto::{AuthStatusResponse, Empty, Error, HeaderResponse, Method};
+pub(crate) mod roles;
+pub(crate) mod users;
+
+use kvd_api::command::Command;
+use kvd_api::rights::RightsChange;
+use kvd_etcd_proto::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
 use tonic::Status;
 
 use crate::call::Call;
+use crate::caller::Peer;
+use crate::shared::Shared;
 use crate::wire::Answer;
+use crate::wire::Incoming;
 
-/// No answer depends on the fields of the request.
-pub(crate) fn answer(call: &Call, method: Method, _: Empty) -> Result<Answer, Status> {
-    let header = call.present_header();
-    match method {
-        Method::AuthStatus => Ok(call.answer(&AuthStatusResponse {
-            header,
-            enabled: false,
-            auth_revision: 1,
-        })),
-        Method::AuthDisable | Method::UserList | Method::RoleList => {
-            Ok(call.answer(&HeaderResponse { header }))
-        }
-        // Libraries that were given a password go on without it after this answer.
-        Method::Authenticate => Err(Error::AuthNotEnabled.into()),
-        Method::AuthEnable => Err(Error::RootUserNotFound.into()),
-        Method::UserGet
-        | Method::UserDelete
-        | Method::UserChangePassword
-        | Method::UserGrantRole
-        | Method::UserRevokeRole => Err(Error::UserNotFound.into()),
-        Method::RoleGet
-        | Method::RoleDelete
-        | Method::RoleGrantPermission
-        | Method::RoleRevokePermission => Err(Error::RoleNotFound.into()),
-        _ => Err(Status::unimplemented(
-            "kvd: users and roles are not supported; clients are known by their certificates",
-        )),
-    }
+pub(crate) async fn enable(call: &Call, _: Empty) -> Result<Answer, Status> {
+    let changes = vec![RightsChange::RequireRoot, RightsChange::Enable];
+    change(call, Command::Rights(changes)).await
+}
+
+pub(crate) async fn disable(call: &Call, _: Empty) -> Result<Answer, Status> {
+    change(call, RightsChange::Disable).await
+}
+
+pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
+    let view = call.view(false).await?;
+    let table = view.store.rights().table();
+    Ok(call.answer(&AuthStatusResponse {
+        header: call.header(view.store.revision()),
+        enabled: table.is_enabled,
+        // etcd begins at 1.
+        auth_revision: table.revision + 1,
+    }))
+}
+
+/// This call has no user. It ignores a token, which libraries send although it has ended.
+pub(crate) async fn authenticate(
+    shared: &Shared,
+    peer: &Peer,
+    request: Incoming,
+) -> Result<AuthenticateResponse, Status> {
+    let request = async {
+        let AuthenticateRequest { name, password } = request.only().await?;
+        Ok((name, password))
+    };
+    let token = peer.log_in(request).await?;
+    let header = shared.header(shared.node.standing().revision);
+    Ok(AuthenticateResponse { header, token })
+}
+
+async fn change(call: &Call, change: impl Into<Command>) -> Result<Answer, Status> {
+    let result = call.change(change.into()).await?;
+    Ok(call.done(result.revision))
 }

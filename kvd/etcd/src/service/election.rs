@@ -5,6 +5,7 @@ use kvd_etcd_proto::{
     CampaignRequest, CampaignResponse, Error, LeaderKey, LeaderRequest, LeaderResponse,
     ProclaimRequest, ResignRequest,
 };
+use kvd_store::view::View;
 use tonic::Status;
 
 use super::queue;
@@ -66,7 +67,7 @@ fn check(leader: Option<LeaderKey>) -> Result<LeaderKey, Error> {
 pub(crate) async fn leader(call: &Call, request: LeaderRequest) -> Result<Answer, Status> {
     call.check_alarms(false)?;
     let (view, queue) = (call.view(false).await?, queue::participants(&request.name));
-    call.may_read(&view, Some(&queue))?;
+    call.may_read(&view, &queue)?;
     let revision = view.store.revision();
     let leader = queue::holder(&view, &queue, revision).await?;
     Ok(call.answer(&LeaderResponse {
@@ -86,7 +87,7 @@ pub(crate) async fn observe(
     let (mut subscription, mut told) = (call.shared.hub.subscribe().await?, None);
     loop {
         let view = subscription.latest()?;
-        call.may_read(&view, Some(&queue))?;
+        call.may_read(&view, &queue)?;
         revision = revision.max(view.store.oldest_revision());
         let leader = queue::holder(&view, &queue, revision).await?;
         drop(view);
@@ -96,8 +97,9 @@ pub(crate) async fn observe(
                 .await?;
         }
         told = leader;
+        let authorize = |view: &View| call.may_read(view, &queue);
         revision = subscription
-            .next_change(std::slice::from_ref(&queue), revision + 1)
+            .next_change(std::slice::from_ref(&queue), revision + 1, authorize)
             .await?;
     }
 }

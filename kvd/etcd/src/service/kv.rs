@@ -63,7 +63,7 @@ pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Stat
 pub(crate) async fn compact(call: &Call, request: CompactionRequest) -> Result<Answer, Status> {
     call.check_alarms(false)?;
     let revision = request.revision.try_into().map_err(|_| Error::Compacted)?;
-    let result = call.change(EtcdChange::Compact { revision }).await?;
+    let result = call.change(EtcdChange::Compact { revision }.into()).await?;
     Ok(call.done(result.revision))
 }
 
@@ -71,11 +71,15 @@ pub(crate) async fn compact(call: &Call, request: CompactionRequest) -> Result<A
 async fn read(call: &Call, txn: NestedTxn, is_local: bool) -> Result<Outcome, Status> {
     call.check_alarms(false)?;
     let view = call.view(is_local).await?;
+    let command = Command::Nested(txn);
+    call.authorize(&view, command.access())?;
+    let Command::Nested(txn) = command else {
+        unreachable!("it was made from a transaction")
+    };
     if is_wide(&txn) {
         pace::next_slice().await;
     }
     let branches = view.store.choose_branches(&txn);
-    call.authorize(&view, Command::Nested(txn).access())?;
     let branches = branches.map_err(|undone| refusals::of_result(&undone))?;
     Ok(Outcome::of_view(view, branches))
 }

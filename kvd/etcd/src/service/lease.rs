@@ -6,10 +6,11 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
+use kvd_api::access::{Access, Need};
+use kvd_api::auth::Operation;
 use kvd_api::command::Command;
 use kvd_api::lease::{LEASE_TTL_MS_MAX, LeaseChange};
 use kvd_api::protocol::{Refusal, Request, Response};
-use kvd_api::span::Span;
 use kvd_etcd_proto::{
     Empty, Error, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseKeepAliveResponse,
     LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -18,7 +19,7 @@ use kvd_store::view::View;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::call::{Call, RETRY_PAUSE};
+use crate::call::{Call, RETRY_PAUSE, User};
 use crate::refusals;
 use crate::wire::{Answer, Field, Incoming, List, Lister, Out, Sink};
 
@@ -111,7 +112,7 @@ async fn renew(call: &Call, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
             other => refusals::of_response(other),
         };
         if status.code() != Code::Unavailable || Instant::now() >= give_up_at {
-            return Err(status);
+            return Err(call.explain(status).await);
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     };
@@ -123,8 +124,7 @@ pub(crate) async fn time_to_live(
     request: LeaseTimeToLiveRequest,
 ) -> Result<Answer, Status> {
     let (view, id) = (call.view(false).await?, request.id.cast_unsigned());
-    let all = Span::From(Bytes::new());
-    call.may_read(&view, request.keys.then_some(&all))?;
+    call.authorize(&view, Access::of(Need::SeeLease(id)))?;
     let times = view.store.leases().times(id, view.log_time_ms);
     let answer = call.answer(&LeaseTimeToLiveResponse {
         header: call.header(view.store.revision()),
@@ -143,16 +143,14 @@ pub(crate) async fn time_to_live(
 
 pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
     let view = call.view(false).await?;
-    call.may_read(&view, None)?;
+    call.authorize(&view, Access::new(Operation::Read, None))?;
     let answer = call.answer(&LeaseLeasesResponse {
         header: call.header(view.store.revision()),
         leases: Vec::new(),
     });
-    Ok(answer.with_list(
-        Lister::new(call.encoding)
-            .list(LEASES, Leases(view))
-            .await?,
-    ))
+    let user = call.user.clone();
+    let leases = Leases { view, user };
+    Ok(answer.with_list(Lister::new(call.encoding).list(LEASES, leases).await?))
 }
 
 /// Rounds down, so that no client counts on more time than it has.
@@ -177,16 +175,21 @@ impl List for KeysOfLease {
     }
 }
 
-struct Leases(Arc<View>);
+/// The leases that a user may see.
+struct Leases {
+    view: Arc<View>,
+    user: Arc<User>,
+}
 
 impl List for Leases {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
         Box::pin(async move {
-            for id in self.0.store.leases().ids_after(0) {
-                out.push(&LeaseId {
-                    id: id.cast_signed(),
-                })
-                .await?;
+            let (store, who) = (&self.view.store, self.user.principal.borrowed());
+            for id in store.leases().ids_after(0) {
+                if store.shows_lease(who, id) {
+                    let id = id.cast_signed();
+                    out.push(&LeaseId { id }).await?;
+                }
                 out.pace.step().await;
             }
             Ok(false)

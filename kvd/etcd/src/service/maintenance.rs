@@ -48,7 +48,11 @@ async fn list_alarms(call: &Call, named: &AlarmMember) -> Result<Vec<AlarmMember
 
 /// Clears an alarm that was raised by hand, or all of them. The node's own alarms end by themselves.
 async fn clear_alarms(call: &Call, named: &AlarmMember) -> Result<Vec<AlarmMember>, Status> {
-    let mut alarms = raised_by_hand(&*call.view(false).await?);
+    let mut alarms = {
+        let view = call.view(false).await?;
+        call.require_admin_with_auth(&view)?;
+        raised_by_hand(&view)
+    };
     alarms.retain(|it| it == named || *named == AlarmMember::default());
     for alarm in &alarms {
         set_alarm(call, alarm.clone(), false).await?;
@@ -67,12 +71,12 @@ async fn set_alarm(
         Some(AlarmType::None) | None => return Ok(None),
     };
     let member = named.member_id;
-    call.change(EtcdChange::Alarm {
+    let change = EtcdChange::Alarm {
         member,
         alarm,
         raise,
-    })
-    .await?;
+    };
+    call.change(change.into()).await?;
     Ok(Some(named))
 }
 
@@ -156,7 +160,7 @@ pub(crate) async fn hash_kv(call: &Call, request: HashKvRequest) -> Result<Answe
 /// A CRC-32 of this node's keys at a revision, with their values, versions and leases.
 async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
     let (view, all) = (call.view(true).await?, Span::From(Bytes::new()));
-    call.may_read(&view, Some(&all))?;
+    call.may_read(&view, &all)?;
     let revision = keys::check_kept(&view, revision)?;
     let (mut crc, mut pace) = (crc32fast::Hasher::new(), Pace::new());
     for visit in view

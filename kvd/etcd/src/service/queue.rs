@@ -4,13 +4,14 @@
 //! holder. The recipes of etcd's libraries and `kvctl lock` use the same keys.
 
 use bytes::Bytes;
+use kvd_api::access::{Access, Keys, Need};
 use kvd_api::command::{CmpOp, CommandResult};
 use kvd_api::nested::{Action, Comparison, Field, NestedTxn};
 use kvd_api::span::Span;
 use kvd_etcd_proto::{Error, KeyValue, LeaseGrantRequest};
 use kvd_store::history::Item;
 use kvd_store::view::View;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::keys::key_value;
 use super::lease;
@@ -53,7 +54,7 @@ pub(super) async fn win(call: &Call, name: &[u8], lease: i64, value: Bytes) -> R
     let queue = participants(name);
     let key = key_of(&queue, lease);
     // The task outlives a cancelled call, and its result is then dropped.
-    let joining = tokio::spawn(Waiter::join(call.clone(), key, lease, value));
+    let joining = tokio::spawn(Waiter::join(call.clone(), queue.clone(), key, lease, value));
     let mut waiter = joining.await.map_err(|_| Error::Stopped)??;
     let won = call.until_stopped(wait(call, &queue, &mut waiter)).await?;
     waiter.has_won = true;
@@ -70,9 +71,13 @@ fn key_of(queue: &Span, lease: i64) -> Bytes {
 async fn wait(call: &Call, queue: &Span, waiter: &mut Waiter) -> Result<Won, Status> {
     let (own, joined) = (Span::Key(waiter.key.clone()), waiter.revision);
     let mut subscription = call.shared.hub.subscribe().await?;
+    let authorize = |view: &View| {
+        call.may_read(view, queue)?;
+        call.authorize(view, Access::of(Need::Write(Keys::from(&own))))
+    };
     loop {
         let view = call.view(false).await?;
-        call.may_read(&view, Some(queue))?;
+        authorize(&view)?;
         let revision = view.store.revision();
         let key = find(&view, &own, revision, |_| Some(0)).await?;
         // A key that was created later belongs to another call.
@@ -89,7 +94,11 @@ async fn wait(call: &Call, queue: &Span, waiter: &mut Waiter) -> Result<Won, Sta
             waiter.is_not_holder = equals(&ahead.key, is_ahead);
         }
         let watched = [Span::Key(ahead.key), own.clone()];
-        subscription.next_change(&watched, revision + 1).await?;
+        // The view of the hub may be older than a right that this call has just used.
+        subscription.present().await?;
+        subscription
+            .next_change(&watched, revision + 1, authorize)
+            .await?;
     }
 }
 
@@ -169,9 +178,20 @@ struct Waiter {
 
 impl Waiter {
     /// The key is put even if it exists. A client may repeat a call at another node, and the first
-    /// call must not remove the key after that.
-    async fn join(mut call: Call, key: Bytes, lease: i64, value: Bytes) -> Result<Waiter, Status> {
-        let result = run_if(&call, Vec::new(), put(&key, value, lease)).await?;
+    /// call must not remove the key after that. The read keeps out a caller who could not wait.
+    async fn join(
+        mut call: Call,
+        queue: Span,
+        key: Bytes,
+        lease: i64,
+        value: Bytes,
+    ) -> Result<Waiter, Status> {
+        let read = Action::Read {
+            span: queue,
+            revision: 0,
+        };
+        let txn = NestedTxn::of(vec![put(&key, value, lease), read]);
+        let result = call.write(&txn.into()).await?;
         call.deadline = None;
         let is_creator = Field::CreateRevision(result.revision.cast_signed());
         Ok(Waiter {
@@ -181,6 +201,19 @@ impl Waiter {
             revision: result.revision,
             has_won: false,
         })
+    }
+}
+
+/// If the caller has lost its right meanwhile, the server deletes the key. Otherwise the key would
+/// become the holder without anybody knowing.
+async fn leave(call: &Call, when: Vec<Comparison>, key: &Bytes) -> Result<CommandResult, Status> {
+    let command = NestedTxn::new(when, vec![delete(key)], Vec::new()).into();
+    match call.user.writer.write(&command, call.timeout_ms()).await {
+        Err(status) if status.code() == Code::PermissionDenied => {
+            let writer = call.shared.own_writer();
+            writer.write(&command, call.timeout_ms()).await
+        }
+        written => written,
     }
 }
 
@@ -194,7 +227,7 @@ impl Drop for Waiter {
         let is_last_call = equals(&key, Field::ModRevision(self.revision.cast_signed()));
         let when = vec![is_last_call, self.is_not_holder.clone()];
         runtime.spawn(async move {
-            if let Err(status) = run_if(&call, when, delete(&key)).await {
+            if let Err(status) = leave(&call, when, &key).await {
                 let (key, why) = (key.escape_ascii(), status.message());
                 tracing::info!(%key, why, "the key of a cancelled waiter stays until its lease ends");
             }

@@ -13,7 +13,7 @@ use crate::{ETCD_VERSION, refusals};
 /// The content is filled with zeros to a multiple of this size. Its SHA-256 follows.
 const BLOCK_BYTES: usize = 512;
 
-/// As in etcd, the state is that of this node, so a backup can be taken without a quorum.
+/// The state is that of this node, which has caught up for the check of the [rule](crate::rules).
 pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(), Status> {
     let estimate = call.view(true).await?.store.snapshot_bytes();
     // The node keeps one backup for each connection.

@@ -10,7 +10,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use kvd_etcd_proto::{WatchCreateRequest, WatchRequest, WatchResponse};
+use kvd_etcd_proto::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -18,7 +18,7 @@ use self::watcher::{Served, Watcher};
 use crate::call::Call;
 use crate::hub::{Subscription, WatcherId};
 use crate::metrics::code_name;
-use crate::wire::{Incoming, Sink};
+use crate::wire::{Answer, Encoding, Incoming, Sink};
 
 /// The time after which quiet watchers with `progress_notify` hear of the revision.
 const NOTIFY_AFTER: Duration = Duration::from_secs(5);
@@ -44,6 +44,30 @@ pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> R
     loop {
         stream.step().await?;
     }
+}
+
+/// Refuses each watcher of a stream that has no user. Libraries log in again after such an answer,
+/// but give up if the stream fails.
+pub(crate) async fn refuse_all(
+    encoding: Encoding,
+    mut requests: Incoming,
+    sink: &mut Sink,
+    status: &Status,
+) -> Result<(), Status> {
+    let refusal = WatchResponse {
+        header: Some(ResponseHeader::default()),
+        watch_id: NO_WATCHER,
+        created: true,
+        canceled: true,
+        cancel_reason: reason(status),
+        ..WatchResponse::default()
+    };
+    while let Some(request) = requests.next::<WatchRequest>().await? {
+        if request.create_request.is_some() {
+            sink.send(Answer::new(encoding, &refusal)).await?;
+        }
+    }
+    Ok(())
 }
 
 struct Stream<'a> {
@@ -110,6 +134,7 @@ impl Stream<'_> {
             return Ok(());
         };
         let view = self.subscription.latest()?;
+        let rights = view.store.rights().changed_at();
         match watcher
             .serve(self.call, view, self.revision, self.sink)
             .await?
@@ -119,7 +144,7 @@ impl Stream<'_> {
                 return self.send(response).await;
             }
             Served::Partly => self.round.push_back(id),
-            Served::Wholly if self.subscription.park(id, watcher.next) => {}
+            Served::Wholly if self.subscription.park(id, watcher.next, rights) => {}
             Served::Wholly => self.later.push(id),
         }
         Ok(())
@@ -149,9 +174,9 @@ impl Stream<'_> {
         let present = view.store.revision();
         if let Some(create) = request.create_request {
             let mut watcher = Watcher::new(&create, present);
-            let allowed = self.call.may_read(&view, Some(&watcher.span));
+            let allowed = watcher.authorize(self.call, &view)?;
             drop(view);
-            let added = allowed.map_err(|it| reason(&it)).and_then(|()| {
+            let added = allowed.and_then(|()| {
                 watcher.name = self.name_for(&create, &watcher)?;
                 self.add(watcher)
             });

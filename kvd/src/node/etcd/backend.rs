@@ -1,5 +1,6 @@
 //! The node, as the etcd API uses it.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -7,14 +8,16 @@ use kvd_api::auth::Principal;
 use kvd_api::etcd::Alarm;
 use kvd_api::health::assess;
 use kvd_api::protocol::{Refusal, Request, Response};
-use kvd_etcd::{BoxFuture, Standing};
+use kvd_api::rights::PasswordHash;
+use kvd_etcd::{BoxFuture, LoginFailure, Standing};
+use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
 use raft_net::Endpoint;
 
 use crate::driver::Driver;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
-use crate::node::logins::Logins;
+use crate::node::logins::{LoginError, Logins};
 use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
 
 pub(in crate::node) struct Backend {
@@ -86,6 +89,41 @@ impl kvd_etcd::Node for Backend {
                 .inspect_err(|error| tracing::error!(%error, "metrics not encoded"))
                 .ok()
         })
+    }
+
+    fn rights(&self) -> Arc<Rights> {
+        self.logins.rights()
+    }
+
+    fn log_in<'a>(
+        &'a self,
+        user: &'a str,
+        password: &'a [u8],
+        from: IpAddr,
+    ) -> BoxFuture<'a, Result<String, LoginFailure>> {
+        Box::pin(async move { Ok(self.logins.log_in(user, password, from).await?) })
+    }
+
+    fn bearer<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Principal, LoginFailure>> {
+        Box::pin(async { Ok(self.logins.bearer(token).await?) })
+    }
+
+    fn hash<'a>(&'a self, password: &'a [u8]) -> BoxFuture<'a, Result<PasswordHash, LoginFailure>> {
+        Box::pin(async { Ok(self.logins.hash(password).await?) })
+    }
+}
+
+impl From<LoginError> for LoginFailure {
+    fn from(error: LoginError) -> LoginFailure {
+        match error {
+            LoginError::AuthOff => LoginFailure::AuthIsOff,
+            // etcd has an error for the second one, which tells that the user exists.
+            LoginError::WrongPassword | LoginError::NoPassword => LoginFailure::WrongPassword,
+            LoginError::BadToken => LoginFailure::BadToken,
+            LoginError::TooMany { .. } => LoginFailure::TooMany,
+            LoginError::Refused(refusal) => LoginFailure::Refused(refusal),
+            LoginError::System(why) => LoginFailure::System(why),
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! Accepts connections and passes them to the server.
 //!
 //! Each connection begins in the [lobby](crate::node::lobby), which bounds their number and their
-//! time. A user leaves it for one of the places that `limits.etcd_clients` counts. All others stay
-//! there, and can only ask the probes.
+//! time. A user leaves it for one of the places that `limits.etcd_clients` counts, as soon as it has
+//! shown a certificate, a password or a token. All others stay there, and can only ask the probes.
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use kvd_api::auth::Principal;
@@ -13,7 +14,7 @@ use kvd_etcd::{Caller, Server};
 use raft_net::{CertificateDer, SecureStream};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::users::Users;
 use crate::node::known_problems::KnownProblems;
@@ -33,7 +34,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 pub(super) struct Reception {
     server: Server,
     users: Users,
-    places: Semaphore,
+    places: Arc<Semaphore>,
     connections_max: u32,
     problems: KnownProblems,
 }
@@ -60,7 +61,7 @@ impl Reception {
         Reception {
             server,
             users,
-            places: Semaphore::new(connections_max as usize),
+            places: Arc::new(Semaphore::new(connections_max as usize)),
             connections_max,
             problems: KnownProblems::default(),
         }
@@ -87,15 +88,8 @@ impl Reception {
             () = guest.seat.lost() => Err(io::Error::other("the client did not begin in time")),
         };
         match opened {
-            Ok(Opened::Plain(stream, user)) => {
-                self.serve(stream, guest, Caller::new(Some(user), false), &[])
-                    .await;
-            }
-            Ok(Opened::Secure(stream)) => {
-                let chain = stream.chain().to_vec();
-                let caller = self.identify(&chain, guest.remote);
-                self.serve(stream, guest, caller, &chain).await;
-            }
+            Ok(Opened::Plain(stream, user)) => self.serve(stream, guest, user, &[]).await,
+            Ok(Opened::Secure(stream)) => self.serve_secure(stream, guest).await,
             Ok(Opened::Refused(stream)) => {
                 self.log_refusal(guest.remote, "TLS is required beyond loopback");
                 tokio::select! {
@@ -122,44 +116,72 @@ impl Reception {
         }
     }
 
-    fn identify(&self, chain: &[CertificateDer<'static>], remote: SocketAddr) -> Caller {
+    async fn serve_secure(self: Arc<Self>, stream: Box<SecureStream<TcpStream>>, guest: Guest) {
+        let chain = stream.chain().to_vec();
         if chain.is_empty() {
-            return Caller::new(None, true);
+            return self.serve_without_certificate(stream, guest).await;
         }
-        match self.users.owner(chain) {
-            Ok(user) => Caller::new(Some(user), true),
+        match self.users.owner(&chain) {
+            Ok(user) => self.serve(stream, guest, user, &chain).await,
             Err(why) => {
-                self.log_refusal(remote, &why);
-                Caller::refused(&why)
+                self.log_refusal(guest.remote, &why);
+                let caller = Caller::refused(&why, guest.remote.ip());
+                self.serve_probes(stream, guest, caller).await;
             }
         }
     }
 
-    /// Serves a connection to its end. `chain` is that of a caller with TLS.
+    /// Serves the connection of a user to its end. `chain` is empty without TLS.
     async fn serve(
         &self,
         stream: impl Stream,
         guest: Guest,
-        caller: Caller,
+        user: Principal,
         chain: &[CertificateDer<'static>],
     ) {
-        if caller.principal.is_none() {
-            return self.serve_probes(stream, guest, caller).await;
-        }
-        let Ok(_place) = self.places.try_acquire() else {
-            let limit = self.connections_max;
-            let why = format!("too many connections; limits.etcd_clients is {limit}");
-            self.log_refusal(guest.remote, &why);
-            let caller = Caller::beyond_limit(&why, caller.is_tls);
-            return self.serve_probes(stream, guest, caller).await;
+        let (from, is_tls) = (guest.remote.ip(), !chain.is_empty());
+        let _place = match self.take_place(guest.remote) {
+            Ok(place) => place,
+            Err(why) => {
+                let caller = Caller::beyond_limit(&why, from, is_tls);
+                return self.serve_probes(stream, guest, caller).await;
+            }
         };
         guest.seat.leave_as_client();
-        let is_tls = caller.is_tls;
         tokio::select! {
             biased;
             why = self.users.refusal(chain), if is_tls => self.log_refusal(guest.remote, &why),
-            () = self.server.serve(stream, caller) => {}
+            () = self.server.serve(stream, Caller::known(user, from, is_tls)) => {}
         }
+    }
+
+    /// The connection stays in the lobby until it has shown a password or a token.
+    async fn serve_without_certificate(self: Arc<Self>, stream: impl Stream, guest: Guest) {
+        let Guest { remote, mut seat } = guest;
+        let (reception, (hand_over, mut places)) = (self.clone(), mpsc::unbounded_channel());
+        let caller = Caller::without_certificate(remote.ip(), move || {
+            // The send fails if the connection has ended.
+            let _ = hand_over.send(reception.take_place(remote)?);
+            Ok(())
+        });
+        let mut serving = pin!(self.server.serve(stream, caller));
+        let _place = tokio::select! {
+            biased;
+            Some(place) = places.recv() => place,
+            () = &mut serving => return,
+            () = seat.lost() => return,
+        };
+        seat.leave_as_client();
+        serving.await;
+    }
+
+    fn take_place(&self, remote: SocketAddr) -> Result<OwnedSemaphorePermit, String> {
+        self.places.clone().try_acquire_owned().map_err(|_| {
+            let limit = self.connections_max;
+            let why = format!("too many connections; limits.etcd_clients is {limit}");
+            self.log_refusal(remote, &why);
+            why
+        })
     }
 
     async fn serve_probes(&self, stream: impl Stream, mut guest: Guest, caller: Caller) {

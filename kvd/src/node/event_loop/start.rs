@@ -61,7 +61,8 @@ impl EventLoop {
             connector: connector.clone(),
             controls,
         };
-        let logins = Logins::new(connector.clone(), cluster, booted.driver.store());
+        let store = booted.driver.store();
+        let logins = Logins::new(connector.clone(), cluster, config.token_lifetime, store);
         let (tell_reports, reports) = mpsc::unbounded_channel();
         let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
         let problems = KnownProblems::default();

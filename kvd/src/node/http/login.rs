@@ -49,7 +49,7 @@ pub(super) async fn log_in(
     };
     match site.logins.log_in(&user, &password, caller.address).await {
         Ok(token) => {
-            let ttl_ms = kvd_api::rights::password::TOKEN_LIFETIME_MS;
+            let ttl_ms = site.logins.token_lifetime_ms();
             let body = Json(json!({ "token": token, "ttl_ms": ttl_ms }));
             ([(header::CACHE_CONTROL, "no-store")], body).into_response()
         }

@@ -4,6 +4,7 @@
 //! [`output`] says what may differ. `snapshot status` and `snapshot restore` are left out: they ask
 //! no server, and read only etcd's file format.
 
+mod auth;
 mod cluster;
 mod keys;
 mod output;
@@ -38,6 +39,17 @@ fn commands_for_clusters_print_what_they_print_with_etcd() {
         cluster::alarms(session);
         cluster::leadership(session);
         cluster::members(session);
+    });
+}
+
+#[test]
+fn commands_for_users_and_roles_print_what_they_print_with_etcd() {
+    compare(&["n1"], |session| {
+        auth::roles(session);
+        auth::users(session);
+        auth::enabling(session);
+        auth::rights(session);
+        auth::disabling(session);
     });
 }
 

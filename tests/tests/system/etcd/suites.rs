@@ -1,7 +1,7 @@
 //! Runs the test suites of client libraries. They insist on port 2379, so each one gets a network
 //! namespace with one new node.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
@@ -10,9 +10,10 @@ use kvd_tests::{Cluster, EtcdAccess, RealEtcd, eventually, http_request, run_bui
 use super::tools;
 use crate::namespaces::with_namespaces;
 
+const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 2379);
+
 /// Tests of `aetcd` that are left out, and why.
-const AETCD_LEFT_OUT: [(&str, &str); 4] = [
-    ("test_auth.py", "needs users"),
+const AETCD_LEFT_OUT: [(&str, &str); 3] = [
     ("test_snapshot", "reads the snapshot as a file of etcd"),
     ("test_member_list", "expects the names of its own cluster"),
     (
@@ -22,17 +23,8 @@ const AETCD_LEFT_OUT: [(&str, &str); 4] = [
 ];
 
 /// Tests of `etcd-client` that are left out, and why.
-const ETCD_CLIENT_LEFT_OUT: [(&str, &str); 6] = [
-    ("test_auth", "needs users"),
-    ("test_auth_refresh_token", "needs users"),
-    (
-        "test_auth_refresh_token_once_for_concurrent_calls",
-        "needs users",
-    ),
-    ("test_role", "needs users"),
-    ("test_user", "needs users"),
-    ("test_cluster", "expects a script to start a fourth etcd"),
-];
+const ETCD_CLIENT_LEFT_OUT: [(&str, &str); 1] =
+    [("test_cluster", "expects a script to start a fourth etcd")];
 
 #[test]
 fn all_tests_of_etcd3gw_pass() {
@@ -60,7 +52,7 @@ fn tests_of_aetcd_pass() {
         pytest.arg(tools::directory("aetcd-tests").join("tests"));
         pytest.args(["--asyncio-mode=auto", "-k", &left_out.join(" and ")]);
         pytest.env("PATH", path_with_etcdctl());
-        assert_summary(&mut pytest, "89 passed, 4 deselected in ");
+        assert_summary(&mut pytest, "90 passed, 3 deselected in ");
     });
 }
 
@@ -69,6 +61,7 @@ fn tests_of_etcd_client_pass() {
     let needs = || tools::need_long().and_then(|()| tools::install("etcd-client", &["protoc"]));
     with_namespaces(needs, || {
         let _cluster = node_at_the_usual_port();
+        add_root();
         let programs = tools::directory("etcd-client");
         let mut client = Command::new(programs.join("client"));
         // Two tests are ignored because they need `RangeStream` of etcd 3.7.
@@ -76,7 +69,7 @@ fn tests_of_etcd_client_pass() {
         for (name, _) in ETCD_CLIENT_LEFT_OUT {
             client.args(["--skip", name]);
         }
-        let counts = "ok. 22 passed; 0 failed; 0 ignored; 0 measured; 6 filtered out";
+        let counts = "ok. 27 passed; 0 failed; 0 ignored; 0 measured; 1 filtered out";
         assert_summary(&mut client, &format!("test result: {counts}"));
         let mut namespace = Command::new(programs.join("namespace"));
         assert_summary(&mut namespace, "test result: ok. 1 passed;");
@@ -85,13 +78,28 @@ fn tests_of_etcd_client_pass() {
 
 fn node_at_the_usual_port() -> Cluster {
     let builder = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain);
-    let address = SocketAddr::from(([127, 0, 0, 1], 2379));
-    let cluster = builder.set("etcd", "listen", address.to_string()).build();
+    // The tests of `etcd-client` wait 4 s for the end of a token.
+    let builder = builder.set("limits", "token_lifetime", "3s");
+    let cluster = builder.set("etcd", "listen", ADDRESS.to_string()).build();
     eventually("the listener to be ready", || {
-        let health = http_request(address, "GET", "/health", &[], b"");
+        let health = http_request(ADDRESS, "GET", "/health", &[], b"");
         health.is_ok_and(|answer| answer.code == 200)
     });
     cluster
+}
+
+/// Adds the user that the tests of `etcd-client` expect.
+fn add_root() {
+    for (path, body) in [
+        (
+            "/v3/auth/user/add",
+            r#"{"name":"root","password":"rootpwd"}"#,
+        ),
+        ("/v3/auth/user/grant", r#"{"user":"root","role":"root"}"#),
+    ] {
+        let answer = http_request(ADDRESS, "POST", path, &[], body.as_bytes());
+        assert_eq!(answer.expect("an answer").code, 200, "{path}");
+    }
 }
 
 fn pytest(library: &str, dir: &Path) -> Command {

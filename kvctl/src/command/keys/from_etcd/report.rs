@@ -105,6 +105,14 @@ pub(super) fn progress_bar(template: &str, is_wanted: bool) -> ProgressBar {
     bar.with_finish(ProgressFinish::AndClear)
 }
 
+/// `--quiet` does not hide this: keys that etcd protects may be open to every client of the cluster.
+pub(super) fn warn_of_users() {
+    write_stderr(
+        "warning: etcd's users and roles are not copied; add them with kvctl user add and kvctl \
+         role add, then run kvctl auth enable\n",
+    );
+}
+
 pub(super) fn following(keys: u64, revision: u64) -> String {
     let keys = counted(keys, "key");
     format!("copied {keys} at revision {revision}; following etcd until Ctrl-C or TERM")

@@ -11,8 +11,8 @@ use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::metadata::AsciiMetadataValue;
 use kvd_etcd_proto::client::tonic::{Code, Status};
 use kvd_etcd_proto::{
-    AuthenticateResponse, Empty, Error, KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, Method, RangeRequest, RangeResponse,
+    AuthUserListResponse, AuthenticateResponse, Empty, Error, KeyValue, LeaseLeasesResponse,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Method, RangeRequest, RangeResponse,
 };
 use tokio::sync::Mutex;
 
@@ -124,6 +124,16 @@ impl Source {
                 Ok(Some(leases.iter().map(|lease| lease.id).collect()))
             }
             Err(status) if status.code() == Code::PermissionDenied => Ok(None),
+            Err(status) => Err(status),
+        };
+        self.call(list).await
+    }
+
+    /// Whether etcd has users. It refuses to list them only if it has some.
+    pub(super) async fn has_users(&self) -> Result<bool, Fault> {
+        let list = async |client: Client| match client.call(Method::UserList, Empty {}).await {
+            Ok(AuthUserListResponse { users, .. }) => Ok(!users.is_empty()),
+            Err(status) if status.code() == Code::PermissionDenied => Ok(true),
             Err(status) => Err(status),
         };
         self.call(list).await

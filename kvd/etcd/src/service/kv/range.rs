@@ -36,7 +36,7 @@ pub(super) async fn select(call: &Call, request: &RangeRequest) -> Result<Select
     let span = translate::range(request)?;
     call.check_alarms(false)?;
     let view = call.view(request.serializable).await?;
-    call.may_read(&view, Some(&span))?;
+    call.may_read(&view, &span)?;
     Ok(Selection {
         revision: keys::check_kept(&view, request.revision)?,
         view,

@@ -11,8 +11,9 @@ use kvd_etcd_proto::{Event, EventType, FilterType, KeyValue, WatchCreateRequest,
 use kvd_store::history::{self, Visits};
 use kvd_store::view::View;
 use prost::Message;
-use tonic::Status;
+use tonic::{Code, Status};
 
+use super::reason;
 use crate::call::Call;
 use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
@@ -107,6 +108,15 @@ impl Watcher {
         self.wants_progress && was_quiet && self.has_begun(revision)
     }
 
+    /// The inner error is the reason to end this watcher. The outer one ends the stream, so that the
+    /// client asks another node.
+    pub(super) fn authorize(&self, call: &Call, view: &View) -> Result<Result<(), String>, Status> {
+        match call.may_read(view, &self.span) {
+            Err(status) if status.code() == Code::Unavailable => Err(status),
+            decided => Ok(decided.map_err(|status| reason(&status))),
+        }
+    }
+
     /// Sends the next message, with events up to `last` at most.
     pub(super) async fn serve(
         &mut self,
@@ -115,7 +125,9 @@ impl Watcher {
         last: u64,
         sink: &mut Sink,
     ) -> Result<Served, Status> {
-        call.may_read(&view, Some(&self.span))?;
+        if let Err(reason) = self.authorize(call, &view)? {
+            return Ok(Served::Ended(self.refused(call, reason)));
+        }
         if self.next < view.store.oldest_change() {
             return Ok(Served::Ended(self.compacted(call, &view)));
         }
@@ -147,6 +159,18 @@ impl Watcher {
         } else {
             Served::Wholly
         })
+    }
+
+    /// The header has the last revision that the watcher has had, because a client may go on from
+    /// there.
+    fn refused(&self, call: &Call, cancel_reason: String) -> WatchResponse {
+        WatchResponse {
+            header: call.header(self.next.saturating_sub(1)),
+            watch_id: self.name,
+            canceled: true,
+            cancel_reason,
+            ..WatchResponse::default()
+        }
     }
 
     fn compacted(&self, call: &Call, view: &View) -> WatchResponse {

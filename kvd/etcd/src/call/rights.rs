@@ -1,0 +1,75 @@
+//! Asks the store for the rights of a call, and names a refusal as etcd does.
+
+use kvd_api::access::{Access, Need};
+use kvd_api::auth::{Operation, PrincipalRef, Role};
+use kvd_api::span::Span;
+use kvd_etcd_proto::Error;
+use kvd_store::store::Store;
+use kvd_store::view::View;
+use tonic::{Code, Status};
+
+use super::Call;
+use crate::refusals;
+
+impl Call {
+    pub(crate) fn who(&self) -> PrincipalRef<'_> {
+        self.user.principal.borrowed()
+    }
+
+    /// Checks the caller's right to read keys from a view.
+    pub(crate) fn may_read(&self, view: &View, span: &Span) -> Result<(), Status> {
+        self.authorize(view, Access::of(Need::Read(span.into())))
+    }
+
+    /// Lets every client pass while auth is off.
+    pub(crate) fn require_admin_with_auth(&self, view: &View) -> Result<(), Status> {
+        let operation = match view.store.rights().table().is_enabled {
+            true => Operation::Operate,
+            false => Operation::Status,
+        };
+        self.authorize(view, Access::new(operation, None))
+    }
+
+    /// Decides by the rights in a view.
+    pub(crate) fn authorize(&self, view: &View, access: Access<'_>) -> Result<(), Status> {
+        let (store, who) = (&view.store, self.who());
+        // Old rights cannot tell who has the role `root` either.
+        if view.has_old_rights && (who.role != Role::Admin || who.is_anonymous()) {
+            return Err(Status::unavailable(
+                "kvd: this node is catching up after its start",
+            ));
+        }
+        if self.user.has_only_token && !store.rights().table().is_enabled {
+            return Err(refusals::needs_certificate());
+        }
+        match store.allows(who, access) {
+            true => Ok(()),
+            false => Err(self.refusal(store).into()),
+        }
+    }
+
+    /// Makes a refusal by the leader more exact. Libraries log in again only at certain errors.
+    pub(crate) async fn explain(&self, status: Status) -> Status {
+        if status.code() != Code::PermissionDenied {
+            return status;
+        }
+        // Every write awaits this, and the state of a read would make its task larger.
+        match Box::pin(self.view(false)).await {
+            Ok(view) => self.refusal(&view.store).into(),
+            Err(_) => status,
+        }
+    }
+
+    fn refusal(&self, store: &Store) -> Error {
+        let who = self.who();
+        if who.is_anonymous() && store.rights().table().is_enabled {
+            return Error::UserEmpty;
+        }
+        // Only a denial or an ended password takes the status away.
+        let has_status = store.allows(who, Access::new(Operation::Status, None));
+        match !has_status && store.admit(who).is_ok() {
+            true => Error::InvalidAuthToken,
+            false => Error::PermissionDenied,
+        }
+    }
+}

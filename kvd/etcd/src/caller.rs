@@ -1,0 +1,236 @@
+//! Who is at the other end of a connection, and whose rights each of its calls has.
+//!
+//! A token counts before a certificate, but only while auth is on.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use kvd_api::access::Access;
+use kvd_api::auth::{Operation, Principal};
+use kvd_etcd_proto::Error;
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+use crate::call::User;
+use crate::node::LoginFailure;
+use crate::refusals;
+use crate::shared::{Shared, lock};
+
+/// The calls on one connection that may wait for the check of a password, or of the first token.
+const UNPROVEN_CALLS_MAX: usize = 256;
+
+/// How often a connection that has only a token is checked. It is closed after two failures in a
+/// row, so that its client has the time to log in again.
+const RECHECK_EVERY: Duration = Duration::from_secs(3);
+
+/// Finds a lasting place for a connection, or says why there is none.
+type TakePlace = Box<dyn Fn() -> Result<(), String> + Send + Sync>;
+
+/// Who is at the other end of a connection.
+pub struct Caller {
+    from: IpAddr,
+    is_tls: bool,
+    proof: Proof<Principal>,
+}
+
+enum Proof<U> {
+    /// A certificate, or a connection on loopback.
+    Known(U),
+    /// The caller needs a password or a token.
+    Missing(TakePlace),
+    /// Only the endpoints for probes are served.
+    Refused(Status),
+}
+
+impl Caller {
+    /// A caller whose calls have the rights of this principal, unless they carry a token.
+    pub fn known(principal: Principal, from: IpAddr, is_tls: bool) -> Caller {
+        let proof = Proof::Known(principal);
+        Caller {
+            from,
+            is_tls,
+            proof,
+        }
+    }
+
+    /// A caller with TLS but without a certificate. `take_place` is called once, when the caller has
+    /// shown a password or a token. If it fails, the calls end as those
+    /// [beyond the limit](Caller::beyond_limit).
+    pub fn without_certificate(
+        from: IpAddr,
+        take_place: impl Fn() -> Result<(), String> + Send + Sync + 'static,
+    ) -> Caller {
+        Caller {
+            from,
+            is_tls: true,
+            proof: Proof::Missing(Box::new(take_place)),
+        }
+    }
+
+    /// A caller whose certificate is refused for this reason. No token helps it.
+    pub fn refused(why: &str, from: IpAddr) -> Caller {
+        Caller {
+            from,
+            is_tls: true,
+            proof: Proof::Refused(Status::unauthenticated(format!("kvd: {why}"))),
+        }
+    }
+
+    /// A caller for whom this node has no room. Its calls end with a code that sends it to another.
+    pub fn beyond_limit(why: &str, from: IpAddr, is_tls: bool) -> Caller {
+        Caller {
+            from,
+            is_tls,
+            proof: Proof::Refused(no_room(why)),
+        }
+    }
+}
+
+/// A [`Caller`] while its connection is served.
+pub(crate) struct Peer {
+    shared: Arc<Shared>,
+    from: IpAddr,
+    pub(crate) is_tls: bool,
+    proof: Proof<Arc<User>>,
+    /// The result of [`TakePlace`].
+    place: OnceLock<Result<(), Status>>,
+    /// The owner of the last valid token.
+    last_owner: Mutex<Option<Arc<User>>>,
+    unproven_calls: Semaphore,
+}
+
+impl Peer {
+    pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Peer {
+        let proof = match caller.proof {
+            Proof::Known(principal) => Proof::Known(User::new(&shared, principal, false)),
+            Proof::Missing(take_place) => Proof::Missing(take_place),
+            Proof::Refused(status) => Proof::Refused(status),
+        };
+        Peer {
+            shared,
+            from: caller.from,
+            is_tls: caller.is_tls,
+            proof,
+            place: OnceLock::new(),
+            last_owner: Mutex::default(),
+            unproven_calls: Semaphore::new(UNPROVEN_CALLS_MAX),
+        }
+    }
+
+    /// Whether the caller needs no token.
+    pub(crate) fn is_known(&self) -> bool {
+        matches!(self.proof, Proof::Known(_))
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self.proof, Proof::Refused(_))
+    }
+
+    /// The user of a call without a token.
+    pub(crate) fn user(&self) -> Result<Arc<User>, Status> {
+        match &self.proof {
+            Proof::Known(user) => Ok(user.clone()),
+            Proof::Missing(_) if self.has_auth() => Err(Error::UserEmpty.into()),
+            Proof::Missing(_) => Err(refusals::needs_certificate()),
+            Proof::Refused(status) => Err(status.clone()),
+        }
+    }
+
+    /// The user of a call with a token.
+    pub(crate) async fn bearer(&self, token: &str) -> Result<Arc<User>, Status> {
+        self.admit()?;
+        let is_proven = self.is_known() || matches!(self.place.get(), Some(Ok(())));
+        let waiting = (!is_proven).then(|| self.unproven_calls.try_acquire());
+        let _waiting = waiting.transpose().map_err(|_| too_many_calls())?;
+        match self.shared.node.bearer(token).await {
+            Ok(principal) => self.welcome(principal),
+            Err(LoginFailure::AuthIsOff) => self.user(),
+            Err(failure) => Err(refusals::of_login(failure)),
+        }
+    }
+
+    /// Checks the name and the password that `request` reads. Returns a token.
+    pub(crate) async fn log_in(
+        &self,
+        request: impl Future<Output = Result<(String, String), Status>>,
+    ) -> Result<String, Status> {
+        let waiting = self.unproven_calls.try_acquire();
+        let _waiting = waiting.map_err(|_| too_many_calls())?;
+        let ((name, password), node) = (request.await?, &self.shared.node);
+        self.admit()?;
+        let token = node.log_in(&name, password.as_bytes(), self.from).await;
+        let token = token.map_err(refusals::of_login)?;
+        // The token may have ended already. Its first use reports that.
+        if let Ok(owner) = node.bearer(&token).await {
+            self.welcome(owner)?;
+        }
+        Ok(token)
+    }
+
+    /// Waits until a caller without a certificate has no valid password any more. It never returns
+    /// for other callers.
+    pub(crate) async fn has_lost_password(&self) {
+        if !matches!(self.proof, Proof::Missing(_)) {
+            return std::future::pending().await;
+        }
+        let (mut passed_at, mut failures) = (None, 0);
+        while failures < 2 {
+            tokio::time::sleep(RECHECK_EVERY).await;
+            let rights = Some(self.shared.node.rights().changed_at());
+            if passed_at == rights || self.has_password().await {
+                (passed_at, failures) = (rights, 0);
+            } else {
+                failures += 1;
+            }
+        }
+    }
+
+    async fn has_password(&self) -> bool {
+        let Some(owner) = lock(&self.last_owner).clone() else {
+            return false;
+        };
+        let (who, status) = (
+            owner.principal.borrowed(),
+            Access::new(Operation::Status, None),
+        );
+        let view = self.shared.local.next().await;
+        self.has_auth() && view.is_ok_and(|view| view.store.allows(who, status))
+    }
+
+    /// Refuses a certificate that is denied, also before its connection is closed.
+    fn admit(&self) -> Result<(), Status> {
+        match &self.proof {
+            Proof::Known(user) => {
+                let admitted = self.shared.node.rights().admit(user.principal.borrowed());
+                admitted.map_err(refusals::of_refusal)
+            }
+            Proof::Missing(_) => Ok(()),
+            Proof::Refused(status) => Err(status.clone()),
+        }
+    }
+
+    /// Notes the owner of a valid token.
+    fn welcome(&self, principal: Principal) -> Result<Arc<User>, Status> {
+        if let Proof::Missing(take_place) = &self.proof {
+            let take = || take_place().map_err(|why| no_room(&why));
+            self.place.get_or_init(take).clone()?;
+        }
+        let mut last = lock(&self.last_owner);
+        let same = last.take().filter(|last| last.principal == principal);
+        let user = same.unwrap_or_else(|| User::new(&self.shared, principal, !self.is_known()));
+        Ok(last.insert(user).clone())
+    }
+
+    fn has_auth(&self) -> bool {
+        self.shared.node.rights().table().is_enabled
+    }
+}
+
+fn no_room(why: &str) -> Status {
+    Status::unavailable(format!("kvd: {why}"))
+}
+
+fn too_many_calls() -> Status {
+    no_room("too many calls on this connection wait for a login")
+}

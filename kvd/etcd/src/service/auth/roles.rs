@@ -1,0 +1,124 @@
+//! The calls of `Auth` for roles.
+
+use bytes::Bytes;
+use kvd_api::access::Access;
+use kvd_api::auth::Operation;
+use kvd_api::rights::{self, Level, ROOT, RightsChange};
+use kvd_api::span::Span;
+use kvd_etcd_proto::{
+    AuthName, AuthRole, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
+    AuthRoleRevokePermissionRequest, AuthRolesResponse, Empty, Error, Permission, PermissionType,
+};
+use tonic::Status;
+
+use super::change;
+use crate::call::Call;
+use crate::service::keys;
+use crate::wire::Answer;
+
+/// As a key, the first one; as the end of a range, no end.
+const ZERO: Bytes = Bytes::from_static(b"\0");
+
+pub(crate) async fn add(call: &Call, request: AuthName) -> Result<Answer, Status> {
+    if request.name.is_empty() {
+        return Err(Error::RoleEmpty.into());
+    }
+    change(call, RightsChange::AddRole { role: request.name }).await
+}
+
+pub(crate) async fn delete(call: &Call, AuthRole { role }: AuthRole) -> Result<Answer, Status> {
+    change(call, RightsChange::RemoveRole { role }).await
+}
+
+pub(crate) async fn grant(
+    call: &Call,
+    request: AuthRoleGrantPermissionRequest,
+) -> Result<Answer, Status> {
+    let given = request.perm.ok_or(Error::PermissionNotGiven)?;
+    let level = match PermissionType::of(given.perm_type) {
+        Some(PermissionType::Read) => Level::Read,
+        Some(PermissionType::Write) => Level::Write,
+        Some(PermissionType::ReadWrite) => Level::ReadWrite,
+        None => {
+            return Err(Status::invalid_argument(
+                "kvd: unknown type of a permission",
+            ));
+        }
+    };
+    let span = span(given.key, given.range_end);
+    let (role, permission) = (request.name, rights::Permission { span, level });
+    change(call, RightsChange::GrantKeys { role, permission }).await
+}
+
+pub(crate) async fn revoke(
+    call: &Call,
+    request: AuthRoleRevokePermissionRequest,
+) -> Result<Answer, Status> {
+    let (role, span) = (request.role, span(request.key, request.range_end));
+    change(call, RightsChange::RevokeKeys { role, span }).await
+}
+
+/// A user may read its own roles.
+pub(crate) async fn get(call: &Call, AuthRole { role }: AuthRole) -> Result<Answer, Status> {
+    let view = call.view(false).await?;
+    let rights = view.store.rights();
+    let own = rights.of(call.who()).roles;
+    let operation = match own.is_some_and(|own| own.contains_key(&role)) {
+        true => Operation::Status,
+        false => Operation::ManageRights,
+    };
+    call.authorize(&view, Access::new(operation, None))?;
+    let permissions = rights.table().roles.get(&role);
+    let permissions = permissions.ok_or(Error::RoleNotFound)?;
+    let perm = match role == ROOT {
+        true => vec![everything()],
+        false => permissions.iter().map(shown).collect(),
+    };
+    let header = call.header(view.store.revision());
+    Ok(call.answer(&AuthRoleGetResponse { header, perm }))
+}
+
+pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
+    let view = call.view(true).await?;
+    call.authorize(&view, Access::new(Operation::ManageRights, None))?;
+    Ok(call.answer(&AuthRolesResponse {
+        header: call.header(view.store.revision()),
+        roles: view.store.rights().table().roles.keys().cloned().collect(),
+    }))
+}
+
+/// All keys get the span that `kvctl` gives them, so that either API can revoke what the other has
+/// granted.
+fn span(key: Bytes, range_end: Bytes) -> Span {
+    match keys::span(key, range_end) {
+        Span::From(start) if start == ZERO => Span::From(Bytes::new()),
+        span => span,
+    }
+}
+
+fn shown(permission: &rights::Permission) -> Permission {
+    let (key, range_end) = match permission.span.clone() {
+        Span::Key(key) => (key, Bytes::new()),
+        Span::Between { start, end } => (start, end),
+        Span::From(start) => (start.max(ZERO), ZERO),
+    };
+    let perm_type = match permission.level {
+        Level::Read => PermissionType::Read,
+        Level::Write => PermissionType::Write,
+        Level::ReadWrite => PermissionType::ReadWrite,
+    } as i32;
+    Permission {
+        perm_type,
+        key,
+        range_end,
+    }
+}
+
+/// What etcd shows for the role `root`.
+fn everything() -> Permission {
+    Permission {
+        perm_type: PermissionType::ReadWrite as i32,
+        key: Bytes::new(),
+        range_end: ZERO,
+    }
+}
