@@ -6,4 +6,5 @@ pub mod identity;
 pub mod log_cache;
 pub mod log_worker;
 pub mod open;
+pub(crate) mod revoked;
 pub mod snapshots;

@@ -165,6 +165,8 @@ fn describe(shared: &Shared, connection: &quinn::Connection, reason: &str) -> St
 
 async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place: Gauge) {
     let remote = canonical(connection.remote_address());
+    let chain = crate::tls::peer_chain(&connection);
+    let _visit = chain.first().and_then(|it| shared.seen.visit(it));
     let (identity, _served) = match check_client(&shared, &connection) {
         Ok(checked) => checked,
         Err(error) => {
@@ -203,10 +205,7 @@ fn check_client(
     shared: &Shared,
     connection: &quinn::Connection,
 ) -> Result<(Identity, ClientPlace), PeerError> {
-    if let Some(certificate) = crate::tls::peer_chain(connection).first() {
-        shared.seen.note(certificate);
-    }
-    let identity = shared.tls.load().identify(connection)?;
+    let identity = shared.identify_client(connection)?;
     match &identity {
         Identity::Node { .. } => Err(PeerError::Refused(identity, Refusal::WrongRole)),
         Identity::Client { .. } | Identity::Admin { .. } => match shared.clients.enter(&identity) {
@@ -233,7 +232,7 @@ async fn serve_client(
             _ = &mut gone => break,
             Ok(()) = reloads.changed() => {
                 shared.tls.load().close_if_retired(connection);
-                if let Err(error) = shared.tls.load().identify(connection) {
+                if let Err(error) = shared.identify_client(connection) {
                     close_refused(connection, error.refusal());
                     return refused(shared, canonical(connection.remote_address()), error.to_string());
                 }

@@ -11,14 +11,14 @@ use std::sync::Arc;
 use quinn::VarInt;
 
 use crate::addresses::{canonical, first_success, has_route, resolve};
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, serial_of};
 use crate::error::{CloseReason, ConnectError};
 use crate::handshake::close_code;
 use crate::identity::{ANY_NODE_NAME, ClusterId, Identity, node_dns_name};
 use crate::options::ClientOptions;
 use crate::socket;
 use crate::tls::{self, CLIENT_ALPN};
-use crate::wire::{FrameReceiver, FrameSender, StreamReader, StreamWriter};
+use crate::wire::{FrameReceiver, FrameSender, ServedClient, StreamReader, StreamWriter};
 
 /// The first byte of a client stream, in both directions.
 pub(crate) const CLIENT_TAG: u8 = 16;
@@ -185,7 +185,7 @@ async fn connect_one(
         receiver: FrameReceiver::new(
             StreamReader {
                 stream: recv,
-                _guard: None,
+                guard: None,
             },
             options.frame_bytes_max,
         ),
@@ -279,8 +279,13 @@ pub(crate) async fn accept_stream(
         ));
     }
     send.write_all(&[CLIENT_TAG]).await?;
-    let (guard, gone) = tokio::sync::oneshot::channel();
-    let guard = Arc::new(guard);
+    let serial = tls::peer_chain(connection).first().and_then(serial_of);
+    let serial = serial.ok_or_else(|| CloseReason::protocol("a client needs a certificate"))?;
+    let (alive, gone) = tokio::sync::oneshot::channel();
+    let guard = Arc::new(ServedClient {
+        serial,
+        _gone: alive,
+    });
     let stream = ClientStream {
         identity,
         remote: canonical(connection.remote_address()),
@@ -294,7 +299,7 @@ pub(crate) async fn accept_stream(
         receiver: FrameReceiver::new(
             StreamReader {
                 stream: recv,
-                _guard: Some(guard),
+                guard: Some(guard),
             },
             frame_bytes_max,
         ),

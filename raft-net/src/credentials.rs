@@ -524,8 +524,10 @@ impl DenyList {
     }
 }
 
-/// The serial number of a certificate, in the form of [`hex`].
-pub(crate) fn serial_of(certificate: &CertificateDer<'_>) -> Option<String> {
+/// The serial number of a certificate in hexadecimal digits, as in a deny list; `None` if the bytes
+/// are not a certificate.
+#[must_use]
+pub fn serial_of(certificate: &CertificateDer<'_>) -> Option<String> {
     let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
     Some(hex(parsed.serial()))
 }

@@ -1,6 +1,6 @@
 //! The endpoint: one UDP port for peers and clients, in both directions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -28,7 +28,8 @@ use crate::lane::PushError;
 use crate::options::EndpointOptions;
 use crate::peer::{Link, Peer, PeerAddress, PeerStats};
 use crate::question::{self, Answer};
-use crate::seen::SeenClients;
+use crate::revoked::RevokedClients;
+use crate::seen::{SeenClient, SeenClients};
 use crate::snapshot_stream::SnapshotSender;
 use crate::socket;
 use crate::tcp::SecureStream;
@@ -57,7 +58,8 @@ pub(crate) struct Shared {
     pub(crate) handshakes: Arc<AtomicUsize>,
     pub(crate) clients: Clients,
     pub(crate) seen: SeenClients,
-    /// Counts reloads. Connections check the deny list again when it changes.
+    revoked: ArcSwap<RevokedClients>,
+    /// Counts reloads and revocations. Connections check the lists again when it changes.
     pub(crate) reloads: watch::Sender<u64>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     sequence: AtomicU64,
@@ -78,6 +80,23 @@ impl Shared {
     /// lower id does.
     pub(crate) fn decides(&self, id: u64) -> bool {
         self.hello.node < id
+    }
+
+    /// The owner of a verified certificate, if it may use this cluster as a client.
+    fn client_owner(&self, certificate: &CertificateDer<'_>) -> Result<Identity, PeerError> {
+        let identity = self.tls.load().owner(certificate)?;
+        let is_node = matches!(identity, Identity::Node { .. });
+        match !is_node && self.revoked.load().contains(identity.name(), certificate) {
+            true => Err(PeerError::Refused(identity, Refusal::Denied)),
+            false => Ok(identity),
+        }
+    }
+
+    pub(crate) fn identify_client(
+        &self,
+        connection: &quinn::Connection,
+    ) -> Result<Identity, PeerError> {
+        self.client_owner(&tls::peer_certificate(connection)?)
     }
 
     /// Orders handshakes by their beginning.
@@ -156,6 +175,7 @@ impl Endpoint {
             handshakes: Arc::default(),
             clients: Clients::new(options.clients_max, options.clients_per_identity_max),
             seen: SeenClients::default(),
+            revoked: ArcSwap::default(),
             reloads: watch::Sender::new(0),
             peers: Mutex::default(),
             sequence: AtomicU64::new(0),
@@ -333,8 +353,23 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Counts the reloads of the credentials. After each one, a client on another kind of stream
-    /// may be refused.
+    /// Refuses the clients with these names or serial numbers beside those of the deny list, and
+    /// closes their connections. The entries replace those of the last call, outlast every reload,
+    /// and never refuse a node.
+    pub fn revoke_clients(&self, entries: BTreeSet<String>) {
+        let revoked = Arc::new(RevokedClients::of(entries));
+        self.shared.revoked.store(revoked);
+        self.shared.reloads.send_modify(|count| *count += 1);
+    }
+
+    /// Whether [`Endpoint::revoke_clients`] has named a client of a [`Foreign`] authority.
+    #[must_use]
+    pub fn has_revoked(&self, name: &str, certificate: &CertificateDer<'_>) -> bool {
+        self.shared.revoked.load().contains(name, certificate)
+    }
+
+    /// Counts the reloads of the credentials and the calls of [`Endpoint::revoke_clients`]. After
+    /// each one, a client on another kind of stream may be refused.
     #[must_use]
     pub fn reloads(&self) -> watch::Receiver<u64> {
         self.shared.reloads.subscribe()
@@ -406,16 +441,20 @@ impl Endpoint {
         config: rustls::ServerConfig,
         alpn: &[&[u8]],
     ) -> io::Result<SecureStream<S>> {
-        let secured = SecureStream::accept(stream, config, alpn).await?;
-        if let Some(certificate) = secured.chain().first() {
-            self.shared.seen.note(certificate);
-        }
-        Ok(secured)
+        SecureStream::accept(stream, config, alpn, &self.shared.seen).await
     }
 
     /// Counts a client of a [`Foreign`] authority as seen. The caller knows its name.
     pub fn note_foreign_client(&self, name: &str, certificate: &CertificateDer<'_>) {
-        self.shared.seen.note_as(name.to_owned(), certificate);
+        self.shared
+            .seen
+            .note_as(name.to_owned(), false, certificate);
+    }
+
+    /// The clients that have connected since the port was opened.
+    #[must_use]
+    pub fn seen_clients(&self) -> Vec<SeenClient> {
+        self.shared.seen.all()
     }
 
     /// Whether a client with this name or serial number has connected since the port was opened.
@@ -444,9 +483,9 @@ impl Endpoint {
     ///
     /// # Errors
     ///
-    /// If it belongs to another cluster, or is on the deny list at this moment.
+    /// If it belongs to another cluster, or is denied or revoked at this moment.
     pub fn owner(&self, certificate: &CertificateDer<'_>) -> Result<Identity, PeerError> {
-        self.shared.tls.load().owner(certificate)
+        self.shared.client_owner(certificate)
     }
 
     /// Whether a client's chain, which a handshake has verified, is from an authority that

@@ -140,6 +140,7 @@ pub mod pki;
 mod question;
 mod renewal;
 mod retirement;
+mod revoked;
 mod seen;
 mod snapshot_stream;
 mod socket;
@@ -151,7 +152,9 @@ pub mod wire;
 pub use addresses::is_port_closed;
 pub use backoff::Backoff;
 pub use client::{ClientConnection, ClientHandle, ClientStream, connect_client};
-pub use credentials::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList};
+pub use credentials::{
+    Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, serial_of,
+};
 pub use endpoint::Endpoint;
 pub use error::{BindError, CloseReason, ConnectError, ReloadError, SendError, TransferError};
 pub use event::{Lane, NetEvent};
@@ -163,6 +166,7 @@ pub use options::{ClientOptions, EndpointOptions};
 pub use peer::{PeerAddress, PeerStats};
 pub use question::{Answer, Question, ask};
 pub use renewal::RenewalError;
+pub use seen::SeenClient;
 pub use snapshot_stream::{IncomingSnapshot, SnapshotSender};
 pub use tcp::SecureStream;
 pub use tls::{CLIENT_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN};

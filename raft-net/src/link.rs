@@ -42,7 +42,7 @@ impl HelloStream {
             receiver: FrameReceiver::new(
                 StreamReader {
                     stream: recv,
-                    _guard: None,
+                    guard: None,
                 },
                 HELLO_BYTES_MAX,
             ),
@@ -297,7 +297,7 @@ async fn read_lane(
     };
     let reader = StreamReader {
         stream,
-        _guard: None,
+        guard: None,
     };
     let mut receiver = FrameReceiver::new(reader, shared.options.frame_bytes_max);
     let mut messages = Vec::new();

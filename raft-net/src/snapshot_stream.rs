@@ -49,7 +49,7 @@ impl SnapshotSender {
             answer: FrameReceiver::new(
                 StreamReader {
                     stream: recv,
-                    _guard: None,
+                    guard: None,
                 },
                 REASON_BYTES_MAX,
             ),
@@ -132,7 +132,7 @@ impl IncomingSnapshot {
         let mut receiver = FrameReceiver::new(
             StreamReader {
                 stream: recv,
-                _guard: None,
+                guard: None,
             },
             limit,
         );

@@ -11,6 +11,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use crate::seen::{SeenClients, Visit};
+
 /// How long the other side may take to read why it was refused.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
@@ -19,6 +21,7 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct SecureStream<S> {
     stream: TlsStream<S>,
+    _visit: Option<Visit>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
@@ -27,6 +30,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
         stream: S,
         mut config: rustls::ServerConfig,
         alpn: &[&[u8]],
+        seen: &SeenClients,
     ) -> io::Result<SecureStream<S>> {
         config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
         let acceptor = TlsAcceptor::from(Arc::new(config));
@@ -37,7 +41,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
                 return Err(error);
             }
         };
-        Ok(SecureStream { stream })
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let visit = chain.first().and_then(|it| seen.visit(it));
+        Ok(SecureStream {
+            stream,
+            _visit: visit,
+        })
     }
 
     /// The certificate of the client, followed by the intermediate ones that it sent. It is empty

@@ -137,7 +137,7 @@ pub(crate) fn peer_identity(
     Ok((Identity::from_certificate(&certificate)?, certificate))
 }
 
-fn peer_certificate(
+pub(crate) fn peer_certificate(
     connection: &quinn::Connection,
 ) -> Result<CertificateDer<'static>, IdentityError> {
     let missing = || IdentityError {

@@ -4,4 +4,5 @@ pub mod frame;
 mod stream;
 
 pub use frame::{FrameBuffer, FrameError, encode_frames};
+pub(crate) use stream::ServedClient;
 pub use stream::{FrameReceiver, FrameSender, StreamReader, StreamWriter};

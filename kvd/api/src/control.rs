@@ -12,6 +12,10 @@ const KEYS_CEILING: usize = 1024;
 /// The most addresses in a [`PreparedRenewal`].
 const LISTENERS_CEILING: usize = 16;
 
+/// The most certificates in the answer to
+/// [`Request::SeenClients`](crate::protocol::Request::SeenClients).
+pub const SEEN_CLIENTS_MAX: usize = 4096;
+
 /// What an administrator tells a node. Each order may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -67,6 +71,19 @@ pub struct PreparedRenewal {
     /// The addresses on which the node serves HTTP and the etcd API.
     #[serde(deserialize_with = "vec_at_most::<_, _, LISTENERS_CEILING>")]
     pub listeners: Vec<IpAddr>,
+}
+
+/// The certificate of a client that has connected to a node, or has been refused by it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeenClient {
+    /// The name of the client.
+    pub name: String,
+    /// The serial number, in hexadecimal digits.
+    pub serial: String,
+    /// It is the certificate of an administrator.
+    pub is_admin: bool,
+    /// When it last had a connection, in milliseconds since 1970.
+    pub last_ms: u64,
 }
 
 #[cfg(test)]

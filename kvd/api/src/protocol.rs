@@ -14,7 +14,9 @@ use crate::bounded::vec_at_most;
 use crate::command::{
     ANSWER_ITEMS_CEILING, CommandResult, Custom, KeyValue, RangeQuery, RangeResult,
 };
-use crate::control::{NodeOrder, PreparedRenewal, Reloaded, TrustChange};
+use crate::control::{
+    NodeOrder, PreparedRenewal, Reloaded, SEEN_CLIENTS_MAX, SeenClient, TrustChange,
+};
 use crate::envelope::SessionRef;
 use crate::health::{Survey, Vitals};
 use crate::history::{Authorship, Changes, HistoryLimits, WatchQuery};
@@ -385,6 +387,14 @@ pub enum Request {
         /// The signature of that authority.
         signature: Bytes,
     },
+    /// Undoes [`Request::Deny`] on the node that is asked. Response: [`Response::Done`].
+    Allow {
+        /// The name of the client, or the serial number of its certificate in any spelling.
+        who: String,
+    },
+    /// Asks which clients have connected to this node since its start. Response:
+    /// [`Response::SeenClients`].
+    SeenClients,
 }
 
 impl Request {
@@ -682,6 +692,12 @@ pub enum Response {
         /// One for each change; `None` if it was made while a member ran an older release.
         #[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")]
         authors: Vec<Option<Authorship>>,
+    },
+    /// To [`Request::SeenClients`].
+    SeenClients {
+        /// Those that were seen last come first.
+        #[serde(deserialize_with = "vec_at_most::<_, _, SEEN_CLIENTS_MAX>")]
+        clients: Vec<SeenClient>,
     },
 }
 

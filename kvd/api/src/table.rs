@@ -193,6 +193,8 @@ impl Request {
                 Row::certificates(Operate, CERTIFICATE_PROTOCOL).changing()
             }
             Request::Deny { .. } => Row::certificates(Operate, DENY_PROTOCOL).changing(),
+            Request::Allow { .. } => Row::certificates(Operate, RIGHTS_PROTOCOL).changing(),
+            Request::SeenClients => Row::certificates(Operate, RIGHTS_PROTOCOL),
             Request::Trust(_) => Row::certificates(Operate, CONTROL_PROTOCOL).changing(),
             Request::TrustOnly { .. } => Row::certificates(Operate, RIGHTS_PROTOCOL).changing(),
         }

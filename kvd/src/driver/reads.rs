@@ -21,6 +21,9 @@ use super::requester::Requester;
 use super::views::Views;
 use super::{ClientId, leases};
 
+/// How long a local backup waits for a quorum. The caller must not choose this time.
+const CATCH_UP_MS: u32 = 2_000;
+
 /// The subject of a read.
 #[derive(Debug)]
 pub(super) enum Wanted {
@@ -96,6 +99,8 @@ struct Read {
     by: Requester,
     wanted: Wanted,
     deadline: u64,
+    /// It is answered locally if no quorum has confirmed it by then.
+    may_be_local: bool,
 }
 
 /// A read that the store can answer.
@@ -135,10 +140,14 @@ impl Reads {
     pub(super) fn confirmed(&mut self, states: Vec<ReadState>) {
         for state in states {
             if let Some(round) = self.asked.remove(&state.id) {
+                let confirmed = round.reads.into_iter().map(|read| Read {
+                    may_be_local: false,
+                    ..read
+                });
                 self.confirmed
                     .entry(state.index)
                     .or_default()
-                    .extend(round.reads);
+                    .extend(confirmed);
             }
         }
     }
@@ -236,6 +245,22 @@ impl Reads {
             by,
             wanted,
             deadline,
+            may_be_local: false,
+        });
+    }
+
+    /// Takes a local backup, but catches up first if a quorum answers. Otherwise a revoked
+    /// administrator could copy all data from a node that lags behind.
+    pub(super) fn take_fresh_backup(&mut self, by: Requester, replica: &mut Replica) {
+        if self.count >= replica.options.waiting_count {
+            return self.take_linearizable(by, Wanted::Everything, CATCH_UP_MS, replica);
+        }
+        self.count += 1;
+        self.waiting.push(Read {
+            by,
+            wanted: Wanted::Everything,
+            deadline: replica.deadline(CATCH_UP_MS),
+            may_be_local: true,
         });
     }
 
@@ -403,8 +428,10 @@ impl Reads {
         self.confirmed.values_mut().for_each(expire);
         for read in late {
             self.count -= 1;
-            let refusal = replica.no_leader();
-            read.by.refuse(refusal, replica);
+            match read.may_be_local {
+                true => self.answer_or_queue(read.by, read.wanted, true, replica),
+                false => read.by.refuse(replica.no_leader(), replica),
+            }
         }
     }
 }

@@ -30,6 +30,11 @@ impl Driver {
         self.replica.admit(principal, request, request.row())
     }
 
+    /// Whether all members can apply a change of the rights, as far as this node knows.
+    pub(crate) fn can_change_rights(&self) -> bool {
+        self.replica.may_write_newest_commands()
+    }
+
     /// The refusal of a request for which the principal lacks the right, or this node the state.
     fn refusal(&self, principal: &Principal, request: &Request, row: Row<'_>) -> Option<Refusal> {
         let admitted = self.replica.admit(principal, request, row);
@@ -40,6 +45,16 @@ impl Driver {
     fn lack(&self, needs: Needs) -> Option<Refusal> {
         let outside = self.replica.outside_of_history(needs);
         outside.or_else(|| self.quarantine.refusal(needs, &self.replica))
+    }
+
+    /// Whether this node can learn from a leader if a principal has been revoked.
+    fn should_catch_up_for(&self, principal: &Principal) -> bool {
+        let replica = &self.replica;
+        principal.borrowed().credential().is_some()
+            && replica.leader.is_some()
+            && replica.stopping.is_none()
+            && !replica.is_outside()
+            && self.lack(Needs::ClusterState).is_none()
     }
 
     /// Takes a change of the members that another node has passed on.
@@ -113,6 +128,7 @@ impl Driver {
             principal,
             operation,
         };
+        let catches_up = operation == Operation::BackUp && self.should_catch_up_for(&principal);
         let replica = &mut self.replica;
         match body {
             Request::Hello { version, program } => {
@@ -187,6 +203,12 @@ impl Driver {
                 let wanted = Wanted::NextPage(query);
                 self.reads
                     .take(requester(principal), Consistency::Local, wanted, 0, replica);
+            }
+            Request::Backup {
+                consistency: Consistency::Local,
+                ..
+            } if catches_up => {
+                self.reads.take_fresh_backup(requester(principal), replica);
             }
             Request::Backup {
                 consistency,

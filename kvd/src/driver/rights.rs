@@ -5,6 +5,7 @@
 //! | write | every replica, when it applies the entry; before that the leader, to spare the log |
 //! | linearizable read | the node, when it has caught up and answers |
 //! | local read, watch | the node, when the request arrives and at each answer |
+//! | local backup | the node, when it has caught up; without a quorum, by what it has |
 //! | any other | the node, when the request arrives |
 
 use kvd_api::access::Access;

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::auth::{Principal, Role};
+use kvd_api::auth::{Credential, Principal, Role};
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use kvd_store::view::View;
 use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
@@ -192,12 +192,13 @@ pub(crate) struct NewClient<R, W> {
 
 /// The principal that a certificate stands for. Nodes use peer links and are not accepted as
 /// clients.
-pub(super) fn principal_of(identity: &Identity) -> Option<Principal> {
-    match identity {
-        Identity::Client { name, .. } => Some(Principal::new(Role::Client, name)),
-        Identity::Admin { name, .. } => Some(Principal::new(Role::Admin, name)),
-        Identity::Node { .. } => None,
-    }
+pub(super) fn principal_of(identity: &Identity, serial: &str) -> Option<Principal> {
+    let role = match identity {
+        Identity::Client { .. } => Role::Client,
+        Identity::Admin { .. } => Role::Admin,
+        Identity::Node { .. } => return None,
+    };
+    Some(Principal::new(role, identity.name()).with_credential(Credential::of_serial(serial)))
 }
 
 async fn read_requests<R: AsyncRead + Unpin>(

@@ -37,6 +37,7 @@ use super::observe::observer::{Observer, STOPPING};
 use super::orders::Owner;
 use super::shared::Shared;
 use super::tls::certificates::Certificates;
+use super::tls::revocations::Revocations;
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 use crate::tick::TICK_MS;
@@ -102,6 +103,7 @@ struct EventLoop {
     links: Links,
     observer: Observer,
     certificates: Certificates,
+    revocations: Revocations,
     owner: Owner,
     /// When an orderly stop that has begun is over at the latest.
     stopping: Option<tokio::time::Instant>,

@@ -4,3 +4,4 @@ pub(crate) mod certificates;
 pub(crate) mod certified;
 mod changes;
 pub(crate) mod expiry;
+pub(crate) mod revocations;

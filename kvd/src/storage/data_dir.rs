@@ -9,6 +9,7 @@
 //!  freshness    when the node last had every acknowledged write
 //!  backups.json which scheduled backups wait for their hook, and why the last one failed
 //!  refusals     why members were refused, for `status`
+//!  revoked      the clients that the cluster denies, for the time until the log is applied
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -29,6 +30,8 @@ pub(crate) const FRESHNESS: &str = "freshness";
 pub(crate) const BACKUPS: &str = "backups.json";
 /// Why members were refused.
 pub(crate) const REFUSALS: &str = "refusals";
+/// The copy of the denied clients.
+pub(crate) const REVOKED: &str = "revoked";
 
 /// Where the write-ahead log lies in a data directory.
 #[must_use]

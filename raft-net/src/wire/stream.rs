@@ -133,13 +133,30 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
 }
 
 /// Held by both halves of a client stream. The connection may end when the last one is dropped.
-pub(crate) type Guard = Arc<tokio::sync::oneshot::Sender<std::convert::Infallible>>;
+pub(crate) type Guard = Arc<ServedClient>;
+
+/// What both halves of a client's stream share at the server.
+#[derive(Debug)]
+pub(crate) struct ServedClient {
+    /// The serial number of its certificate.
+    pub(crate) serial: String,
+    pub(crate) _gone: tokio::sync::oneshot::Sender<std::convert::Infallible>,
+}
 
 /// The receiving half of a QUIC stream.
 #[derive(Debug)]
 pub struct StreamReader {
     pub(crate) stream: quinn::RecvStream,
-    pub(crate) _guard: Option<Guard>,
+    pub(crate) guard: Option<Guard>,
+}
+
+impl FrameReceiver {
+    /// The serial number of the certificate at the other end, if this is the receiver of a
+    /// [`ClientStream`](crate::ClientStream).
+    #[must_use]
+    pub fn client_serial(&self) -> Option<&str> {
+        self.reader.guard.as_ref().map(|it| it.serial.as_str())
+    }
 }
 
 impl AsyncRead for StreamReader {

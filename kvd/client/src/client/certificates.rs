@@ -2,7 +2,7 @@
 //! each node directly.
 
 use bytes::Bytes;
-use kvd_api::control::{PreparedRenewal, TrustChange};
+use kvd_api::control::{PreparedRenewal, SeenClient, TrustChange};
 use kvd_api::health::TrustedAuthority;
 use kvd_api::protocol::{Request, Response};
 
@@ -72,7 +72,29 @@ impl Client {
         done(self.ask_node(node, Request::Deny { who }).await?)
     }
 
-    /// Returns the names and serial numbers that a node refuses.
+    /// Undoes [`Client::deny`]. The call may be repeated. A client that the
+    /// [table of rights](Client::rights) denies stays refused.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn allow(&self, node: &NodeReport, who: &str) -> Result<(), NodeError> {
+        let who = who.to_owned();
+        done(self.ask_node(node, Request::Allow { who }).await?)
+    }
+
+    /// Returns the clients that have connected to a node since its start, the latest first.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn seen_clients(&self, node: &NodeReport) -> Result<Vec<SeenClient>, NodeError> {
+        let answer = self.ask_node(node, Request::SeenClients).await?;
+        let Response::SeenClients { clients } = answer else {
+            return Err(refused(answer));
+        };
+        Ok(clients)
+    }
+
+    /// Returns the names and serial numbers in the file `deny` of a node.
     ///
     /// # Errors
     /// See [`NodeError`].

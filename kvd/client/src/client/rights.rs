@@ -4,8 +4,9 @@ use kvd_api::command::{Command, OpResult};
 use kvd_api::protocol::{Consistency, Request, Response};
 use kvd_api::rights::{OwnRights, RightsChange, RightsRefusal, RightsTable};
 
+use super::direct::{NodeError, refused};
 use super::requests::Call;
-use super::{Client, ClientError, unexpected};
+use super::{Client, ClientError, NodeReport, unexpected};
 
 /// How long one attempt may take. The client repeats it until its own timeout.
 const ATTEMPT_MS: u32 = 1_000;
@@ -40,6 +41,27 @@ impl Client {
         });
         let Response::Rights(table) = self.request(call).await? else {
             return Err(unexpected());
+        };
+        Ok(*table)
+    }
+
+    /// Reads the table of rights on one node. After a linearizable read, that node has applied all
+    /// changes that were acknowledged before.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn rights_of_node(
+        &self,
+        node: &NodeReport,
+        consistency: Consistency,
+    ) -> Result<RightsTable, NodeError> {
+        let request = Request::Rights {
+            consistency,
+            timeout_ms: ATTEMPT_MS,
+        };
+        let answer = self.ask_node(node, request).await?;
+        let Response::Rights(table) = answer else {
+            return Err(refused(answer));
         };
         Ok(*table)
     }

@@ -4,9 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use kvd_api::auth::{ANONYMOUS_ADMIN, Principal, Role};
+use kvd_api::auth::{ANONYMOUS_ADMIN, Credential, Principal, Role};
 use raft_net::pki::CertificateFacts;
-use raft_net::{CertificateDer, DenyList, Endpoint, Foreign, SecureStream};
+use raft_net::{CertificateDer, Endpoint, Foreign, SecureStream};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -65,8 +65,8 @@ impl Users {
         }
         let user = match chain.first() {
             Some(own) if self.foreign.borrow().has_issued(chain) => {
-                foreign_user(own, credentials.deny_list())
-                    .inspect(|user| self.endpoint.note_foreign_client(&user.name, own))
+                foreign_user(own, &self.endpoint)
+                    .inspect(|user| self.endpoint.note_foreign_client(user.user(), own))
             }
             _ => Err("it has expired, or its authority is not trusted".to_owned()),
         };
@@ -90,7 +90,10 @@ impl Users {
 }
 
 /// The user that the common name of a foreign certificate stands for.
-fn foreign_user(certificate: &CertificateDer<'_>, denied: &DenyList) -> Result<Principal, String> {
+fn foreign_user(
+    certificate: &CertificateDer<'_>,
+    endpoint: &Endpoint,
+) -> Result<Principal, String> {
     let facts = CertificateFacts::of(certificate).map_err(|error| error.to_string())?;
     let name = &facts.name;
     if name.is_empty() {
@@ -101,14 +104,16 @@ fn foreign_user(certificate: &CertificateDer<'_>, denied: &DenyList) -> Result<P
             "its common name has a control character or more than {NAME_BYTES_MAX} bytes"
         ));
     }
-    if denied.contains(name) || denied.entries().any(|entry| facts.has_serial(entry)) {
+    let credentials = endpoint.credentials();
+    let is_entry = |entry: &str| entry == name || facts.has_serial(entry);
+    if credentials.deny_list().entries().any(is_entry) || endpoint.has_revoked(name, certificate) {
         return Err(format!("{name} is on the deny list"));
     }
     let role = match name == ROOT {
         true => Role::Admin,
         false => Role::Client,
     };
-    Ok(Principal::new(role, name))
+    Ok(Principal::new(role, name).with_credential(Credential::of_serial(&facts.serial)))
 }
 
 fn time_to_recheck(chain: &[CertificateDer<'static>]) -> Duration {

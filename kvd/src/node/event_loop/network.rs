@@ -63,7 +63,8 @@ impl EventLoop {
     }
 
     fn serve_stream(&mut self, stream: ClientStream) {
-        let Some(principal) = principal_of(&stream.identity) else {
+        let serial = stream.receiver.client_serial();
+        let Some(principal) = serial.and_then(|it| principal_of(&stream.identity, it)) else {
             return tracing::warn!(remote = %stream.remote, "client stream of a node refused");
         };
         let client = NewClient {

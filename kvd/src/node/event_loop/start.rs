@@ -31,6 +31,7 @@ use crate::node::observe::recent::Recent;
 use crate::node::orders::Owner;
 use crate::node::shared::Shared;
 use crate::node::tls::certificates::Certificates;
+use crate::node::tls::revocations::Revocations;
 use crate::storage::identity::FIRST_EPOCH;
 
 /// Events of tasks that may wait for the loop. A full channel slows down these tasks, and with them
@@ -49,7 +50,7 @@ impl EventLoop {
         controls: mpsc::WeakSender<Control>,
         ready: &std::sync::mpsc::Sender<Bound>,
     ) -> Result<EventLoop, Failure> {
-        let booted = boot::boot(config, machines)?;
+        let mut booted = boot::boot(config, machines)?;
         let (hello, cluster) = (booted.hello, booted.cluster);
         let boot_counter = hello.boot_counter;
         // A recovery raises the epoch, and counts the starts of the directory anew.
@@ -81,6 +82,8 @@ impl EventLoop {
         let (options, judge) = (booted.endpoint_options, links.handshake_judge());
         let frame_bytes_max = options.client_frame_bytes_max;
         let (endpoint, network) = Endpoint::bind(options, booted.credentials, hello, judge)?;
+        let data = &config.node.data;
+        let revocations = Revocations::start(data, cluster, &mut booted.driver, &endpoint);
         links.connect(&endpoint, booted.peers);
         let endpoint = Arc::new(endpoint);
         let (etcd_places, descriptors) = share_with_etcd(config);
@@ -115,7 +118,6 @@ impl EventLoop {
             cluster,
             problems: problems.clone(),
         };
-        let data = &config.node.data;
         let disk = Disk::start(data, clients.add(), booted.worker, booted.reader, snapshots);
         let disk = disk.map_err(no_thread)?;
         let certificates = Certificates::keep(config, booted.certificate_files, endpoint.clone());
@@ -161,6 +163,7 @@ impl EventLoop {
             links,
             observer,
             certificates,
+            revocations,
             owner: Owner::absent(),
             stopping: None,
             removed_at: None,

@@ -38,7 +38,8 @@ impl EventLoop {
         let facts = self.disk.facts.find(certificate_ends);
         shared.driver.step(Input::Facts(facts));
         shared.foreign = self.etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone());
-        let warnings = self.certificates.warnings(shared.foreign.as_ref());
+        let mut warnings = self.certificates.warnings(shared.foreign.as_ref());
+        warnings.extend(self.revocations.warning(shared));
         shared
             .driver
             .step(Note::CertificateWarnings(warnings).into());

@@ -42,6 +42,7 @@ impl EventLoop {
         self.links.follow_admission(&mut self.shared)?;
         let effects = self.shared.driver.run_turn();
         self.logins.post(self.shared.driver.store());
+        self.revocations.follow(&mut self.shared);
         if let Some(etcd) = &self.etcd {
             etcd.board.post(self.shared.cluster, &self.shared.driver);
         }

@@ -11,7 +11,7 @@
 //! With TLS, a connection has a seat in the [lobby](crate::node::lobby) until it has shown a
 //! certificate or a token.
 
-use std::future::{Future as _, poll_fn};
+use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -20,6 +20,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::serve::Listener;
+use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use kvd_api::protocol::Refusal;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -260,10 +261,14 @@ impl Listener for Bounded {
     }
 }
 
+/// Completes when the certificate of a client has been refused.
+type Dismissal = Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// One connection, with its place.
 pub(super) struct Connection {
     stream: TcpStream,
     pub(super) place: Place,
+    dismissal: Option<Fuse<Dismissal>>,
     /// When something was last read or written.
     active: Instant,
     check: Pin<Box<Sleep>>,
@@ -274,6 +279,7 @@ impl Connection {
         Connection {
             stream,
             place,
+            dismissal: None,
             active: Instant::now(),
             check: Box::pin(sleep(CHECK_EVERY)),
         }
@@ -291,9 +297,14 @@ impl Connection {
         self.place.free_seat();
     }
 
+    /// Lets all reads and writes fail once this future has completed.
+    pub(super) fn end_with(&mut self, dismissal: Dismissal) {
+        self.dismissal = Some(dismissal.fuse());
+    }
+
     /// Waits until the connection loses its seat.
     pub(super) async fn seat_lost(&mut self) {
-        poll_fn(|context| match self.check_seat(context) {
+        poll_fn(|context| match self.check_welcome(context) {
             Ok(()) => Poll::Pending,
             Err(_) => Poll::Ready(()),
         })
@@ -306,11 +317,17 @@ impl Connection {
         self.note(false);
     }
 
-    fn check_seat(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+    fn check_welcome(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         let guest = &mut self.place.taken().guest;
         if guest.as_mut().is_some_and(|it| it.seat.is_lost(context)) {
             let why = "the client did not show a certificate in time";
             return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+        }
+        let is_over =
+            |it: &mut Fuse<Dismissal>| it.is_terminated() || it.poll_unpin(context).is_ready();
+        if self.dismissal.as_mut().is_some_and(is_over) {
+            let why = "the certificate of the client is refused";
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         Ok(())
     }
@@ -340,7 +357,7 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.check_seat(context)?;
+        self.check_welcome(context)?;
         if let Poll::Ready(read) = Pin::new(&mut self.stream).poll_read(context, buffer) {
             self.note(true);
             return Poll::Ready(read);
@@ -361,7 +378,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.check_seat(context)?;
+        self.check_welcome(context)?;
         let written = ready!(Pin::new(&mut self.stream).poll_write(context, bytes));
         self.note(false);
         Poll::Ready(written)
@@ -372,7 +389,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.check_seat(context)?;
+        self.check_welcome(context)?;
         let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(context, parts));
         self.note(false);
         Poll::Ready(written)

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use super::connections::{Connection, Places, UsualPlaces};
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::Lobby;
-use crate::node::tls::certified::certified;
+use crate::node::tls::certified::{certified, dismissal};
 
 /// Health checkers often speak HTTP/1.0.
 const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];
@@ -86,6 +86,8 @@ impl Reception {
             let _ = self.served.send((stream, remote)).await;
             return;
         }
+        let dismissed = dismissal(self.endpoint.clone(), stream.chain().to_vec());
+        stream.get_mut().end_with(Box::pin(dismissed));
         tokio::select! {
             biased;
             Ok(room) = self.waiting.reserve() => {

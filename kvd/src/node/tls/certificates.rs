@@ -15,8 +15,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
-use kvd_api::control::PreparedRenewal;
-use kvd_api::names::{check_client_or_serial, is_certificate_file_name};
+use kvd_api::control::{PreparedRenewal, SEEN_CLIENTS_MAX, SeenClient};
+use kvd_api::names::{check_client_or_serial, is_certificate_file_name, is_same_client};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::{durable_file, key_pair};
 use raft_net::pki::{NewKey, is_key_of, read_certificate};
@@ -280,6 +280,12 @@ impl Keeper {
                 tracing::info!(by, who, "a client is to be refused");
                 self.deny(who).await
             }
+            Request::Allow { who } => {
+                tracing::info!(by, ?who, "a client is taken from the deny file");
+                in_background(&self.dir, move |dir| remove_denied(dir, &who)).await?;
+                self.load_stored().await
+            }
+            Request::SeenClients => Ok(seen_clients(&self.endpoint)),
             Request::Trust(change) => self.change_trust(change).await,
             Request::TrustOnly {
                 authority,
@@ -412,6 +418,29 @@ impl Keeper {
     }
 }
 
+fn seen_clients(endpoint: &Endpoint) -> Response {
+    let mut seen = endpoint.seen_clients();
+    seen.sort_by_key(|it| std::cmp::Reverse(it.last));
+    let reported = |it: raft_net::SeenClient| {
+        let since = it
+            .last
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        SeenClient {
+            name: it.name,
+            serial: it.serial,
+            is_admin: it.is_admin,
+            last_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
+        }
+    };
+    let clients = seen
+        .into_iter()
+        .take(SEEN_CLIENTS_MAX)
+        .map(reported)
+        .collect();
+    Response::SeenClients { clients }
+}
+
 /// Adds a line to the deny list, unless it is there already.
 fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
     let file = dir.join("deny");
@@ -425,6 +454,22 @@ fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
     text.push_str(who);
     text.push('\n');
     durable_file::update(&file, text.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
+}
+
+/// Removes the lines of a client from the deny list. Other lines and their comments stay.
+fn remove_denied(dir: &Path, who: &str) -> Result<(), String> {
+    let file = dir.join("deny");
+    let text = String::from_utf8_lossy(&read_or_empty(&file)?).into_owned();
+    let stays = |line: &&str| {
+        !DenyList::parse(line)
+            .entries()
+            .any(|it| is_same_client(it, who))
+    };
+    let rest: String = text.split_inclusive('\n').filter(stays).collect();
+    if rest == text {
+        return Ok(());
+    }
+    durable_file::update(&file, rest.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
 }
 
 fn read_or_empty(file: &Path) -> Result<Vec<u8>, String> {

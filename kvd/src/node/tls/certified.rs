@@ -1,12 +1,18 @@
 //! The client that a certificate stands for.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use kvd_api::auth::Principal;
-use raft_net::CertificateDer;
+use raft_net::{CertificateDer, serial_of};
 
 use crate::node::clients::principal_of;
 
 /// The refusal of a caller without a certificate.
 pub(crate) const NO_CERTIFICATE: &str = "a client certificate is required\n";
+
+/// How long a connection stays after its certificate was refused. Its requests are told the reason.
+const LAST_WORDS: Duration = Duration::from_secs(5);
 
 /// The client that owns a verified chain, or why it is refused.
 pub(crate) fn certified(
@@ -19,7 +25,23 @@ pub(crate) fn certified(
     }
     let identity = endpoint.owner(certificate);
     let identity = identity.map_err(|error| format!("certificate refused: {error}\n"))?;
-    principal_of(&identity).ok_or_else(|| {
+    let serial = serial_of(certificate).ok_or(NO_CERTIFICATE)?;
+    principal_of(&identity, &serial).ok_or_else(|| {
         "certificate refused: it is that of a node; use one of a client\n".to_owned()
     })
+}
+
+/// Waits until the connection of a chain is to be closed, because the chain is refused.
+pub(crate) async fn dismissal(
+    endpoint: Arc<raft_net::Endpoint>,
+    chain: Vec<CertificateDer<'static>>,
+) {
+    let mut reloads = endpoint.reloads();
+    loop {
+        if certified(&endpoint, &chain).is_err() {
+            return tokio::time::sleep(LAST_WORDS).await;
+        }
+        // The sender is a part of the endpoint.
+        let _ = reloads.changed().await;
+    }
 }

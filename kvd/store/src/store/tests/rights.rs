@@ -9,7 +9,7 @@ const OPEN_TO_ALL: &str = "Hello OpenSession Write Read Status Members Health Me
     Vitals Survey OwnRights WatchAuthors";
 const OPERATING: &str = "DiscardLog TransferLeader ChangeMembers Scrub RenewCertificate \
     FindMembers Deny Control Trust DenyList HasSeen PrepareRenewal HasMet RelayMemberChange \
-    TrustOnly";
+    TrustOnly Allow SeenClients";
 const BACKING_UP: &str = "Backup BackupOn";
 
 /// What a client that sends this request is told that it may not do.
