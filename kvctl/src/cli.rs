@@ -21,7 +21,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use kvd_client::bootstrap::{EtcdAddress, Extras, FurtherHost};
 
-pub(crate) use cert::{CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
+pub(crate) use cert::{AllowArgs, CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
 pub(crate) use files::{

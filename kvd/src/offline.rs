@@ -2,5 +2,6 @@
 //! after a majority is lost.
 
 pub(crate) mod join;
+pub(crate) mod kept_rights;
 pub(crate) mod lost_quorum;
 pub(crate) mod restore;

@@ -11,7 +11,7 @@ use kvd_client::bootstrap::FurtherHost;
 pub(crate) enum CertVerb {
     /// Make a certificate for a person or a program.
     Issue(IssueArgs),
-    /// List the certificates of the authority, of this user and of all nodes.
+    /// List the certificates of the authority, of the nodes and of clients, and who is revoked.
     List,
     /// Show the certificates in files.
     Inspect {
@@ -21,6 +21,8 @@ pub(crate) enum CertVerb {
     },
     /// Let all nodes refuse a person or a program, and close their connections.
     Revoke(RevokeArgs),
+    /// Undo a revocation.
+    Allow(AllowArgs),
     /// Renew the certificates of all nodes and of this user with the key of the CA.
     Renew(RenewArgs),
     /// Stop trusting an authority that was replaced.
@@ -52,13 +54,27 @@ pub(crate) struct IssueArgs {
 /// `cert revoke`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A name refuses all certificates with this name, a serial number only one of them. Nodes that are added later get the list with their bundle or token."
+    after_help = "A name refuses all certificates with this name, a serial number only one of them. The revocation is replicated, so it also holds on nodes that are away or join later. Without a quorum it goes into the deny file of each node that answers."
 )]
 pub(crate) struct RevokeArgs {
     /// Name of the person or program, or the serial number of a certificate.
     #[arg(value_name = "NAME|SERIAL")]
     pub(crate) who: String,
     /// Change nothing; print which nodes would refuse it.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+/// `cert allow`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Takes the entry from the replicated list, and from the deny file of each node. kvctl cert list shows the entries."
+)]
+pub(crate) struct AllowArgs {
+    /// The name or the serial number that was revoked.
+    #[arg(value_name = "NAME|SERIAL")]
+    pub(crate) who: String,
+    /// Change nothing; print which nodes would allow it.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }

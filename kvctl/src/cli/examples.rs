@@ -85,6 +85,7 @@ const EXAMPLES: &[&str] = &[
     "kvctl cert list",
     "kvctl cert inspect admin.pem",
     "kvctl cert revoke prometheus",
+    "kvctl cert allow prometheus",
     "kvctl cert renew",
     "kvctl cert retire",
     "kvctl whoami",

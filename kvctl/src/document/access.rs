@@ -34,6 +34,11 @@ pub(crate) struct Certificates {
     pub(crate) certificates: Vec<Certificate>,
     /// The authorities that the nodes trust; null for `cert inspect`.
     pub(crate) trust: Option<super::trust::TrustReport>,
+    /// The certificates of clients that were issued or seen. Only `cert list` shows them, to
+    /// administrators.
+    pub(crate) clients: Vec<ClientCertificate>,
+    /// The revocations, shown likewise.
+    pub(crate) revoked: Vec<RevokedClient>,
 }
 
 /// A certificate. If there is an `error`, all other fields but `where` are null.
@@ -58,6 +63,42 @@ pub(crate) struct Certificate {
     pub(crate) hosts: Vec<String>,
     /// Why it could not be read.
     pub(crate) error: Option<String>,
+}
+
+/// The certificate of a client. Times are RFC 3339 in UTC.
+#[derive(Clone, Serialize, JsonSchema)]
+pub(crate) struct ClientCertificate {
+    /// The name of its owner.
+    pub(crate) name: String,
+    /// `admin` or `client`.
+    pub(crate) role: &'static str,
+    /// Its serial number.
+    pub(crate) serial: String,
+    /// When it expires; null if it was only seen.
+    pub(crate) expires: Option<String>,
+    /// The administrator who issued it; null if it was only seen.
+    pub(crate) issued_by: Option<String>,
+    /// When it was issued; null if that is unknown.
+    pub(crate) issued_at: Option<String>,
+    /// When it last had a connection; null if no node that answers has seen it since its start.
+    pub(crate) last_seen: Option<String>,
+    /// Its name or its serial number is revoked, at least on one node.
+    pub(crate) revoked: bool,
+}
+
+/// A name or a serial number that is revoked.
+#[derive(Clone, Serialize, JsonSchema)]
+pub(crate) struct RevokedClient {
+    /// The name or the serial number.
+    pub(crate) who: String,
+    /// It is in the replicated table, and so holds on every node.
+    pub(crate) replicated: bool,
+    /// The administrator who put it into the table.
+    pub(crate) by: Option<String>,
+    /// When that was, as RFC 3339 in UTC.
+    pub(crate) at: Option<String>,
+    /// The nodes whose file `deny` has it.
+    pub(crate) files: Vec<String>,
 }
 
 /// Certificates were renewed. It is printed with exit code 1 too.
@@ -110,6 +151,10 @@ pub(crate) struct Revocation {
     pub(crate) dry_run: bool,
     /// Such a client has connected since the nodes started; null if no node can tell.
     pub(crate) seen: Option<bool>,
+    /// It is in the replicated table, so a node that was not told learns it when it catches up.
+    pub(crate) replicated: bool,
+    /// The entries of the `deny` files that were put into the table too.
+    pub(crate) copied: Vec<String>,
     /// The result on each node.
     pub(crate) nodes: Vec<NodeRevocation>,
 }
@@ -121,6 +166,36 @@ pub(crate) struct NodeRevocation {
     pub(crate) name: String,
     /// The node refuses the client.
     pub(crate) ok: bool,
+    /// Why the node was not told.
+    pub(crate) error: Option<String>,
+}
+
+/// A revocation was undone. It is printed with exit code 1 too.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Allowance {
+    /// The name or serial number that was given.
+    pub(crate) allowed: String,
+    /// Nothing was changed, because of `--dry-run`.
+    pub(crate) dry_run: bool,
+    /// The replicated table had it.
+    pub(crate) in_table: bool,
+    /// Why the table could not be read, and stays as it was.
+    pub(crate) table_error: Option<String>,
+    /// Other entries of the table that refuse a certificate of the same client.
+    pub(crate) still_revoked: Vec<String>,
+    /// The result on each node.
+    pub(crate) nodes: Vec<NodeAllowance>,
+}
+
+/// The result of `cert allow` on one node.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NodeAllowance {
+    /// The name of the node.
+    pub(crate) name: String,
+    /// The node was told.
+    pub(crate) ok: bool,
+    /// An entry was taken from its file `deny`.
+    pub(crate) in_file: bool,
     /// Why the node was not told.
     pub(crate) error: Option<String>,
 }

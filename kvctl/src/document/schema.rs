@@ -56,6 +56,10 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("backup inspect", &[one::<files::Backup>()]),
     ("backup save", &[one::<files::Backup>()]),
     ("cas", &[WRITTEN]),
+    (
+        "cert allow",
+        &[list::<access::Allowance, access::NodeAllowance>()],
+    ),
     ("cert inspect", &[CERTIFICATES]),
     ("cert issue", &[one::<access::CertificateIssued>()]),
     ("cert list", &[CERTIFICATES]),

@@ -375,12 +375,25 @@ impl NewCluster {
         dir: &Path,
         write_bundle: impl Fn(&Bundle, &Path) -> Result<(), BootstrapError>,
     ) -> Result<Vec<Bundle>, BootstrapError> {
+        self.write_for(ADMIN, dir, write_bundle)
+    }
+
+    /// Like [`NewCluster::write_with`], with this name in the administrator's certificate.
+    ///
+    /// # Errors
+    /// As for [`NewCluster::write_with`].
+    pub fn write_for(
+        &self,
+        admin: &str,
+        dir: &Path,
+        write_bundle: impl Fn(&Bundle, &Path) -> Result<(), BootstrapError>,
+    ) -> Result<Vec<Bundle>, BootstrapError> {
         make_dir(dir)?;
         let bundles = self.bundles()?;
         for bundle in &bundles {
             write_bundle(bundle, &bundle_file(dir, &bundle.node))?;
         }
-        self.write_keys(dir)?;
+        self.write_keys_for(admin, dir)?;
         Ok(bundles)
     }
 
@@ -389,7 +402,11 @@ impl NewCluster {
     /// # Errors
     /// One of the files exists already, or cannot be created.
     pub fn write_keys(&self, dir: &Path) -> Result<(), BootstrapError> {
-        let admin = self.authority.issue_admin(ADMIN, self.days)?;
+        self.write_keys_for(ADMIN, dir)
+    }
+
+    fn write_keys_for(&self, admin: &str, dir: &Path) -> Result<(), BootstrapError> {
+        let admin = self.authority.issue_admin(admin, self.days)?;
         write(&dir.join("ca.pem"), self.authority.ca_pem(), 0o644)?;
         write(&dir.join("admin.pem"), &admin.cert_pem, 0o644)?;
         write(&dir.join("admin.key"), &admin.key_pem, 0o600)?;

@@ -26,7 +26,8 @@ pub use token::TOKEN_PREFIX;
 
 /// First word of the file.
 const MAGIC: &str = "kvd-bundle";
-/// The highest version that this program reads, and the version of bundles with an etcd address.
+/// The highest version that this program reads, and the version of bundles with an etcd address or
+/// with revoked clients.
 const VERSION: u32 = 4;
 /// Version of bundles with other [`JoinTerms`].
 const TERMS_VERSION: u32 = 3;
@@ -76,6 +77,19 @@ pub struct JoinTerms {
     pub expires_s: Option<u64>,
     /// The address on which the node serves the etcd API.
     pub etcd: Option<SocketAddr>,
+    /// The clients that the replicated table denies, if there are any.
+    pub revoked: Option<RevokedTerms>,
+}
+
+/// The clients that a new node refuses until it has the table itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RevokedTerms {
+    /// The position of the log at which they were read.
+    pub index: u64,
+    /// Their names and serial numbers.
+    pub entries: Vec<String>,
 }
 
 impl JoinTerms {
@@ -238,6 +252,7 @@ impl Bundle {
             why: error.to_string(),
         })?;
         let version = match self.later {
+            _ if terms.revoked.is_some() => VERSION,
             _ if terms.etcd.is_some() => VERSION,
             _ if !terms.is_empty() => TERMS_VERSION,
             true => LATER_VERSION,

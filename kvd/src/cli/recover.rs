@@ -87,10 +87,11 @@ fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> R
     let start = survivors.start_command();
     let running = survivors.running();
     let running = running.map_or_else(String::new, |names| format!("  stop kvd on {names}\n"));
+    let rights = survivors.rights_text();
     let kept = recover(survivors)?;
     print(&format!(
         "recovered\n  {name} is the only member of {cluster}; excluded for good: {}\n  \
-         the former state is kept in {}\n\
+         the former state is kept in {}\n{rights}\
          next\n{running}  {start}\n  kvctl health --wait 30s\n  \
          kvctl member add NEW=ADDR\n",
         lost.join(", "),

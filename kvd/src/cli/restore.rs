@@ -19,6 +19,7 @@ use kvd_store::{SnapshotReader, Store};
 use crate::cli::args::RestoreArgs;
 use crate::config::unit::format_bytes;
 use crate::exit::{ExitCode, Failure};
+use crate::offline::kept_rights;
 use crate::offline::restore::{FirstState, Longest, PIECE_BYTES};
 
 /// Carries out `kvd restore`, and returns a report.
@@ -83,6 +84,17 @@ pub(crate) fn run_with(args: &RestoreArgs, extras: Extras) -> Result<String, Fai
         "ca.pem admin.pem admin.key",
         "for kvctl, curl and other tools",
     );
+    if first.admin_name() != bootstrap::ADMIN {
+        line(
+            &format!("administrator {}", first.admin_name()),
+            "the name in admin.pem, because the backup has revoked admin",
+        );
+    }
+    line(
+        "rights",
+        &kept_rights::summary(first.store().rights().table()),
+    );
+    line("warning", kept_rights::REPEAT);
     for (node, http) in moved {
         line(
             &format!("http://{http}"),

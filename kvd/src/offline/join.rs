@@ -167,6 +167,7 @@ pub(crate) fn join_with(
     files::write_certificates(&places.tls, bundle, &terms.denied)?;
     let kept = files::write_config(&places.config, &text)?;
     make_data(&fs, &places.data, bundle, &config)?;
+    files::write_revoked(&places.data, bundle, terms)?;
     if let Some(state) = state {
         state.install(&fs, bundle, &config)?;
     }

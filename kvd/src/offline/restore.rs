@@ -19,7 +19,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use kvd_client::bootstrap::{BootstrapError, NewCluster};
+use kvd_client::bootstrap::{ADMIN, BootstrapError, NewCluster};
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 use raft_core::{Configuration, EntryId, LogIndex, NodeId, SnapshotMeta, Term};
@@ -71,7 +71,7 @@ pub(crate) const PIECE_BYTES: usize = 256 << 10;
 pub struct FirstState(Store);
 
 impl FirstState {
-    /// Keeps the keys, versions and state machines of an old cluster, but neither its sessions nor
+    /// Keeps the keys, versions, rights and state machines of an old cluster, but neither its sessions nor
     /// its members. The revisions of the new cluster start at `now`, in microseconds since 1970, so
     /// they are higher than all earlier ones.
     #[must_use]
@@ -85,6 +85,18 @@ impl FirstState {
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.0
+    }
+
+    /// The name in the new administrator's certificate: `admin`, or `admin-2` and so on if the state
+    /// has revoked that. The revocation stays, because a password or a certificate of another
+    /// authority may have that name too.
+    #[must_use]
+    pub fn admin_name(&self) -> String {
+        let denied = &self.0.rights().table().denied;
+        let numbered = (2..=denied.len() + 1).map(|number| format!("{ADMIN}-{number}"));
+        let mut names = [ADMIN.to_owned()].into_iter().chain(numbered);
+        let free = names.find(|name| !denied.contains_key(name));
+        free.expect("there are more names than revocations")
     }
 
     /// As [`NewCluster::write`], with the state in each bundle. `dir` must be new or empty, or
@@ -104,7 +116,8 @@ impl FirstState {
                     source,
                 })
         };
-        draft::fill(dir, |draft| cluster.write_with(draft, write_bundle))
+        let admin = self.admin_name();
+        draft::fill(dir, |draft| cluster.write_for(&admin, draft, write_bundle))
     }
 
     fn write_bundle(

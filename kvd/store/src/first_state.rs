@@ -10,7 +10,8 @@ pub(super) const GAP: u64 = 1_000_000_000_000;
 
 impl Store {
     /// Turns this state into the first state of another cluster. Keys, their versions and
-    /// revisions, rights and state machines are kept; sessions and members are removed.
+    /// revisions, rights and state machines are kept; sessions, members and the list of issued
+    /// certificates are removed.
     ///
     /// The new revision and log index are the present time in microseconds since 1970. They are
     /// higher than all numbers that the old cluster has used, even after this state, and higher
@@ -24,6 +25,7 @@ impl Store {
         self.sessions = SessionTable::default();
         self.members = MemberTable::default();
         self.forget_etcd_members();
+        self.forget_issued();
         self.agreed = None;
         self
     }

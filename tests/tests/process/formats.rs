@@ -60,6 +60,8 @@ const LINES: &[&str] = &[
     "cert inspect SECRETS/ca.pem SECRETS/admin.pem",
     "cert revoke robot --dry-run",
     "cert revoke robot --yes",
+    "cert allow robot --dry-run",
+    "cert allow robot --yes",
     "debug debug-N",
     "context list",
     "context show",

@@ -1,5 +1,7 @@
 //! `kvctl cert`: certificates of nodes, people and programs.
 
+mod allow;
+mod denials;
 mod issue;
 mod list;
 mod renew;
@@ -32,6 +34,7 @@ pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
         CertVerb::Inspect { files } => list::inspect(&files),
         CertVerb::Renew(args) => renew::run(&args, global, session).await,
         CertVerb::Retire(args) => retire::run(&args, global, &session()?).await,
+        CertVerb::Allow(args) => allow::run(&args, global, &session()?).await,
         CertVerb::Revoke(args) => revoke::run(&args, global, &session()?).await,
     }
 }

@@ -1,16 +1,18 @@
-//! Writes the files outside the data directory, certificates and configuration. Each is written
-//! completely or not at all.
+//! Writes the small files of a node: certificates, configuration and revoked clients. Each is
+//! written completely or not at all.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use kvd_client::bundle::Bundle;
+use kvd_client::bundle::{Bundle, JoinTerms};
 use kvd_client::durable_file;
 use raft_net::{Access, CREDENTIAL_FILES};
 
 use super::JoinError;
+use crate::storage::data_dir::REVOKED;
+use crate::storage::revoked::Revoked;
 
 fn io_error(file: &Path) -> impl FnOnce(io::Error) -> JoinError {
     move |source| JoinError::Io {
@@ -111,6 +113,23 @@ pub(super) fn write_certificates(
     let head = "# Names and serial numbers of certificates that are not served, one per line.\n";
     let lines: String = denied.iter().flat_map(|entry| [entry, "\n"]).collect();
     write_file(&dir.join("deny"), &format!("{head}{lines}"), 0o644)
+}
+
+/// Lets the node refuse the revoked clients of its bundle until it has the table itself.
+pub(super) fn write_revoked(
+    data: &Path,
+    bundle: &Bundle,
+    terms: &JoinTerms,
+) -> Result<(), JoinError> {
+    let Some(revoked) = &terms.revoked else {
+        return Ok(());
+    };
+    let copy = Revoked {
+        cluster: bundle.cluster.0,
+        index: revoked.index,
+        entries: revoked.entries.iter().cloned().collect(),
+    };
+    copy.write(data).map_err(io_error(&data.join(REVOKED)))
 }
 
 /// Writes the configuration. An existing one with another content is copied, and the name of the

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
+use kvd_api::rights::RightsTable;
 use kvd_api::wording::counted;
 use raft_core::{EntryId, NodeId};
 use serde_json::{Value, json};
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 use super::Survivors;
 use super::answers::{Answers, Obstacle, Reply};
 use super::plan::{Fault, Loss, Plan, Survivor};
+use crate::offline::kept_rights;
 
 /// Width of the name at the beginning of a line, including the gap after it.
 const NAME_WIDTH: usize = 14;
@@ -178,10 +180,10 @@ impl Plan {
     /// The plan for people, without the answers of the members.
     #[must_use]
     pub fn text(&self) -> String {
-        self.text_with("", &self.next())
+        self.text_with("", "", &self.next())
     }
 
-    fn text_with(&self, members: &str, next: &str) -> String {
+    fn text_with(&self, members: &str, rights: &str, next: &str) -> String {
         let mut text = String::new();
         for survivor in &self.survivors {
             survivor.write(&mut text);
@@ -199,6 +201,7 @@ impl Plan {
         line(&mut text, "lost", &lost);
         line(&mut text, "worst loss", &self.loss.in_time());
         line(&mut text, "in entries", &self.loss.in_entries());
+        text.push_str(rights);
         line(&mut text, "next", next);
         text
     }
@@ -298,7 +301,25 @@ impl Survivors {
             none if none.is_empty() => none,
             lines => format!("members\n{lines}"),
         };
-        self.plan.text_with(&members, &self.next())
+        self.plan
+            .text_with(&members, &self.rights_text(), &self.next())
+    }
+
+    /// The rights in the newest directory, unless this program cannot apply its log.
+    fn rights(&self) -> Option<&RightsTable> {
+        Some(self.newest.state.as_ref().ok()?.rights().table())
+    }
+
+    /// The lines about the rights that a recovery keeps.
+    pub(crate) fn rights_text(&self) -> String {
+        let mut text = String::new();
+        if let Some(table) = self.rights() {
+            line(&mut text, "rights", &kept_rights::summary(table));
+        }
+        if !self.plan.loss.is_none {
+            line(&mut text, "warning", kept_rights::REPEAT);
+        }
+        text
     }
 
     /// The plan with the answers of the members, as one object for scripts.
@@ -307,6 +328,12 @@ impl Survivors {
         let obstacle = self.obstacle_in_plan();
         let mut json = self.plan.json();
         json["members"] = self.answers.json().into();
+        json["rights"] = json!(self.rights().map(|table| json!({
+            "auth": table.is_enabled,
+            "users": table.users.len(),
+            "roles": table.roles.len(),
+            "revocations": table.denied.len(),
+        })));
         json["obstacle"] = json!(obstacle.map(|it| self.explain(it)));
         json
     }

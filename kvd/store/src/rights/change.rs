@@ -43,6 +43,13 @@ impl Store {
         self.rights = Arc::new(Rights::new(draft.table, self.applied));
         self.without_results()
     }
+
+    /// Another cluster has another authority, and accepts none of these certificates.
+    pub(crate) fn forget_issued(&mut self) {
+        let mut table = self.rights.table.clone();
+        table.issued.clear();
+        self.rights = Arc::new(Rights::new(table, self.rights.changed_at));
+    }
 }
 
 /// The next table, and who changes it.

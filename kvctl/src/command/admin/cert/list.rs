@@ -1,5 +1,7 @@
 //! `kvctl cert list` and `kvctl cert inspect`: shows whose certificates there are, and when they end.
 
+mod clients;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -9,6 +11,7 @@ use raft_net::CertificateDer;
 use raft_net::pki::CertificateFacts;
 use serde_json::Value;
 
+use self::clients::Clients;
 use super::{shown, trusted};
 use crate::cli::Global;
 use crate::command::Answer;
@@ -23,7 +26,7 @@ use crate::output::{View, record};
 /// Certificates whose remaining time is shorter are marked.
 const SOON_DAYS: u64 = 30;
 
-/// Shows the certificates of the authority, of this user, and of all nodes.
+/// Shows the certificates of the authority, of this user, of all nodes, and of the clients.
 pub(super) async fn run(global: &Global, session: &Session) -> Result<Answer, Fault> {
     let files = certificate_files(global)?;
     let mut all = read_file(&files.ca)?;
@@ -33,20 +36,24 @@ pub(super) async fn run(global: &Global, session: &Session) -> Result<Answer, Fa
     for node in &status.nodes {
         all.push(of_node(&client, node).await);
     }
+    let clients = Clients::ask(&client, &status, &session.printer).await;
     client.close().await;
     check_answered(&status, session.options.timeout)?;
-    Ok(trusted::beside(answer(all), &survey, session))
+    let list = Answer::done(List {
+        found: all,
+        clients,
+    });
+    Ok(trusted::beside(list, &survey, session))
 }
 
 /// Shows the certificates in files.
 pub(super) fn inspect(files: &[PathBuf]) -> Result<Answer, Fault> {
     let read = files.iter().map(|file| read_file(file));
     let all = read.collect::<Result<Vec<_>, _>>()?;
-    Ok(answer(all.into_iter().flatten().collect()))
-}
-
-fn answer(all: Vec<Found>) -> Answer {
-    Answer::done(List(all))
+    Ok(Answer::done(List {
+        found: all.into_iter().flatten().collect(),
+        clients: Clients::default(),
+    }))
 }
 
 /// The certificates in a file.
@@ -135,7 +142,10 @@ impl Found {
     }
 }
 
-struct List(Vec<Found>);
+struct List {
+    found: Vec<Found>,
+    clients: Clients,
+}
 
 impl View for List {
     fn human(&self) -> Vec<u8> {
@@ -143,13 +153,15 @@ impl View for List {
             let [name, role, until, serial, place] = found.fields();
             vec![name, role, until, serial, place + found.mark()]
         };
-        let rows: Vec<_> = self.0.iter().map(cells).collect();
-        table(&["NAME", "ROLE", "VALID UNTIL", "SERIAL", "WHERE"], &rows).into_bytes()
+        let rows: Vec<_> = self.found.iter().map(cells).collect();
+        let text = table(&["NAME", "ROLE", "VALID UNTIL", "SERIAL", "WHERE"], &rows);
+        (text + &self.clients.human()).into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {
         let line = |found: &Found| record(found.fields().iter().map(String::as_bytes));
-        self.0.iter().flat_map(line).collect()
+        let found = self.found.iter().flat_map(line);
+        found.chain(self.clients.plain()).collect()
     }
 
     fn json(&self) -> Value {
@@ -167,9 +179,10 @@ impl View for List {
                 error: found.facts.as_ref().err().cloned(),
             }
         };
-        let certificates = self.0.iter().map(one).collect();
         Certificates {
-            certificates,
+            certificates: self.found.iter().map(one).collect(),
+            clients: self.clients.certificates.clone(),
+            revoked: self.clients.revoked.clone(),
             trust: None,
         }
         .to_json()

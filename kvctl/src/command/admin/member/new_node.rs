@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use kvd_api::members::MemberState;
 use kvd_api::names::check_address;
-use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest};
+use kvd_api::protocol::{Consistency, MemberAddress, MemberLine, MemberRequest};
 use kvd_api::wording::{agreeing, counted};
 use kvd_client::bootstrap::{self, Extras};
-use kvd_client::bundle::{Bundle, JoinTerms};
+use kvd_client::bundle::{Bundle, JoinTerms, RevokedTerms};
 use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList, NodeError};
 use raft_net::ClusterId;
 
@@ -274,8 +274,34 @@ pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
         }
     }
     let mut terms = JoinTerms::default();
+    terms.revoked = revoked(&client, &status).await?;
+    // The new node's file would outlast a `cert allow` before its first start.
+    for entry in terms.revoked.iter().flat_map(|it| &it.entries) {
+        denied.remove(entry);
+    }
     terms.denied = denied.into_iter().collect();
     Ok(terms)
+}
+
+/// The clients in the table of the node that has applied most.
+async fn revoked(client: &Client, status: &ClusterStatus) -> Result<Option<RevokedTerms>, Fault> {
+    let answers = status
+        .nodes
+        .iter()
+        .filter_map(|node| Some((node, node.status.as_ref().ok()?)));
+    let Some((node, newest)) = answers.max_by_key(|(_, it)| it.last_applied) else {
+        return Ok(None);
+    };
+    let table = match client.rights_of_node(node, Consistency::Local).await {
+        Ok(table) => table,
+        // Beside such a member, the table is empty.
+        Err(NodeError::Older) => return Ok(None),
+        Err(error) => return Err(fault_of(&newest.name, &error).with_known("nothing was changed")),
+    };
+    let mut revoked = RevokedTerms::default();
+    revoked.index = newest.last_applied;
+    revoked.entries = table.denied.into_keys().collect();
+    Ok(Some(revoked).filter(|it| !it.entries.is_empty()))
 }
 
 /// Writes all bundles that do not exist yet, or none.

@@ -8,6 +8,7 @@ use kvd_client::client::{CertificateFiles, Client, ClusterStatus};
 use raft_net::pki::CertificateFacts;
 use raft_net::{CertificateDer, Identity};
 
+use crate::command::admin::cert::denials::name_of;
 use crate::command::admin::cert::list::read_facts;
 use crate::fault::Fault;
 
@@ -41,7 +42,7 @@ pub(super) async fn check_is_client(
     client: &Client,
     status: &ClusterStatus,
 ) -> Result<Option<bool>, Fault> {
-    check_not_a_member(who, client, status).await?;
+    Members::ask(client, status).await.check(who)?;
     let seen = ask_nodes(who, client, status).await;
     if seen == Some(true) {
         return Ok(seen);
@@ -56,27 +57,38 @@ pub(super) async fn check_is_client(
     Ok(seen)
 }
 
-async fn check_not_a_member(
-    who: &str,
-    client: &Client,
-    status: &ClusterStatus,
-) -> Result<(), Fault> {
-    for node in &status.nodes {
-        let name = node.name.as_ref().unwrap_or(&node.address);
-        let help = format!("kvctl member remove {name}");
-        if node.name.as_deref() == Some(who) {
-            return Err(refusal(format!("{who} is a member of the cluster"), &help));
+/// The names of the members, and the certificates of those that answer.
+pub(super) struct Members(Vec<(String, Option<CertificateFacts>)>);
+
+impl Members {
+    pub(super) async fn ask(client: &Client, status: &ClusterStatus) -> Members {
+        let mut members = Vec::new();
+        for node in &status.nodes {
+            // The table never refuses a node, and a node checks what goes into its file.
+            let der = match node.status {
+                Ok(_) => client.certificate(node).await.ok(),
+                Err(_) => None,
+            };
+            let facts = der.and_then(|der| CertificateFacts::of(&CertificateDer::from(&*der)).ok());
+            members.push((name_of(node), facts));
         }
-        // A node that does not answer here is reported when it is told.
-        if node.status.is_ok()
-            && let Ok(der) = client.certificate(node).await
-            && CertificateFacts::of(&CertificateDer::from(&*der))?.has_serial(who)
-        {
-            let what = format!("{who} is the serial number of the member {name}");
-            return Err(refusal(what, &help));
-        }
+        Members(members)
     }
-    Ok(())
+
+    /// Refuses the name and the serial number of a member.
+    pub(super) fn check(&self, who: &str) -> Result<(), Fault> {
+        for (name, certificate) in &self.0 {
+            let help = format!("kvctl member remove {name}");
+            if name == who {
+                return Err(refusal(format!("{who} is a member of the cluster"), &help));
+            }
+            if certificate.as_ref().is_some_and(|it| it.has_serial(who)) {
+                let what = format!("{who} is the serial number of the member {name}");
+                return Err(refusal(what, &help));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Whether any node has seen the client. Nodes of release 0.1.0 cannot tell.

@@ -1,0 +1,61 @@
+//! Reads who is revoked: from the replicated table, and from the file `deny` of each node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use kvd_api::protocol::Consistency;
+use kvd_api::rights::RightsTable;
+use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
+
+/// Why the table cannot be used.
+pub(super) enum NoTable {
+    /// This member runs a release without it, so the table is empty.
+    Older(String),
+    Failed(ClientError),
+}
+
+impl fmt::Display for NoTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NoTable::Older(name) => write!(f, "{name} runs an older release of kvd"),
+            NoTable::Failed(error) => error.fmt(f),
+        }
+    }
+}
+
+/// The table with every change that was acknowledged.
+pub(super) async fn read_table(
+    client: &Client,
+    status: &ClusterStatus,
+) -> Result<RightsTable, NoTable> {
+    for node in answering(status) {
+        if client.rights_of_node(node, Consistency::Local).await == Err(NodeError::Older) {
+            return Err(NoTable::Older(name_of(node)));
+        }
+    }
+    let table = client.rights(Consistency::Linearizable).await;
+    table.map_err(NoTable::Failed)
+}
+
+/// Each entry of the files that can be read, with the nodes that have it.
+pub(super) async fn read_files(
+    client: &Client,
+    status: &ClusterStatus,
+) -> BTreeMap<String, Vec<String>> {
+    let mut entries = BTreeMap::<String, Vec<String>>::new();
+    for node in answering(status) {
+        // A node warns by itself while its file has more than the table.
+        for entry in client.deny_list(node).await.unwrap_or_default() {
+            entries.entry(entry).or_default().push(name_of(node));
+        }
+    }
+    entries
+}
+
+pub(super) fn answering(status: &ClusterStatus) -> impl Iterator<Item = &NodeReport> {
+    status.nodes.iter().filter(|node| node.status.is_ok())
+}
+
+pub(super) fn name_of(node: &NodeReport) -> String {
+    node.name.as_ref().unwrap_or(&node.address).clone()
+}
