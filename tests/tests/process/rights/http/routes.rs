@@ -51,7 +51,11 @@ const READING_WRITES: [(&str, Headers, u16); 7] = [
         412,
     ),
     ("DELETE /del/KEY", &[("If-Match", "\"999\"")], 412),
-    (r#"POST /txn {"if": [{"absent": "KEY"}]}"#, &[], 409),
+    (
+        r#"POST /txn {"if": [{"absent": "KEY"}], "then": [{"del": {"key": "KEY"}}]}"#,
+        &[],
+        409,
+    ),
     (
         r#"POST /txn {"then": [{"incr": {"key": "PREFIXn"}}]}"#,
         &[],
