@@ -187,10 +187,8 @@ fn an_issued_certificate_works_until_it_is_revoked() {
     cluster.kvctl(&["cert", "revoke", "robot"]).ok();
     of("robot").expect_code(6);
     of("worker").ok();
-    for node in &cluster.nodes {
-        let list = std::fs::read_to_string(node.dir.join("tls/deny")).expect("a deny list");
-        assert_eq!(list.matches("robot").count(), 1, "{list}");
-    }
+    let listed = cluster.kvctl_line("cert list").ok();
+    assert_eq!(listed.matches("robot\trevoked").count(), 1, "{listed}");
 }
 
 fn serial_in(file: &Path) -> String {

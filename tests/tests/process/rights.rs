@@ -2,3 +2,4 @@
 
 mod http;
 mod model;
+mod revocation;

@@ -29,6 +29,7 @@ mod prometheus;
 mod readme;
 mod released;
 mod restart_loop;
+mod rights_upgrade;
 mod site;
 mod stress;
 mod tab;

@@ -102,7 +102,8 @@ fn inherited(former: &str) -> Option<Table> {
     Some(table)
 }
 
-/// The deny list does not stay, so revoked clients of these authorities would be served again.
+/// The file `deny` and the revocations after the backup do not stay, so revoked clients of these
+/// authorities could be served again.
 /// Returns the note about it.
 fn drop_client_authorities(settings: &mut Table) -> Option<String> {
     let etcd = settings.get_mut("etcd")?.as_table_mut()?;

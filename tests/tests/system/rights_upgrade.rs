@@ -1,0 +1,59 @@
+//! Tests revocations and rights during the upgrade from the newest release.
+
+use kvd_tests::{Cluster, Load, binaries, dump, eventually};
+
+use crate::released::with_each_release;
+use crate::upgrade::upgrade;
+
+/// Number of answers that each client gets between two steps.
+const SETTLED: u64 = 5;
+
+fn is_refused(cluster: &Cluster, node: usize, name: &str) -> bool {
+    let address = cluster.nodes[node].address;
+    let line = format!("-e {address} --cert {name}.pem --key {name}.key ls --consistency local");
+    cluster.kvctl_line(&line).code == 6
+}
+
+#[test]
+fn deny_files_hold_throughout_and_are_replicated_after_the_last_upgrade() {
+    with_each_release(|release| {
+        if release.is_first() {
+            // It has no `cert revoke`.
+            return;
+        }
+        let mut cluster = Cluster::builder().programs(&release.programs).build();
+        for name in ["ann", "bob", "cay"] {
+            cluster.kvctl(&["cert", "issue", name]).ok();
+        }
+        cluster.kvctl_line("cert revoke ann").ok();
+        cluster.nodes[2].stop();
+        cluster.kvctl_line("cert revoke bob").expect_code(1);
+        cluster.nodes[2].start();
+        cluster.programs = binaries().clone();
+
+        let load = Load::writing(&cluster, 2, "upgrade");
+        for node in 0..3 {
+            load.wait_for_each(SETTLED);
+            let early = cluster.kvctl_line("role add early").expect_code(7);
+            assert!(early.stderr.contains("upgrade"), "{early:?}");
+            let files = cluster.kvctl_line("cert revoke cay").expect_code(0);
+            assert!(files.stderr.contains("older release"), "{files:?}");
+            upgrade(&mut cluster, node);
+            for node in 0..3 {
+                assert!(is_refused(&cluster, node, "ann") && is_refused(&cluster, node, "cay"));
+                assert_eq!(is_refused(&cluster, node, "bob"), node != 2);
+            }
+        }
+        eventually("a change of the rights", || {
+            cluster.kvctl_line("role add late").code == 0
+        });
+        let revoked = cluster.kvctl_line("cert revoke ann -o json").json();
+        assert_eq!(revoked["copied"], serde_json::json!(["bob", "cay"]));
+        assert!(is_refused(&cluster, 2, "bob"));
+        // The sessions were opened on the release, without credentials.
+        load.wait_for_each(SETTLED);
+        let acknowledged = load.finish();
+        assert_eq!(acknowledged.failures(), Vec::<String>::new());
+        acknowledged.check(&dump(&cluster));
+    });
+}
