@@ -87,7 +87,8 @@ fn needs_of(request: &str) -> Needs {
         }
         "DiscardLog" | "TransferLeader" | "ChangeMembers" | "RelayMemberChange" | "FindMembers"
         | "Scrub" | "Control" | "Backup" | "BackupOn" | "RenewCertificate" | "PrepareRenewal"
-        | "Deny" | "DenyList" | "Trust" | "HasSeen" | "HasMet" | "Rights" => Needs::Admin,
+        | "Deny" | "DenyList" | "Trust" | "HasSeen" | "HasMet" | "Rights" | "Allow"
+        | "SeenClients" => Needs::Admin,
         _ => panic!("who may send {request}?"),
     }
 }
