@@ -253,10 +253,16 @@ pub(super) fn list(who: PrincipalRef<'_>, after: u64, limit: u32, replica: &Repl
     };
     let now = replica.estimated_time_ms();
     let table = replica.store.leases();
-    let shown = table
-        .ids_after(after)
-        .filter(|id| replica.store.shows_lease(who, *id));
-    let mut infos = shown.filter_map(|id| table.info(id, now));
+    let mut infos = table.ids_after(after).filter_map(|id| {
+        if replica.store.shows_lease(who, id) {
+            return table.info(id, now);
+        }
+        let is_of_lock = replica.store.shows_lock_of(who, id);
+        let mut info = is_of_lock.then(|| table.info(id, now)).flatten()?;
+        // The hidden keys are not counted.
+        info.keys = 1;
+        Some(info)
+    });
     let leases: Vec<LeaseInfo> = infos.by_ref().take(limit).collect();
     Response::Leases {
         leases,

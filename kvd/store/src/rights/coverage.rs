@@ -69,6 +69,12 @@ impl Coverage {
         }
     }
 
+    /// The start of the first interval after a key.
+    pub(super) fn start_after(&self, key: &[u8]) -> Option<&[u8]> {
+        let begun = self.0.partition_point(|it| it.start <= key);
+        self.0.get(begun).map(|it| &it.start[..])
+    }
+
     /// The interval that contains a key.
     pub(super) fn around(&self, key: &[u8]) -> Option<&Interval> {
         let key = key.max(FIRST_KEY);

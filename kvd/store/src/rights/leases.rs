@@ -5,6 +5,7 @@ use std::borrow::Borrow as _;
 use kvd_api::access::{Access, Keys, Need};
 use kvd_api::auth::PrincipalRef;
 use kvd_api::command::Command;
+use kvd_api::lock::lease_named;
 use kvd_api::transaction::Condition;
 
 use super::coverage::Coverage;
@@ -13,10 +14,49 @@ use crate::store::Store;
 /// No key was created at this revision.
 const NO_FENCE: u64 = 0;
 
+/// The search for the key of a lock looks at no more readable keys of one lease than this.
+const LOCK_SEARCH_MAX: usize = 32;
+
 impl Store {
     /// Whether a list of leases may show this one to a principal.
     pub fn shows_lease(&self, who: PrincipalRef<'_>, id: u64) -> bool {
         self.allows(who, Access::of(Need::SeeLease(id)))
+    }
+
+    /// Whether a user may read a key with which this lease may hold a lock.
+    ///
+    /// Clients take a key for data if the list of leases lacks its lease. So the list must have this
+    /// lease even if its other keys are hidden, or the lock would get a second holder.
+    pub fn shows_lock_of(&self, who: PrincipalRef<'_>, id: u64) -> bool {
+        let Some(allowed) = self.rights.allowed(who) else {
+            return false;
+        };
+        let mut start = Vec::new();
+        for _ in 0..LOCK_SEARCH_MAX {
+            let Some(key) = self.first_covered_key(&allowed.read, id, &start) else {
+                return false;
+            };
+            if key
+                .rsplit(|byte| *byte == b'/')
+                .next()
+                .and_then(lease_named)
+                == Some(id)
+            {
+                return true;
+            }
+            start = [key, b"\0"].concat();
+        }
+        true
+    }
+
+    /// The first covered key of a lease, from `start` on.
+    fn first_covered_key(&self, covered: &Coverage, id: u64, start: &[u8]) -> Option<&[u8]> {
+        let mut key: &[u8] = self.leases.first_key_from(id, start)?.borrow();
+        while covered.around(key).is_none() {
+            let next = covered.start_after(key)?;
+            key = self.leases.first_key_from(id, next)?.borrow();
+        }
+        Some(key)
     }
 
     /// Whether all keys of a lease are covered. A lease without keys belongs to the principal that
