@@ -181,6 +181,9 @@ pub(crate) enum Verb {
         /// The key.
         #[arg(value_parser = a_key())]
         key: OsString,
+        /// Print the time and the author of each change too.
+        #[arg(long)]
+        authors: bool,
     },
     /// Drop past revisions, or set how many are kept.
     Compact(CompactArgs),

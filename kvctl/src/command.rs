@@ -86,7 +86,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Txn(args) if args.each => keys::txn::each::run(&args, &session()?).await,
         Verb::Txn(args) => keys::txn::run(args, &session()?).await,
         Verb::Watch(args) => keys::watch::run(args, &session()?).await,
-        Verb::History { key } => keys::watch::history(key, &session()?).await,
+        Verb::History { key, authors } => keys::history::run(key, authors, &session()?).await,
         Verb::Compact(args) => keys::compact::run(&args, global, &session()?).await,
         Verb::Lease(verb) => locks::lease::run(verb, &session()?).await,
         Verb::Lock(args) => locks::lock::lock(args, global.has_timeout, &session()?).await,

@@ -14,6 +14,7 @@ use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, Shell};
 
 use crate::arguments::spellings;
 use crate::cli::{Cli, help};
+use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{self, output_fault};
 use crate::subprocess::Inherited;
@@ -190,7 +191,7 @@ impl Names {
         match arg.get_id().as_str() {
             "key" | "keys" | "prefix" if arg.is_positional() => Some(Names::Keys),
             "user" => Some(Names::Users),
-            "role" => Some(Names::Roles),
+            "role" | "roles" => Some(Names::Roles),
             "context" => Some(Names::Contexts),
             "name" if parent == "context" && !["add", "import"].contains(&command) => {
                 Some(Names::Contexts)
@@ -209,15 +210,11 @@ impl Names {
             Names::Users => (&["user", "list"], 0),
             Names::Roles => (&["role", "list"], 0),
         };
-        let listed = options.kvctl().and_then(|mut kvctl| {
-            kvctl
-                .env_remove(VARIABLE)
-                .args(["-o", "plain", "--timeout", TIMEOUT])
-                .args(words)
-                .output()
-        });
-        let listed = listed.map(|output| output.stdout).unwrap_or_default();
-        let listed = String::from_utf8_lossy(&listed);
+        let (listed, column) = match (ask(options, words), self) {
+            // A client that may read only some keys is led to them: `whoami` has them in this column.
+            (None, Names::Keys) => (ask(options, &["whoami"]).unwrap_or_default(), 3),
+            (listed, _) => (listed.unwrap_or_default(), column),
+        };
         let names = listed
             .lines()
             .filter_map(|line| line.split('\t').nth(column));
@@ -232,6 +229,22 @@ impl Names {
     }
 }
 
+/// The plain output of a command. It is empty after an error, and `None` if a right is missing.
+fn ask(options: &Inherited, words: &[&str]) -> Option<String> {
+    let ran = options.kvctl().and_then(|mut kvctl| {
+        kvctl
+            .env_remove(VARIABLE)
+            .args(["-o", "plain", "--timeout", TIMEOUT])
+            .args(words)
+            .output()
+    });
+    let Ok(output) = ran else {
+        return Some(String::new());
+    };
+    let is_refused = output.status.code() == Some(ExitCode::NotAuthorised.number().into());
+    (!is_refused).then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// Keys are completed one folder at a time, as paths are.
 fn up_to_next_slash<'a>(name: &'a str, typed: &str) -> Option<&'a str> {
     let rest = name.strip_prefix(typed)?;
@@ -241,5 +254,5 @@ fn up_to_next_slash<'a>(name: &'a str, typed: &str) -> Option<&'a str> {
 /// Bash inserts a candidate without quotes, and any client can choose a key.
 fn is_plain(name: &str) -> bool {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-:@+".contains(letter);
-    !name.starts_with('-') && name.chars().all(is_plain)
+    !name.is_empty() && !name.starts_with('-') && name.chars().all(is_plain)
 }

@@ -7,10 +7,11 @@ use std::fmt::{self, Write as _};
 
 use kvd_api::protocol::Refusal;
 use kvd_api::wording::agreeing;
-use kvd_client::client::{ClientError, Evidence};
+use kvd_client::client::{ClientError, Evidence, Finding, Reachability};
 
 use crate::document::failure::{Circumstances, ErrorKind, Failure};
 use crate::duration::rounded;
+use crate::escape::printable;
 use crate::exit::ExitCode;
 
 /// What is known after a refused request.
@@ -177,11 +178,7 @@ impl From<ClientError> for Fault {
                     .about(&evidence)
                     .with_help("read the key before you repeat the command; with --request-id, repeating it within a minute is safe")
             }
-            ClientError::NotAuthorised { why, evidence } => {
-                Fault::new(code, format!("not authorised: {why}")).about(&evidence).with_help(
-                    "check which certificate is used (kvctl context show, --cert) and until when it is valid",
-                )
-            }
+            ClientError::NotAuthorised { why, evidence } => not_authorised(&why, &evidence),
             ClientError::Refused(refusal) => refused(code, &refusal),
             ClientError::Interrupted { .. } => Fault::new(code, error).with_kind(ErrorKind::Incomplete)
                 .with_help("run the command again: the output so far is correct, but incomplete"),
@@ -232,6 +229,23 @@ fn arithmetic(evidence: &Evidence) -> Option<String> {
     Some(format!(
         "quorum is {quorum} of {voters}; {reachable} {verb} reachable"
     ))
+}
+
+/// A node has either rejected the certificate, or accepted it and refused the request.
+fn not_authorised(why: &str, evidence: &Evidence) -> Fault {
+    let is_rejected = |it: &Finding| matches!(it.found, Reachability::CertificateRejected(_));
+    let help = match evidence.findings.iter().any(is_rejected) {
+        true => {
+            "check which certificate is used (kvctl context show, --cert) and until when it is valid"
+        }
+        false => {
+            "kvctl whoami shows what this client may do; --context or --cert selects another certificate"
+        }
+    };
+    let why = printable(why.as_bytes());
+    Fault::new(ExitCode::NotAuthorised, format!("not authorised: {why}"))
+        .about(evidence)
+        .with_help(help)
 }
 
 fn no_quorum(code: ExitCode, detail: &str, evidence: &Evidence) -> Fault {
@@ -305,7 +319,6 @@ mod tests {
     use std::time::Duration;
 
     use kvd_api::status::NodeRole;
-    use kvd_client::client::{Finding, Reachability};
 
     use super::*;
 

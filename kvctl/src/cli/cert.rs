@@ -1,10 +1,13 @@
 //! The command line of `cert`.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use kvd_client::bootstrap::FurtherHost;
+
+use super::LevelArgs;
 
 /// The subcommands of `cert`.
 #[derive(Debug, Subcommand)]
@@ -32,14 +35,22 @@ pub(crate) enum CertVerb {
 /// `cert issue`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Writes NAME.pem and NAME.key. The certificate may read and write data and see the status."
+    after_help = "Writes NAME.pem and NAME.key. Until kvctl auth enable, every client may read and write all keys. --prefix and --role need a running cluster, and add to the rights of all certificates with this name."
 )]
 pub(crate) struct IssueArgs {
     /// Name of the person or program.
     pub(crate) name: String,
     /// The certificate may also administer the cluster.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["prefixes", "roles", "read", "write"])]
     pub(crate) admin: bool,
+    /// Let it use the keys with this prefix, by a role of its own; repeated for several prefixes.
+    #[arg(long = "prefix", value_name = "PREFIX")]
+    pub(crate) prefixes: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) level: LevelArgs,
+    /// Give it this role, which must exist; repeated for several roles.
+    #[arg(long = "role", value_name = "ROLE")]
+    pub(crate) roles: Vec<String>,
     /// Validity of the certificate, in days.
     #[arg(long, value_name = "N", default_value_t = raft_net::pki::CERTIFICATE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) days: u32,
@@ -98,7 +109,7 @@ pub(crate) struct RenewArgs {
     /// Keep the key of the CA and renew only its certificate; there is nothing to retire then.
     #[arg(long, requires = "authority")]
     pub(crate) same_key: bool,
-    /// Renew only the certificate in this file, without contacting a node; repeated for several
+    /// Renew only the certificate in this file, which needs no running node; repeated for several
     /// files.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Vec<PathBuf>,

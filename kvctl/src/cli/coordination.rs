@@ -34,6 +34,9 @@ pub(crate) struct WatchArgs {
     /// Print the previous values too.
     #[arg(long)]
     pub(crate) prev: bool,
+    /// Print the time and the author of each change too.
+    #[arg(long)]
+    pub(crate) authors: bool,
     /// End after this many changes.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) count: Option<u64>,

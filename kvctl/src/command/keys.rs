@@ -1,12 +1,14 @@
 //! Commands that read and write keys.
 
 pub(super) mod cas;
+mod change;
 pub(super) mod compact;
 pub(super) mod del;
 pub(super) mod edit;
 pub(super) mod export;
 pub(super) mod from_etcd;
 pub(super) mod get;
+pub(super) mod history;
 pub(super) mod import;
 pub(super) mod incr;
 pub(super) mod ls;

@@ -1,7 +1,9 @@
 //! Selects the nodes that a command is for.
 
 use kvd_api::protocol::Refusal;
-use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
+use kvd_client::client::{
+    Client, ClientError, ClusterStatus, Finding, NodeError, NodeReport, Reachability,
+};
 
 use crate::document::failure::ErrorKind;
 use crate::escape::printable;
@@ -46,9 +48,32 @@ pub(super) fn check_answered(
     cluster_status: &ClusterStatus,
     budget: std::time::Duration,
 ) -> Result<(), Fault> {
+    check_admitted(cluster_status, budget)?;
     match cluster_status.answers().next() {
         Some(_) => Ok(()),
         None => Err(ClientError::Unreachable(cluster_status.evidence(budget)).into()),
+    }
+}
+
+/// Fails if no node answered within `budget`, and one has rejected the certificate. Unlike an
+/// outage, that does not pass.
+pub(super) fn check_admitted(
+    cluster_status: &ClusterStatus,
+    budget: std::time::Duration,
+) -> Result<(), Fault> {
+    if cluster_status.answers().next().is_some() {
+        return Ok(());
+    }
+    let evidence = cluster_status.evidence(budget);
+    let is_rejected = |it: &&Finding| matches!(it.found, Reachability::CertificateRejected(_));
+    match evidence
+        .findings
+        .iter()
+        .find(is_rejected)
+        .map(ToString::to_string)
+    {
+        Some(why) => Err(ClientError::NotAuthorised { why, evidence }.into()),
+        None => Ok(()),
     }
 }
 

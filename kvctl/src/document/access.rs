@@ -6,6 +6,8 @@ use kvd_client::contexts::Context;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::rights::ClientRights;
+
 /// A new certificate.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct CertificateIssued {
@@ -25,6 +27,8 @@ pub(crate) struct CertificateIssued {
     pub(crate) key: String,
     /// The path of the certificates of the authority.
     pub(crate) ca: String,
+    /// What its owner may do; null if the cluster could not be told of the certificate.
+    pub(crate) rights: Option<ClientRights>,
 }
 
 /// Certificates.

@@ -162,7 +162,7 @@ pub(crate) struct TransactionLine {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct History {
     /// The oldest first.
-    pub(crate) changes: Vec<Change>,
+    pub(crate) changes: Vec<AuthoredChange>,
 }
 
 /// A change of the history.
@@ -187,4 +187,22 @@ pub(crate) enum Compaction {
         /// The size of the history in bytes; 0 stands for the default.
         max_bytes: u64,
     },
+}
+
+/// A change of a key.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct AuthoredChange {
+    #[serde(flatten)]
+    pub(crate) change: Change,
+    /// Only with `--authors`: the name of who has made it; null if that is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) author: Option<Option<String>>,
+    /// Only with `--authors`: `client`, `administrator`, `HTTP client`, or `cluster` for the end of
+    /// a lease; null without an author.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) author_kind: Option<Option<&'static str>>,
+    /// Only with `--authors`: when, by the clock of the leader, as RFC 3339 in UTC; null without an
+    /// author.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) time: Option<Option<String>>,
 }

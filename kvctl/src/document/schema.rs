@@ -1,6 +1,6 @@
 //! Says which command prints which types, and generates the JSON Schema from that.
 
-use kvd_client::text::documents::{Change, Item, Key, TransactionResult};
+use kvd_client::text::documents::{Item, Key, TransactionResult};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -126,7 +126,7 @@ const COMMANDS: &[(&str, &[Form])] = &[
         ],
     ),
     ("health", &[one::<cluster::HealthVerdict>()]),
-    ("history", &[list::<keys::History, Change>()]),
+    ("history", &[list::<keys::History, keys::AuthoredChange>()]),
     (
         "import",
         &[
@@ -201,7 +201,7 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("user revoke", &[RIGHTS_CHANGED]),
     ("user show", &[one::<rights::UserShown>()]),
     ("version", &[one::<cluster::ProgramVersion>()]),
-    ("watch", &[one::<Change>()]),
+    ("watch", &[one::<keys::AuthoredChange>()]),
     ("whoami", &[one::<rights::Caller>()]),
     (
         "why leader",

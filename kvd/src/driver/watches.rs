@@ -109,7 +109,7 @@ impl Watches {
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
-        if let Err(refusal) = check(&query.range, &replica.options.limits) {
+        if let Err(refusal) = check(&query, &replica.options.limits) {
             return by.refuse(refusal, replica);
         }
         if let Some(why) = self.cut_off(replica) {
@@ -343,7 +343,12 @@ impl Watches {
 }
 
 /// Refuses a range in which no key can ever change.
-fn check(range: &KeyRange, limits: &CommandLimits) -> Result<(), Refusal> {
+fn check(query: &WatchQuery, limits: &CommandLimits) -> Result<(), Refusal> {
+    let range = &query.range;
+    // This asks where the history begins, and needs no right to a key. It never waits.
+    if *range == KeyRange::EMPTY && query.from.revision == 0 {
+        return Ok(());
+    }
     limits::check_query(limits, &RangeQuery::new(range.clone()))?;
     if matches!(range, KeyRange::Between { start, end } if start >= end) {
         let why = "the range is empty: its end must come after its first key".into();

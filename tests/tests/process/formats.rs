@@ -56,6 +56,23 @@ const LINES: &[&str] = &[
     "init other-N n1=127.0.0.1:9 --no-context",
     "cert renew",
     "cert issue robot-N",
+    "whoami",
+    "role add team-N",
+    "role grant team k --prefix",
+    "role revoke team k --prefix",
+    "role list",
+    "role show team",
+    "role remove team --dry-run",
+    "user add ann-N",
+    "user grant ann team",
+    "user revoke ann team",
+    "user password ann --remove",
+    "user list",
+    "user show ann",
+    "user remove ann --dry-run",
+    "auth enable --dry-run",
+    "auth disable",
+    "auth status",
     "cert list",
     "cert inspect SECRETS/ca.pem SECRETS/admin.pem",
     "cert revoke robot --dry-run",
@@ -151,6 +168,9 @@ fn run(cluster: &Cluster, line: &str, format: &str, number: usize) -> Ran {
         let lease = cluster.kvctl(&["lease", "grant"]).ok();
         line = line.replace("LEASE", lease.trim());
     }
+    if line.starts_with("role revoke") || line.starts_with("user revoke") {
+        cluster.kvctl_line(&line.replace("revoke", "grant")).ok();
+    }
     if line.contains("REVISION") {
         let written = cluster.kvctl(&["-ojson", "set", "key", "value"]).ok();
         let written: Value = serde_json::from_str(&written).expect("an object");
@@ -205,6 +225,13 @@ fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str,
     std::fs::write(cluster.home().join("line"), "put a 1\n").expect("a file");
     std::fs::write(cluster.home().join("steps"), "put a 1\nget a\n").expect("a file");
     cluster.kvctl(&["set", "fixed", "1"]).ok();
+    for line in [
+        "user add ann",
+        "role add team",
+        "role grant team a --range b",
+    ] {
+        cluster.kvctl_line(line).ok();
+    }
     let lease = cluster.kvctl_line("lease grant --ttl 1h").ok();
     let lease: u64 = lease.trim().parse().expect("an id");
     cluster

@@ -1,5 +1,6 @@
 //! Tests users, roles and revocation.
 
 mod http;
+mod kvctl;
 mod model;
 mod revocation;

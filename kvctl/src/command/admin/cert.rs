@@ -1,7 +1,9 @@
 //! `kvctl cert`: certificates of nodes, people and programs.
 
 mod allow;
+mod announce;
 mod denials;
+mod grant;
 mod issue;
 mod list;
 mod renew;
@@ -29,7 +31,7 @@ pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
     // The node on this machine may belong to another cluster than the certificates.
     let session = || Session::without_socket(global, memory);
     match verb {
-        CertVerb::Issue(args) => issue::run(&args, global),
+        CertVerb::Issue(args) => issue::run(&args, global, session).await,
         CertVerb::List => list::run(global, &session()?).await,
         CertVerb::Inspect { files } => list::inspect(&files),
         CertVerb::Renew(args) => renew::run(&args, global, session).await,

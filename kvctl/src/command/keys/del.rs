@@ -5,7 +5,7 @@ use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd_api::protocol::Consistency;
 use kvd_api::transaction::{Condition, Step, Transaction};
 use kvd_api::wording::counted;
-use kvd_client::client::Client;
+use kvd_client::client::{Client, ClientError};
 
 use crate::cli::{DelArgs, Global};
 use crate::command::confirm::{confirm, name_cluster};
@@ -13,7 +13,7 @@ use crate::command::{Answer, argument};
 use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::document::keys::{Deleted, WouldDelete};
-use crate::fault::Fault;
+use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::output::Sentence;
 
 /// Keys or prefixes per write, each of which is atomic: the nodes' default limit of steps in a
@@ -32,10 +32,7 @@ pub(crate) async fn run(
             return dry_run(&client, &ranges, session).await;
         }
         if args.prefix {
-            let count = count(&client, &ranges).await?;
-            let cluster = client.connect().await?.cluster_name;
-            let question = format!("Remove {} from cluster {cluster}?", counted(count, "key"));
-            confirm(&question, global)?;
+            confirm(&question(&client, &ranges).await?, global)?;
         }
         remove(&client, &ranges, args.prefix, args.fence, session).await
     };
@@ -55,7 +52,17 @@ fn ranges(mut keys: Vec<Bytes>, by_prefix: bool) -> Vec<KeyRange> {
     keys.into_iter().map(range).collect()
 }
 
-async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, Fault> {
+async fn question(client: &Client, ranges: &[KeyRange]) -> Result<String, Fault> {
+    let keys = match count(client, ranges).await {
+        // A client may have the right to delete keys that it may not count.
+        Err(ClientError::NotAuthorised { .. }) => "all keys with this prefix".to_owned(),
+        count => counted(count?, "key"),
+    };
+    let cluster = client.connect().await?.cluster_name;
+    Ok(format!("Remove {keys} from cluster {cluster}?"))
+}
+
+async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, ClientError> {
     let mut count = 0;
     for range in ranges {
         let query = RangeQuery {
@@ -99,7 +106,8 @@ async fn remove(
     let cluster = name_cluster(client, &session.printer, &what).await?;
     let (mut count, mut revision) = (0, 0);
     for ranges in ranges.chunks(RANGES_PER_WRITE) {
-        let result = client.write(removal(ranges, fence)).await?;
+        let result = client.write(removal(ranges, fence)).await;
+        let result = result.map_err(|error| after_removals(error.into(), count))?;
         if let Some(fence) = fence.filter(|_| !result.succeeded) {
             return Err(Fault::no(format!("the lock {fence} is not held any more"))
                 .with_kind(ErrorKind::LockNotHeld {
@@ -119,6 +127,15 @@ async fn remove(
             cluster,
         },
     }))
+}
+
+/// An error is about one write, and earlier ones may have removed keys.
+fn after_removals(mut fault: Fault, count: u64) -> Fault {
+    if count == 0 {
+        return fault;
+    }
+    fault.known.retain(|known| known != NOTHING_WRITTEN);
+    fault.with_known(format!("{} removed before", counted(count, "key")))
 }
 
 fn removal(ranges: &[KeyRange], fence: Option<u64>) -> Command {

@@ -146,7 +146,8 @@ async fn check_limits(client: &Client, report: &FileReport) -> Result<(), Fault>
         }
     }
     let refusal = match outcome {
-        Ok(_) => return Ok(()),
+        // Nodes check limits before rights, and the key of this test is none of the file.
+        Ok(_) | Err(ClientError::NotAuthorised { .. }) => return Ok(()),
         Err(ClientError::Refused(refusal)) => refusal,
         Err(error) => return Err(error.into()),
     };
@@ -371,11 +372,16 @@ impl<'a> Import<'a> {
     /// Stores the progress of an import that has failed, and adds it to the error.
     fn give_up(&mut self, fault: Fault) -> Fault {
         self.progress.store(self.keys_written);
-        let fault = explain(fault, self.progress.skipped + self.keys_written);
-        match self.progress.is_kept() {
-            true => fault.with_known("--resume skips these keys"),
-            false => fault,
+        let mut fault = explain(fault, self.progress.skipped + self.keys_written);
+        if self.progress.is_kept() {
+            fault = fault.with_known("--resume skips these keys");
         }
+        if self.keys_in_flight > 0 {
+            let later = counted(self.keys_in_flight, "later key");
+            fault.known.retain(|known| known != NOTHING_WRITTEN);
+            fault = fault.with_known(format!("{later} had been sent, and may be written too"));
+        }
+        fault
     }
 
     fn summary(&self, report: &FileReport) -> Sentence<Imported> {

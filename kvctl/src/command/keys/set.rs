@@ -55,6 +55,7 @@ pub(crate) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
         Some(ttl) => {
             ttl::write(
                 &client,
+                &key,
                 ttl,
                 |granted| {
                     lease = Some(granted);
@@ -82,6 +83,10 @@ pub(crate) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
         Some(OpResult::Range(found)) if !result.succeeded => {
             Err(not_written(&key, found.items.first(), args.fence))
         }
+        None if let Some(fence) = args.fence => {
+            let what = format!("not written: the lock {fence} is not held any more");
+            Err(Fault::no(what).with_kind(ErrorKind::LockNotHeld { fence, deleted: 0 }))
+        }
         Some(OpResult::NoSuchLease { id }) => {
             Err(ClientError::Refused(Refusal::NoSuchLease { id }).into())
         }
@@ -89,7 +94,37 @@ pub(crate) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Faul
     }
 }
 
+/// A client that may only write the key does without the read that explains a failed condition.
 async fn write(
+    client: &Client,
+    command: Command,
+    request_id: Option<u128>,
+) -> Result<CommandResult, ClientError> {
+    let blind = without_read(command.clone());
+    match (send(client, command, request_id).await, blind) {
+        (Err(ClientError::NotAuthorised { .. }), Some(blind)) => {
+            send(client, blind, request_id).await
+        }
+        (result, _) => result,
+    }
+}
+
+/// `None` if the command has no such read, or compares the key anyway.
+fn without_read(mut command: Command) -> Option<Command> {
+    let (Command::Transaction(transaction) | Command::StrictTransaction(transaction)) =
+        &mut command
+    else {
+        return None;
+    };
+    transaction.otherwise.clear();
+    let compares = transaction
+        .when
+        .iter()
+        .any(|it| matches!(it, Condition::Key(_)));
+    (!compares).then_some(command)
+}
+
+async fn send(
     client: &Client,
     command: Command,
     request_id: Option<u128>,

@@ -4,28 +4,24 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::time::Duration;
 
-use bytes::Bytes;
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::history::KeyChange;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError};
-use kvd_client::text::documents::Change;
-use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::unix::pipe::pipe;
 
+use super::change::{Details, Shown};
 use super::range::range;
 use crate::cli::WatchArgs;
 use crate::command::{Answer, argument, read_all, shown};
 use crate::connect::Session;
-use crate::document::Document as _;
 use crate::document::failure::ErrorKind;
-use crate::document::keys::History;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::job::Job;
 use crate::json::change_event;
-use crate::output::{Printer, View, record};
+use crate::output::Printer;
 use crate::signals::Signals;
 
 /// Time between TERM and KILL for a command that runs when the watch is told to end.
@@ -40,7 +36,10 @@ pub(crate) async fn run(args: WatchArgs, session: &Session) -> Result<Answer, Fa
     let mut task = Task {
         command: args.command,
         count: args.count,
-        shows_previous: args.prev,
+        details: Details {
+            previous: args.prev,
+            authors: args.authors,
+        },
         running: None,
     };
     let mut signals = Signals::listen()?;
@@ -83,7 +82,7 @@ async fn check_revision(client: &Client, revision: u64) -> Result<(), Fault> {
 struct Task {
     command: Vec<OsString>,
     count: Option<u64>,
-    shows_previous: bool,
+    details: Details,
     /// The command while it runs.
     running: Option<Job>,
 }
@@ -105,17 +104,17 @@ impl Task {
             let present = read_all(session, client, query, None).await?.result;
             from = Some(present.revision + 1);
             for item in present.items {
-                if self.take(&as_change(item), &session.printer).await? {
+                if self
+                    .take(self.details.of(as_change(item), None), &session.printer)
+                    .await?
+                {
                     return Ok(());
                 }
             }
         }
-        let mut watch = client.watch(range);
+        let mut watch = self.details.ask_for(client.watch(range));
         if let Some(from) = from {
             watch = watch.from_revision(from);
-        }
-        if self.shows_previous {
-            watch = watch.with_previous();
         }
         let mut is_lost = false;
         loop {
@@ -123,7 +122,8 @@ impl Task {
                 Ok(revision) => {
                     is_lost = false;
                     for change in revision.changes {
-                        if self.take(&change, &session.printer).await? {
+                        let change = self.details.of(change, revision.authorship.as_ref());
+                        if self.take(change, &session.printer).await? {
                             return Ok(());
                         }
                     }
@@ -144,10 +144,11 @@ impl Task {
     }
 
     /// Prints a change, or runs the command. Returns whether it was the last one.
-    async fn take(&mut self, change: &KeyChange, printer: &Printer) -> Result<bool, Fault> {
+    async fn take(&mut self, change: Shown, printer: &Printer) -> Result<bool, Fault> {
         match self.command.is_empty() {
-            true => self.print(change, printer).await?,
-            false => self.run_command(change, printer).await?,
+            // Each change is an object of its own, because no end could complete a list.
+            true => printer.print_live(&change).await?,
+            false => self.run_command(&change, printer).await?,
         }
         if let Some(count) = &mut self.count {
             *count -= 1;
@@ -155,24 +156,15 @@ impl Task {
         Ok(self.count == Some(0))
     }
 
-    /// Each change is an object of its own, because there is no end at which a list could be
-    /// complete.
-    async fn print(&self, change: &KeyChange, printer: &Printer) -> Result<(), Fault> {
-        let shows_previous = self.shows_previous;
-        let shown = Shown {
-            change,
-            shows_previous,
-        };
-        printer.print_live(&shown).await
-    }
-
-    async fn run_command(&mut self, change: &KeyChange, printer: &Printer) -> Result<(), Fault> {
+    async fn run_command(&mut self, event: &Shown, printer: &Printer) -> Result<(), Fault> {
+        let change = &event.change;
         let fault = |error| Fault::usage(format!("{}: {error}", self.command[0].display()));
-        let variables = [
+        let mut variables = vec![
             ("KVD_EVENT", change_event(change).into()),
             ("KVD_KEY", OsString::from_vec(without_zero(&change.key))),
             ("KVD_REVISION", change.revision.to_string().into()),
         ];
+        variables.extend(event.variables());
         let (mut feed, input) = pipe().map_err(fault)?;
         let input = input.into_blocking_fd().map_err(fault)?;
         let job = Job::start(&self.command, &variables, Some(input)).map_err(fault)?;
@@ -191,38 +183,6 @@ impl Task {
             ));
         }
         Ok(())
-    }
-}
-
-/// A change as it is printed.
-struct Shown<'a> {
-    change: &'a KeyChange,
-    shows_previous: bool,
-}
-
-impl View for Shown<'_> {
-    fn human(&self) -> Vec<u8> {
-        self.plain()
-    }
-
-    fn plain(&self) -> Vec<u8> {
-        let change = self.change;
-        let revision = change.revision.to_string();
-        let mut fields: Vec<&[u8]> = vec![
-            revision.as_bytes(),
-            change_event(change).as_bytes(),
-            &change.key,
-        ];
-        fields.extend(change.now.as_ref().map(|item| &item.value[..]));
-        if self.shows_previous {
-            let previous = change.previous.as_ref();
-            fields.extend(previous.map(|item| &item.value[..]));
-        }
-        record(fields)
-    }
-
-    fn json(&self) -> Value {
-        Change::new(self.change, self.shows_previous).to_json()
     }
 }
 
@@ -264,66 +224,4 @@ pub(crate) fn refused(error: ClientError) -> Fault {
         .with_help("begin with the present values: kvctl watch --initial");
     }
     error.into()
-}
-
-/// `kvctl history`: all kept versions of a key, the oldest first.
-pub(crate) async fn history(key: OsString, session: &Session) -> Result<Answer, Fault> {
-    let key = argument(key);
-    let client = session.client();
-    let kept = kept_changes(&client, &key).await;
-    client.close().await;
-    let kept = kept?;
-    if kept.is_empty() {
-        let why = format!("{} has no kept versions", shown(&key));
-        return Err(Fault::no(why)
-            .with_kind(ErrorKind::NoSuchKey {
-                key: key[..].into(),
-            })
-            .with_known("kvctl get shows the present value of a key that was not changed lately"));
-    }
-    Ok(Answer::done(Kept(kept)))
-}
-
-/// The kept versions of a key.
-struct Kept(Vec<KeyChange>);
-
-impl Kept {
-    fn shown(&self) -> impl Iterator<Item = Shown<'_>> {
-        self.0.iter().map(|change| Shown {
-            change,
-            shows_previous: false,
-        })
-    }
-}
-
-impl View for Kept {
-    fn human(&self) -> Vec<u8> {
-        self.plain()
-    }
-
-    fn plain(&self) -> Vec<u8> {
-        self.shown().flat_map(|it| it.plain()).collect()
-    }
-
-    fn json(&self) -> Value {
-        let changes = self.0.iter().map(|it| Change::new(it, false)).collect();
-        History { changes }.to_json()
-    }
-
-    fn list(&self) -> Option<&'static str> {
-        Some("changes")
-    }
-}
-
-async fn kept_changes(client: &Client, key: &Bytes) -> Result<Vec<KeyChange>, Fault> {
-    let newest = client.newest_revision().await?;
-    let oldest = client.oldest_revision().await?;
-    let mut watch = client
-        .watch(KeyRange::Key(key.clone()))
-        .from_revision(oldest);
-    let mut kept = Vec::new();
-    while let Some(revision) = watch.next_until(newest).await.map_err(refused)? {
-        kept.extend(revision.changes);
-    }
-    Ok(kept)
 }

@@ -14,6 +14,7 @@ use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::document::leases::{Elected, Winner};
 use crate::duration::format_duration;
+use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::job::{Job, Unstoppable, tied};
@@ -231,7 +232,7 @@ async fn run_locked(
     };
     let stopped = job.stop(grace).await;
     if is_lost {
-        return Err(lost(stopped));
+        return Err(lost(lock, stopped));
     }
     if let Err(unstoppable) = stopped {
         if job.code().is_none() {
@@ -242,7 +243,7 @@ async fn run_locked(
     Ok(ended(ExitCode::Command(job.wait().await)))
 }
 
-fn lost(stopped: Result<(), Unstoppable>) -> Fault {
+fn lost(lock: &Lock, stopped: Result<(), Unstoppable>) -> Fault {
     let command = match stopped {
         Ok(()) => "the command was stopped".to_owned(),
         Err(unstoppable) => unstoppable.to_string(),
@@ -252,7 +253,17 @@ fn lost(stopped: Result<(), Unstoppable>) -> Fault {
         format!("the lock was lost, and {command}"),
     )
     .with_kind(ErrorKind::LockLost)
-    .with_known("the cluster did not confirm the lock in time, or somebody deleted it")
+    .with_known(why_lost(
+        lock,
+        "the cluster did not confirm the lock in time, or somebody deleted it",
+    ))
+}
+
+fn why_lost(lock: &Lock, otherwise: &str) -> String {
+    match lock.refusal() {
+        Some(why) => format!("its right has ended: {}", printable(why.as_bytes())),
+        None => otherwise.to_owned(),
+    }
 }
 
 fn ended(code: ExitCode) -> Answer {
@@ -316,7 +327,7 @@ async fn lead(
     });
     let left = tokio::select! {
         // The end of this program tells its caller, so nothing may delay it.
-        () = lock.lost() => return Err(leads_no_more(name)),
+        () = lock.lost() => return Err(leads_no_more(&lock, name)),
         Err(fault) = announced => Err(fault),
         _ = signals.next() => Ok(()),
     };
@@ -324,11 +335,14 @@ async fn lead(
     left
 }
 
-fn leads_no_more(name: &str) -> Fault {
+fn leads_no_more(lock: &Lock, name: &str) -> Fault {
     Fault::new(
         ExitCode::Unknown,
         format!("this client leads {name} no more"),
     )
     .with_kind(ErrorKind::LockLost)
-    .with_known("the cluster did not confirm it in time, or somebody deleted the key")
+    .with_known(why_lost(
+        lock,
+        "the cluster did not confirm it in time, or somebody deleted the key",
+    ))
 }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, NodeError};
 use kvd_timeline::Story;
 
 use super::records::{Events, Tail, Window, collect};
 use crate::cli::{Format, TimelineArgs};
 use crate::command::Answer;
-use crate::command::nodes::check_answered;
+use crate::command::nodes::{check_admitted, check_answered, fault_of};
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::Printer;
@@ -66,12 +67,19 @@ async fn follow(
         let news = tail.read(client, &survey, &args.source.nodes).await?;
         for (name, error) in news.lost {
             printer.note(format_args!("note: {name} sends no events: {error}"));
-            if let NodeError::Refused(_) | NodeError::NotTaken { .. } = error {
-                return Err(Fault::usage(error));
+            match error {
+                NodeError::Refused(Refusal::NotAuthorised { .. }) => {
+                    return Err(fault_of(&name, &error));
+                }
+                NodeError::Refused(_) | NodeError::NotTaken { .. } => {
+                    return Err(Fault::usage(error));
+                }
+                _ => {}
             }
         }
         print(&news.story, &printer).await?;
         tokio::time::sleep(PAUSE).await;
         survey = client.cluster_status().await;
+        check_admitted(&survey, session.options.timeout)?;
     }
 }

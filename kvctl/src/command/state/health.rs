@@ -110,11 +110,11 @@ async fn check_once(session: &Session, budget: Duration, require_all: bool) -> C
 }
 
 /// Tries a linearizable read: the status that the nodes report may be out of date, an answered read
-/// proves that a quorum works.
+/// proves that a quorum works. It reads no key, so it needs no right.
 async fn serves(client: &Client) -> Result<(), String> {
     let query = RangeQuery {
         count_only: true,
-        ..RangeQuery::new(KeyRange::Key("health".into()))
+        ..RangeQuery::new(KeyRange::EMPTY)
     };
     match client.read(query, Consistency::Linearizable).await {
         Ok(_) => Ok(()),

@@ -16,9 +16,6 @@ use crate::document::checks::{Latencies, RequestLatency};
 use crate::fault::Fault;
 use crate::output::{View, record};
 
-/// A key that does not exist. It is read, and deleted as a write that changes nothing.
-const KEY: &str = "kvctl-check/latency";
-
 /// What is measured.
 #[derive(Clone, Copy)]
 enum Kind {
@@ -42,7 +39,7 @@ impl Kind {
     }
 
     async fn run(self, client: &Client) -> Result<(), ClientError> {
-        let query = RangeQuery::key(KEY);
+        let query = RangeQuery::new(KeyRange::EMPTY);
         match self {
             Kind::LocalRead => client.read(query, Consistency::Local).await.map(|_| ()),
             Kind::Read => {
@@ -54,10 +51,10 @@ impl Kind {
     }
 }
 
-/// A write that a quorum stores and that changes no key.
+/// A write that a quorum stores and that touches no key, so that every user may send it.
 pub(crate) fn idle_write() -> Command {
     Command::Op(Op::Delete {
-        range: KeyRange::Key(KEY.into()),
+        range: KeyRange::EMPTY,
         want_previous: false,
     })
 }

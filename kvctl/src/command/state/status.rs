@@ -4,15 +4,13 @@ use std::time::Duration;
 
 use kvd_api::health::{Health, Survey, grouped};
 use kvd_api::status::{NodeStatus, StorageState};
-use kvd_client::client::{
-    Client, ClientError, ClusterHealth, ClusterStatus, Finding, NodeReport, Reachability,
-};
+use kvd_client::client::{Client, ClusterHealth, ClusterStatus, NodeReport};
 use serde_json::Value;
 
 use super::live;
 use crate::cli::{StatusArgs, TopArgs};
 use crate::command::Answer;
-use crate::command::nodes::chosen;
+use crate::command::nodes::{check_answered, chosen};
 use crate::command::table::{columns, table};
 use crate::command::trust::Trust;
 use crate::connect::Session;
@@ -87,17 +85,7 @@ impl Status {
 
     /// Fails if no node has answered within `waited`.
     pub(crate) fn check_reached(&self, waited: Duration) -> Result<(), Fault> {
-        if self.cluster_status.answers().next().is_some() {
-            return Ok(());
-        }
-        let evidence = self.cluster_status.evidence(waited);
-        let is_rejected =
-            |finding: &&Finding| matches!(finding.found, Reachability::CertificateRejected(_));
-        let rejected = evidence.findings.iter().find(is_rejected);
-        Err(match rejected.map(ToString::to_string) {
-            Some(why) => ClientError::NotAuthorised { why, evidence }.into(),
-            None => ClientError::Unreachable(evidence).into(),
-        })
+        check_answered(&self.cluster_status, waited)
     }
 
     /// The same with only one node and its problems. The summary is still that of the cluster.
@@ -313,6 +301,7 @@ mod tests {
     use super::*;
     use kvd_api::status::NodeRole;
     use kvd_client::client::Concerns;
+    use kvd_client::client::Reachability;
 
     fn node(name: &str, role: NodeRole, term: u64) -> NodeReport {
         NodeReport {

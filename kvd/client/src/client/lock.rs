@@ -18,6 +18,7 @@ use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::lease::{LEASE_TTL_MS_MIN, LeaseInfo};
 use kvd_api::lock::{Participant, lease_named};
 use kvd_api::protocol::{Consistency, Refusal};
+use kvd_api::rights::Level;
 use tokio::time::{Instant, timeout};
 
 use self::keeper::Keeper;
@@ -136,7 +137,10 @@ impl Client {
         loop {
             let mut queuing = pin!(self.queue(&prefix, value.clone(), ttl));
             let queued = tokio::select! {
-                queued = &mut queuing => queued?,
+                queued = &mut queuing => match queued {
+                    Ok(queued) => queued,
+                    Err(error) => return Err(self.name_missing_right(&prefix, error).await),
+                },
                 () = &mut give_up => {
                     // The key may be on its way.
                     if let Ok(Ok(Some(lock))) = timeout(LEAVE_MAX, queuing).await {
@@ -158,6 +162,19 @@ impl Client {
                     return Ok(None);
                 }
             }
+        }
+    }
+
+    /// The refusal of a participant names its lease or its key, which are new each time. This asks
+    /// for one that names the right which the lock needs.
+    async fn name_missing_right(&self, prefix: &str, error: ClientError) -> ClientError {
+        if !matches!(error, ClientError::NotAuthorised { .. }) {
+            return error;
+        }
+        let range = KeyRange::Prefix(Bytes::copy_from_slice(prefix.as_bytes()));
+        match self.check_rights(range, Level::ReadWrite).await {
+            Err(named @ ClientError::NotAuthorised { .. }) => named,
+            Ok(()) | Err(_) => error,
         }
     }
 
@@ -297,9 +314,16 @@ impl Lock {
         self.own.lease
     }
 
-    /// Waits until the lock may be lost: it was not renewed in time, or somebody has deleted it.
+    /// Waits until the lock may be lost: it was not renewed in time, somebody has deleted it, or
+    /// this client has lost its right to it.
     pub async fn lost(&self) {
         self.lost_within(Duration::ZERO).await;
+    }
+
+    /// The refusal of the cluster, if the lock is lost because this client has lost its right to it.
+    #[must_use]
+    pub fn refusal(&self) -> Option<&str> {
+        self.keeper.refusal()
     }
 
     /// Like [`lost`](Lock::lost), but returns this much earlier if renewals fail, so that work can

@@ -78,6 +78,8 @@ pub(crate) enum Call {
     Watch {
         query: WatchQuery,
         wait: Duration,
+        /// Asks for the author and the time of each change.
+        with_authors: bool,
         /// Counts the request until it is answered, even if its caller has stopped waiting.
         counted: Arc<()>,
     },
@@ -407,7 +409,14 @@ impl Requests {
                 query,
                 timeout_ms,
             },
-            Call::Watch { query, .. } => Request::Watch { query, timeout_ms },
+            Call::Watch {
+                query,
+                with_authors,
+                ..
+            } => match with_authors {
+                true => Request::WatchAuthors { query, timeout_ms },
+                false => Request::Watch { query, timeout_ms },
+            },
             Call::KeepLease { id } => Request::KeepLease { id, timeout_ms },
             Call::Leases { after, limit } => Request::Leases {
                 after,

@@ -1,8 +1,8 @@
 //! Users, roles and denied clients.
 
-use kvd_api::command::{Command, OpResult};
+use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd_api::protocol::{Consistency, Request, Response};
-use kvd_api::rights::{OwnRights, RightsChange, RightsRefusal, RightsTable};
+use kvd_api::rights::{Level, OwnRights, RightsChange, RightsRefusal, RightsTable};
 
 use super::direct::{NodeError, refused};
 use super::requests::Call;
@@ -64,6 +64,26 @@ impl Client {
             return Err(refused(answer));
         };
         Ok(*table)
+    }
+
+    /// Asks whether this client may read or write some keys. It costs a write, and touches no key.
+    ///
+    /// # Errors
+    /// As for [`Client::write`]. [`ClientError::NotAuthorised`] names the right that is missing.
+    pub async fn check_rights(&self, range: KeyRange, level: Level) -> Result<(), ClientError> {
+        let step = match level.writes() {
+            true => Op::Delete {
+                range,
+                want_previous: level.reads(),
+            },
+            false => Op::Range(RangeQuery::new(range)),
+        };
+        // Without a comparison this branch never runs, but it needs its rights.
+        let probe = Txn {
+            otherwise: vec![step],
+            ..Txn::default()
+        };
+        self.write(Command::Txn(probe)).await.map(drop)
     }
 
     /// Asks what this client may do.

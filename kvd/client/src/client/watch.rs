@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures_core::Stream;
 use kvd_api::command::{KeyRange, RangeQuery};
-use kvd_api::history::{Changes, KeyChange, Position, WatchQuery};
+use kvd_api::history::{Authorship, Changes, KeyChange, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Response};
 
 use self::beginnings::Beginning;
@@ -44,6 +44,9 @@ pub struct Revision {
     pub revision: u64,
     /// The changed keys, each one once, in the order of the writes.
     pub changes: Vec<KeyChange>,
+    /// Who has made the revision, and when. `None` without [`Watch::with_authors`], and if a member
+    /// ran an older release at that time.
+    pub authorship: Option<Authorship>,
 }
 
 /// The changes of some keys, in order. Created by [`Client::watch`].
@@ -52,10 +55,12 @@ pub struct Revision {
 ///
 /// After an error you may continue: the watch tries again and misses nothing. Only
 /// [`ClientError::Refused`] is final, for example because the history that it needs is gone.
+/// [`ClientError::NotAuthorised`] is repeated until the client gets the right to read the keys.
 #[must_use = "a watch does nothing until `next` is called"]
 pub struct Watch {
     client: Client,
     query: WatchQuery,
+    with_authors: bool,
     /// `None` once the position is known: it was given, or a node has named the present revision.
     beginning: Option<Beginning>,
     /// Changes that were received. The last revision may be incomplete.
@@ -71,7 +76,10 @@ pub struct Watch {
 /// `None`: the revision at which the watch ends was reached.
 type Outcome = Result<Option<Revision>, ClientError>;
 
-type Answer = Pin<Box<dyn Future<Output = Result<Changes, ClientError>> + Send>>;
+type Answer = Pin<Box<dyn Future<Output = Result<Authored, ClientError>> + Send>>;
+
+/// Changes, and the author of each one if the node has named them.
+type Authored = (Changes, Vec<Option<Authorship>>);
 
 struct Asked {
     /// The last revision that was wanted.
@@ -109,6 +117,7 @@ impl Client {
         Watch {
             client: self.clone(),
             query: WatchQuery::new(range, Position::at(0)),
+            with_authors: false,
             beginning: Some(self.beginnings.add()),
             received: VecDeque::new(),
             has_begun: false,
@@ -134,10 +143,21 @@ impl Client {
     /// # Errors
     /// As for [`Client::read`].
     pub async fn oldest_revision(&self) -> Result<u64, ClientError> {
-        // No history begins at revision 0, so the refusal names its beginning.
+        match self.beginning_of_history(KeyRange::EMPTY).await {
+            // An older release wants a key, and has no roles that could forbid one.
+            Err(ClientError::Refused(Refusal::BadRequest { .. })) => {
+                self.beginning_of_history(KeyRange::Key("?".into())).await
+            }
+            oldest => oldest,
+        }
+    }
+
+    /// No history begins at revision 0, so the refusal of such a watch names its beginning.
+    async fn beginning_of_history(&self, range: KeyRange) -> Result<u64, ClientError> {
         let call = Call::Watch {
-            query: WatchQuery::new(KeyRange::Key("?".into()), Position::at(0)),
+            query: WatchQuery::new(range, Position::at(0)),
             wait: PAST_POLL,
+            with_authors: false,
             counted: Arc::default(),
         };
         match self.request(call).await {
@@ -201,6 +221,12 @@ impl Watch {
         self
     }
 
+    /// Includes who has made each revision, and when: see [`Revision::authorship`].
+    pub fn with_authors(mut self) -> Watch {
+        self.with_authors = true;
+        self
+    }
+
     /// Waits for the next revision that changes one of the keys.
     ///
     /// This is cancel safe: a change is returned once, whether or not an earlier call was dropped.
@@ -252,10 +278,14 @@ impl Watch {
             return Box::pin(present(client, beginning.clone()));
         }
         let wait = until.map_or(POLL, |_| PAST_POLL);
-        let has_begun = self.has_begun;
+        let (has_begun, mut with_authors) = (self.has_begun, self.with_authors);
         Box::pin(async move {
             loop {
-                match poll_node(&client, query.clone(), wait).await {
+                match poll_node(&client, query.clone(), wait, with_authors).await {
+                    // The node is older. The next request may reach a newer one, and asks again.
+                    Err(ClientError::Refused(Refusal::OlderMembers { .. })) if with_authors => {
+                        with_authors = false;
+                    }
                     // Each request competes for its place anew, and newcomers must not end a watch.
                     Err(ClientError::Refused(Refusal::Overloaded { .. })) if has_begun => {
                         tokio::time::sleep(FULL_PAUSE).await;
@@ -266,15 +296,18 @@ impl Watch {
         })
     }
 
-    fn take(&mut self, changes: Changes) {
+    fn take(&mut self, (changes, authors): Authored) {
         self.has_begun |= self.beginning.take().is_none();
         self.query.from = changes.next;
+        let mut authors = authors.into_iter();
         for change in changes.changes {
+            let authorship = authors.next().flatten();
             match self.received.back_mut() {
                 Some(last) if last.revision == change.revision => last.changes.push(change),
                 _ => self.received.push_back(Revision {
                     revision: change.revision,
                     changes: vec![change],
+                    authorship,
                 }),
             }
         }
@@ -285,33 +318,37 @@ async fn poll_node(
     client: &Client,
     query: WatchQuery,
     wait: Duration,
-) -> Result<Changes, ClientError> {
+    with_authors: bool,
+) -> Result<Authored, ClientError> {
     let Connection { client, counted } = client.watchers.with_room(client);
     let call = Call::Watch {
         query,
         wait,
+        with_authors,
         counted,
     };
-    let Response::Changes(changes) = client.request(call).await? else {
-        return Err(unexpected());
-    };
-    Ok(changes)
+    match client.request(call).await? {
+        Response::Changes(changes) => Ok((changes, Vec::new())),
+        Response::AuthoredChanges { changes, authors } => Ok((changes, authors)),
+        _ => Err(unexpected()),
+    }
 }
 
 /// Where a watch begins that was given no revision. Writes that were acknowledged before are not
 /// changes.
-async fn present(client: Client, beginning: Beginning) -> Result<Changes, ClientError> {
+async fn present(client: Client, beginning: Beginning) -> Result<Authored, ClientError> {
     let known = match beginning.get() {
         Some(revision) => *revision,
         None => client.newest_revision().await?,
     };
     // A write may have settled it during the read.
     let revision = *beginning.get_or_init(|| known);
-    Ok(Changes {
+    let changes = Changes {
         changes: Vec::new(),
         next: Position::at(revision + 1),
         revision,
-    })
+    };
+    Ok((changes, Vec::new()))
 }
 
 /// The stream ends after a refusal.

@@ -16,6 +16,7 @@ pub(super) const LINES: &[&str] = &[
     "del gone",
     "del gone --prefix",
     "history deleted",
+    "history deleted --authors",
     "watch deleted --rev FIRST --count 3",
     "watch deleted --rev FIRST --count 3 --prev",
     "txn all-steps",

@@ -3,46 +3,120 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kvd_api::auth::{Principal, Role};
+use kvd_api::names::is_reserved_name;
+use kvd_api::protocol::Consistency;
+use kvd_api::rights::{OwnRights, RightsTable};
+use kvd_client::client::Client;
 use kvd_client::durable_file;
 use raft_net::Identity;
 use raft_net::pki::{CertificateFacts, PkiError, read_certificate};
 use serde_json::Value;
 
-use super::{load_authorities, shown};
+use super::grant::{Grant, reserved};
+use super::{announce, load_authorities, shown};
 use crate::cli::{Global, IssueArgs};
 use crate::command::Answer;
-use crate::connect::certificate_files;
+use crate::command::rights::table::{self, AUTH_IS_OFF};
+use crate::command::rights::{user, whoami};
+use crate::connect::{Session, certificate_files};
 use crate::document::Document as _;
 use crate::document::access::CertificateIssued;
+use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::{View, record};
+use crate::output::{Printer, View, record};
 
-pub(super) fn run(args: &IssueArgs, global: &Global) -> Result<Answer, Fault> {
+pub(super) async fn run(
+    args: &IssueArgs,
+    global: &Global,
+    session: impl FnOnce() -> Result<Session, Fault>,
+) -> Result<Answer, Fault> {
+    let grant = Grant::of(args)?;
+    let mut issued = sign(args, global)?;
+    let table = match &grant {
+        Some(grant) => {
+            let client = session()?.client();
+            let granted = store_with_rights(&issued, grant, &client).await;
+            client.close().await;
+            Some(granted?)
+        }
+        None => {
+            issued.store()?;
+            announce::if_possible(issued.alone(), global, session).await
+        }
+    };
+    issued.rights = table.as_ref().map(|table| issued.rights_in(table));
+    warn(
+        &issued,
+        table.as_ref(),
+        grant.is_some(),
+        &Printer::new(global),
+    );
+    Ok(Answer::done(issued))
+}
+
+fn sign(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
     let files = certificate_files(global)?;
     let authorities = load_authorities(&files, args.ca_key.as_deref())?;
     let authority = authorities.newest();
-    let issued = match args.admin {
+    let signed = match args.admin {
         true => authority.issue_admin(&args.name, args.days),
         false => authority.issue_client(&args.name, args.days),
     };
-    if let Err(PkiError::Name(why)) = issued {
+    if let Err(PkiError::Name(why)) = signed {
         return Err(Fault::usage(why));
     }
-    let issued = issued?;
-    let facts = CertificateFacts::of(&read_certificate(&issued.cert_pem)?)?;
+    let signed = signed?;
     let dir = args.dir.clone().unwrap_or_default();
-    let made = Issued {
+    Ok(Issued {
         certificate: dir.join(format!("{}.pem", args.name)),
         key: dir.join(format!("{}.key", args.name)),
         ca: files.ca,
-        facts,
+        facts: CertificateFacts::of(&read_certificate(&signed.cert_pem)?)?,
+        certificate_pem: signed.cert_pem,
+        key_pem: signed.key_pem,
+        rights: None,
+    })
+}
+
+/// Writes the files and changes the table, or leaves no file. The files come first, because only
+/// they can be taken back. Returns the new table.
+async fn store_with_rights(
+    issued: &Issued,
+    grant: &Grant,
+    client: &Client,
+) -> Result<RightsTable, Fault> {
+    let no_files = |fault: Fault| fault.with_known("no certificate was written");
+    let before = announce::read_table(client, issued.alone()).await;
+    let mut changes = grant.changes(&before.map_err(no_files)?);
+    changes.extend(announce::entry(&issued.facts));
+    issued.store()?;
+    if let Err(fault) = table::change(client, changes).await {
+        issued.remove()?;
+        return Err(no_files(fault));
+    }
+    let after = table::read(client, Consistency::Linearizable).await;
+    after.map_err(|fault| fault.with_known("the certificate is written, and has its rights"))
+}
+
+fn warn(issued: &Issued, table: Option<&RightsTable>, has_grant: bool, printer: &Printer) {
+    let name = &issued.facts.name;
+    if is_reserved_name(name) {
+        printer.note(format_args!("warning: {}", reserved(name)));
+    }
+    let (Some(table), Some(rights)) = (table, &issued.rights) else {
+        return;
     };
-    create(&made.key, &issued.key_pem, 0o600)?;
-    create(&made.certificate, &issued.cert_pem, 0o644).inspect_err(|_| {
-        // Without its certificate the key is useless.
-        let _ = fs::remove_file(&made.key);
-    })?;
-    Ok(Answer::done(made))
+    // Plain output has no place for the rights.
+    if printer.is_plain() && (has_grant || table.is_enabled) {
+        printer.note(whoami::in_words(rights).trim_end());
+    }
+    if table.denied.contains_key(name) {
+        printer.note(user::revoked_note(name));
+    }
+    if has_grant && !table.is_enabled {
+        printer.note(AUTH_IS_OFF);
+    }
 }
 
 fn create(file: &Path, text: &str, mode: u32) -> Result<(), Fault> {
@@ -61,9 +135,44 @@ struct Issued {
     key: PathBuf,
     ca: PathBuf,
     facts: CertificateFacts,
+    certificate_pem: String,
+    key_pem: String,
+    /// `None` if the cluster was not told of it.
+    rights: Option<OwnRights>,
 }
 
 impl Issued {
+    fn alone(&self) -> &[CertificateFacts] {
+        std::slice::from_ref(&self.facts)
+    }
+
+    fn store(&self) -> Result<(), Fault> {
+        create(&self.key, &self.key_pem, 0o600)?;
+        create(&self.certificate, &self.certificate_pem, 0o644).inspect_err(|_| {
+            // Without its certificate the key is useless.
+            let _ = fs::remove_file(&self.key);
+        })
+    }
+
+    fn remove(&self) -> Result<(), Fault> {
+        [&self.key, &self.certificate]
+            .into_iter()
+            .try_for_each(|file| {
+                fs::remove_file(file).map_err(|error| {
+                    let what = format!("{} has no rights, and cannot be removed", file.display());
+                    Fault::new(ExitCode::Internal, what).with_known(error)
+                })
+            })
+    }
+
+    fn rights_in(&self, table: &RightsTable) -> OwnRights {
+        let name = &self.facts.name;
+        match self.is_admin() {
+            true => OwnRights::new(Principal::new(Role::Admin, name), true, table, None),
+            false => user::rights_of(table, name),
+        }
+    }
+
     fn expires(&self) -> String {
         shown(self.facts.validity.not_after)
     }
@@ -76,16 +185,17 @@ impl Issued {
 impl View for Issued {
     fn human(&self) -> Vec<u8> {
         let (certificate, key) = (self.certificate.display(), self.key.display());
-        let may = match self.is_admin() {
-            true => "may do everything",
-            false => "may read and write data and see the status",
+        let name = &self.facts.name;
+        let may = match &self.rights {
+            Some(rights) => whoami::in_words(rights),
+            None if self.is_admin() => format!("{name} may do everything.\n"),
+            None => format!("{name} may see the status, and use all keys until auth is enabled.\n"),
         };
         format!(
             "{certificate}  certificate, valid until {}\n\
              {key}  its private key\n\
-             {} {may}. It also needs {}.\n",
+             {may}It also needs {}.\n",
             self.expires(),
-            self.facts.name,
             self.ca.display(),
         )
         .into_bytes()
@@ -108,6 +218,7 @@ impl View for Issued {
             certificate: self.certificate.display().to_string(),
             key: self.key.display().to_string(),
             ca: self.ca.display().to_string(),
+            rights: self.rights.as_ref().map(whoami::facts),
         }
         .to_json()
     }

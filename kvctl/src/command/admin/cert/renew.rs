@@ -11,12 +11,12 @@ use kvd_client::bootstrap::Extras;
 use kvd_client::client::{CertificateFiles, ClusterStatus, NodeReport};
 use kvd_client::durable_file;
 use raft_net::Identity;
-use raft_net::pki::{plain_key, replace_key};
+use raft_net::pki::{CertificateFacts, plain_key, replace_key};
 
 use self::report::{Renewed, Report};
 pub(super) use self::signer::Signer;
 use super::list::read_facts;
-use super::{load_authorities, replace};
+use super::{announce, load_authorities, replace};
 use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
 use crate::command::admin::authorities::Authorities;
@@ -40,6 +40,7 @@ pub(super) async fn run(
     let authorities = load_authorities(&files, args.ca_key.as_deref())?;
     if !args.file.is_empty() {
         let all = renew_files(&authorities, args)?;
+        announce::if_possible(&renewed_facts(&args.file, &all)?, global, session).await;
         return Ok(answer(all, &Printer::new(global)));
     }
     renew_all(authorities, args, &files, session).await
@@ -62,6 +63,17 @@ fn renew_files(authorities: &Authorities, args: &RenewArgs) -> Result<Vec<Renewe
         false => signer.renew_file(file).with_note_on_key(),
     };
     Ok(args.file.iter().map(renew).collect())
+}
+
+/// The new certificates in the files. `results` has one for each file.
+fn renewed_facts(files: &[PathBuf], results: &[Renewed]) -> Result<Vec<CertificateFacts>, Fault> {
+    let mut all = Vec::new();
+    for (file, result) in files.iter().zip(results) {
+        if result.error().is_none() {
+            all.extend(read_facts(file)?.into_iter().next());
+        }
+    }
+    Ok(all)
 }
 
 /// The node whose certificate is in a file. Its address is unknown.

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use kvd_api::command::{Command, CommandResult, OpResult};
+use bytes::Bytes;
+use kvd_api::command::{Command, CommandResult, KeyRange, OpResult};
 use kvd_api::lease::LeaseChange;
 use kvd_api::protocol::Refusal;
+use kvd_api::rights::Level;
 use kvd_client::client::{Client, ClientError};
 
 use crate::output::Printer;
@@ -16,12 +18,16 @@ const GRANT_MASK: u128 = u128::from_le_bytes(*b"lease of a key\0\xff");
 /// Grants a lease, and writes the command that is made with its id.
 pub(super) async fn write(
     client: &Client,
+    key: &Bytes,
     ttl: Duration,
     command: impl FnOnce(u64) -> Command,
     request_id: Option<u128>,
     printer: &Printer,
 ) -> Result<CommandResult, ClientError> {
-    let lease = grant(client, ttl, request_id).await?;
+    let lease = match grant(client, ttl, request_id).await {
+        Ok(lease) => lease,
+        Err(error) => return Err(name_missing_right(client, key, error).await),
+    };
     let result = super::write(client, command(lease), request_id).await;
     if is_unused(&result, request_id.is_some())
         && let Err(error) = client.revoke_lease(lease).await
@@ -49,12 +55,24 @@ async fn grant(
     Err(ClientError::Refused(refusal))
 }
 
+/// The refusal of a lease names no key. This asks for one that says how to grant the right.
+async fn name_missing_right(client: &Client, key: &Bytes, error: ClientError) -> ClientError {
+    if !matches!(error, ClientError::NotAuthorised { .. }) {
+        return error;
+    }
+    let checked = client.check_rights(KeyRange::Key(key.clone()), Level::Write);
+    match checked.await {
+        Err(named @ ClientError::NotAuthorised { .. }) => named,
+        Ok(()) | Err(_) => error,
+    }
+}
+
 /// Whether the lease has no key and will get none. Revoking it otherwise could delete a written key.
 fn is_unused(result: &Result<CommandResult, ClientError>, has_request_id: bool) -> bool {
     match result {
         Ok(result) => !result.succeeded,
         // An earlier run with the same id may have used the lease, and a later one may need it.
-        Err(ClientError::Refused(_)) => !has_request_id,
+        Err(ClientError::Refused(_) | ClientError::NotAuthorised { .. }) => !has_request_id,
         // The outcome is unknown, or the cluster cannot be asked.
         Err(_) => false,
     }

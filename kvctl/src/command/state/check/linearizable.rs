@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::command::{Command, Op, RangeQuery};
+use kvd_api::command::{Command, KeyRange, Op, RangeQuery};
 use kvd_api::protocol::Consistency;
+use kvd_api::rights::Level;
 use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError, ClientOptions};
 use tokio::task::JoinSet;
@@ -58,6 +59,9 @@ pub(super) async fn run(
     args: &LoadArgs,
     session: &Session,
 ) -> Result<Vec<Checking>, Fault> {
+    // A missing right must not look like failures of the cluster.
+    let own_keys = KeyRange::Prefix(PREFIX.into());
+    client.check_rights(own_keys, Level::ReadWrite).await?;
     clean(client).await?;
     let (members, _) = client.members().await?;
     let begun = Instant::now();

@@ -7,7 +7,6 @@ use kvd_client::client::Client;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::super::latency::idle_write;
 use super::super::times::Times;
 use super::{Checking, PREFIX, clean};
 use crate::cli::{Load, LoadArgs};
@@ -39,8 +38,8 @@ fn size(load: Load) -> (u64, usize) {
 
 pub(super) async fn run(client: &Client, args: &LoadArgs) -> Result<Vec<Checking>, Fault> {
     let (rate, in_flight_max) = size(args.load);
-    // The connection and the session are not measured.
-    client.write(idle_write()).await?;
+    // The connection and the session are not measured, and a missing right ends the check here.
+    clean(client).await?;
     let mut times = Times::default();
     let mut tasks = JoinSet::new();
     let mut steps = interval(STEP);

@@ -14,6 +14,7 @@ use super::super::records::{Tail, Window, entry_fields, recorded};
 use super::super::status::Status;
 use super::rate::{Meter, Writes};
 use crate::cli::TopArgs;
+use crate::command::nodes::check_admitted;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::cluster::LiveReport;
@@ -65,8 +66,8 @@ impl Watcher {
         }
     }
 
-    /// Sends a look in each interval, until there were enough, nobody wants them or the first one
-    /// fails. Later, a cluster that cannot be reached is a look like any other.
+    /// Sends a look in each interval, until there were enough, nobody wants them or the certificate
+    /// is rejected. After the first look, a cluster that cannot be reached is a look like any other.
     pub(super) async fn run(&mut self, looks: &mpsc::Sender<Result<Look, Fault>>) {
         let mut times = interval(self.args.interval);
         times.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -82,8 +83,9 @@ impl Watcher {
 
     async fn look(&mut self, is_first: bool) -> Result<Look, Fault> {
         let mut status = Status::ask(&self.client).await;
-        if is_first {
-            status.check_reached(self.timeout)?;
+        match is_first {
+            true => status.check_reached(self.timeout)?,
+            false => check_admitted(&status.cluster_status, self.timeout)?,
         }
         // The leader records the writes, whichever node is shown.
         let news = self.tail.read(&self.client, &status.cluster_status, &[]);

@@ -1,5 +1,6 @@
 //! Renews the lease of a participant, and notices when its key is gone.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kvd_api::command::{KeyRange, RangeQuery};
@@ -26,6 +27,8 @@ pub(super) struct Keeper {
     held_until: watch::Receiver<Option<Instant>>,
     /// Renewals in each time to live. It is dropped with the keeper, which ends the task.
     renewals: watch::Sender<u32>,
+    /// The words of the cluster, if the client has lost its right to the key or the lease.
+    refusal: Arc<OnceLock<String>>,
 }
 
 impl Keeper {
@@ -33,11 +36,16 @@ impl Keeper {
     pub(super) fn start(client: Client, own: Participant, ttl: Duration, asked: Instant) -> Keeper {
         let (report, held_until) = watch::channel(Some(asked + ttl));
         let (renewals, mut owned) = watch::channel(WAITER_RENEWALS_PER_TTL);
+        let refusal = Arc::<OnceLock<String>>::default();
+        let reason = refusal.clone();
         tokio::spawn(async move {
-            tokio::select! {
-                () = renew(&client, own.lease, ttl, asked, owned.clone(), &report) => {}
-                () = until_gone(&client, &own) => {}
-                () = until_dropped(&mut owned) => {}
+            let error = tokio::select! {
+                error = renew(&client, own.lease, ttl, asked, owned.clone(), &report) => error,
+                error = until_gone(&client, &own) => error,
+                () = until_dropped(&mut owned) => None,
+            };
+            if let Some(ClientError::NotAuthorised { why, .. }) = error {
+                reason.get_or_init(|| why);
             }
             report.send_replace(None);
             // The owner releases the lock itself, or drops the keeper.
@@ -48,7 +56,12 @@ impl Keeper {
         Keeper {
             held_until,
             renewals,
+            refusal,
         }
+    }
+
+    pub(super) fn refusal(&self) -> Option<&str> {
+        self.refusal.get().map(String::as_str)
     }
 
     /// Renews as often as a holder must.
@@ -89,7 +102,8 @@ async fn until_dropped(renewals: &mut watch::Receiver<u32>) {
     while renewals.changed().await.is_ok() {}
 }
 
-/// Renews the lease. Returns when it has ended, or the keeper was dropped.
+/// Renews the lease. Returns when it has ended or the keeper was dropped, or with an error that
+/// repeating cannot mend.
 async fn renew(
     client: &Client,
     lease: u64,
@@ -97,12 +111,12 @@ async fn renew(
     mut renewed: Instant,
     mut renewals: watch::Receiver<u32>,
     report: &watch::Sender<Option<Instant>>,
-) {
+) -> Option<ClientError> {
     loop {
         let due = renewed + ttl / *renewals.borrow_and_update();
         match timeout_at(due, renewals.changed()).await {
             Ok(Ok(())) => continue,
-            Ok(Err(_dropped)) => return,
+            Ok(Err(_dropped)) => return None,
             Err(_due) => {}
         }
         // The cluster counts from a later moment, so it never frees the lock earlier.
@@ -112,25 +126,28 @@ async fn renew(
                 report.send_replace(Some(asked + ttl));
                 renewed = asked;
             }
-            Err(ClientError::Refused(Refusal::NoSuchLease { .. }) | ClientError::Closed) => return,
+            Err(ClientError::Refused(Refusal::NoSuchLease { .. })) => return None,
+            Err(error) if is_final(&error) => return Some(error),
             // This pause does not grow, because the lease is running out.
             Err(_) => sleep(PAUSE_MIN).await,
         }
     }
 }
 
-/// Returns when the key was deleted, or was taken out of its lease.
-async fn until_gone(client: &Client, own: &Participant) {
+/// Returns when the key was deleted, or was taken out of its lease, or with an error that
+/// repeating cannot mend.
+async fn until_gone(client: &Client, own: &Participant) -> Option<ClientError> {
     let mut seen = own.fence;
     let mut pause = Pause::new();
     loop {
         let range = KeyRange::Key(own.key.clone());
         let change = client.watch(range).from_revision(seen + 1).next().await;
         match &change {
-            Ok(revision) if revision.changes.iter().any(|it| it.now.is_none()) => return,
+            Ok(revision) if revision.changes.iter().any(|it| it.now.is_none()) => return None,
             Ok(_) => pause = Pause::new(),
-            // The history may be gone, or the node may have too many watchers.
-            Err(ClientError::Refused(_)) => pause.wait().await,
+            // The history may be gone, or the node may have too many watchers. A node that lags may
+            // also lack a right that the client has, so the check decides.
+            Err(ClientError::Refused(_) | ClientError::NotAuthorised { .. }) => pause.wait().await,
             Err(_) => {
                 sleep(PAUSE_MIN).await;
                 continue;
@@ -138,8 +155,8 @@ async fn until_gone(client: &Client, own: &Participant) {
         }
         match check(client, own, seen).await {
             Ok(Some(revision)) => seen = revision,
-            Ok(None) => return,
-            Err(error) if is_final(&error) => return,
+            Ok(None) => return None,
+            Err(error) if is_final(&error) => return Some(error),
             Err(_) => pause.wait().await,
         }
     }
