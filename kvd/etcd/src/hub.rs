@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use kvd_api::command::KeyRange;
+use kvd_api::protocol::Refusal;
 use kvd_api::span::Span;
 use kvd_etcd_proto::Error;
 use kvd_store::history::WatchIndex;
@@ -140,6 +141,8 @@ impl Hub {
         // A node that is only cut off still serves the history that it has.
         match self.node.view(Freshness::Local, VIEW_MS_MAX).await {
             Ok(view) => lock(&self.state).advance(view),
+            // The server is about to end all streams, with the right reason.
+            Err(Refusal::Stopping) => {}
             Err(_) => lock(&self.state).lose_view(),
         }
         tokio::time::sleep(CUT_OFF_PAUSE).await;

@@ -300,10 +300,11 @@ fn two_nodes() -> (Cluster, SocketAddr) {
     }
     let with_tls = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)).to_string();
     cluster.nodes[1].configure(&[("http", "listen", with_tls.into())]);
-    cluster.nodes.iter_mut().for_each(|node| node.start());
-    cluster.leader();
-    // Waits until the cluster keeps a history.
-    cluster.kvctl(&["lease", "grant", "1h"]).ok();
+    cluster.start_all();
+    // Waits until the cluster has a leader, and keeps a history.
+    cluster
+        .kvctl(&["lease", "grant", "1h", "--timeout", "1m"])
+        .ok();
     (cluster, (Ipv4Addr::LOCALHOST, port).into())
 }
 
