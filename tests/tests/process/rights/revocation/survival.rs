@@ -61,11 +61,14 @@ fn rights_survive_a_snapshot_its_transfer_and_a_recovery() {
     cluster.wait_converged();
     cluster.nodes[2].stop();
     let numbered = set_up(&cluster);
-    for node in [0, 1] {
-        cluster
-            .kvctl_at(node, &["log", "discard", "--timeout", "60s"])
-            .ok();
-    }
+    let discarded = cluster
+        .kvctl_line("log discard --timeout 60s")
+        .expect_code(1);
+    assert_eq!(
+        discarded.text().matches("\tdone\t").count(),
+        2,
+        "{discarded:?}"
+    );
     cluster.nodes[0].stop();
     // Only the snapshot has the revocations then.
     fs::remove_file(cluster.nodes[0].data_dir().join("revoked")).unwrap();
