@@ -606,7 +606,9 @@ impl Driver {
                 by,
                 "this node was removed from the cluster: it takes no part any more"
             );
-            if self.replica.store.applied_index() == 0 {
+            let store = &self.replica.store;
+            let has_token = store.rights().table().join_tokens.contains_key(&self.replica.id.0);
+            if has_token || store.applied_index() == 0 {
                 let name = &self.replica.options.name;
                 tracing::error!(
                     "it has never joined: its token has expired, or an administrator has removed \
