@@ -39,8 +39,8 @@ struct Facts {
     circumstances: Circumstances,
     /// The command has printed its complete result.
     has_result: bool,
-    /// The error is about an etcd that is imported, not about the cluster.
-    is_about_etcd: bool,
+    /// What cannot be reached is etcd or a single node, not the cluster.
+    is_about_another: bool,
 }
 
 impl Fault {
@@ -54,7 +54,7 @@ impl Fault {
                 kind: code.into(),
                 circumstances: Circumstances::default(),
                 has_result: false,
-                is_about_etcd: false,
+                is_about_another: false,
             }),
         }
     }
@@ -66,12 +66,18 @@ impl Fault {
     /// The etcd of an import does not answer.
     pub(crate) fn etcd_unreachable(what: impl fmt::Display) -> Fault {
         let mut fault = Fault::new(ExitCode::Unreachable, what);
-        fault.facts.is_about_etcd = true;
+        fault.facts.is_about_another = true;
         fault
     }
 
+    /// The same fault, for one node of a cluster that has answered.
+    pub(crate) fn about_one_node(mut self) -> Fault {
+        self.facts.is_about_another = true;
+        self
+    }
+
     pub(crate) fn is_cluster_unreachable(&self) -> bool {
-        self.code == ExitCode::Unreachable && !self.facts.is_about_etcd
+        self.code == ExitCode::Unreachable && !self.facts.is_about_another
     }
 
     /// An error with exit code 1: the answer is no.

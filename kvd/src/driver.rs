@@ -607,7 +607,11 @@ impl Driver {
                 "this node was removed from the cluster: it takes no part any more"
             );
             let store = &self.replica.store;
-            let has_token = store.rights().table().join_tokens.contains_key(&self.replica.id.0);
+            let has_token = store
+                .rights()
+                .table()
+                .join_tokens
+                .contains_key(&self.replica.id.0);
             if has_token || store.applied_index() == 0 {
                 let name = &self.replica.options.name;
                 tracing::error!(

@@ -3,6 +3,7 @@
 mod copies;
 mod joining;
 mod keys;
+mod statements;
 
 use std::fs;
 use std::process::Command;

@@ -73,6 +73,8 @@ fn renewal_replaces_keys_and_adds_hosts_except_on_an_old_node() {
             "{ran:?}"
         );
         assert!(ran.text().contains("n2\trenewed\t"), "{ran:?}");
+        let listed = cluster.kvctl_line("cert list -o json").json();
+        assert_eq!(listed["trust"]["unknown"], serde_json::json!(["n2"]));
         assert!(facts(&older).has_ed25519_key && facts(&older).hosts.is_empty());
         assert_eq!(facts(&new).hosts, ["127.0.0.1", "lb", "localhost", "::1"]);
         for file in [&new, &admin] {

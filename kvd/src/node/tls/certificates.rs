@@ -233,6 +233,9 @@ impl Keeper {
             Order::FollowTrust(noted) => self.missed_trust = noted,
             Order::Answer { by, request, reply } => {
                 let answer = self.answer(&by, *request).await;
+                if let Err(reason) = &answer {
+                    tracing::warn!(by, reason, "request about certificates refused");
+                }
                 changes::log(&by, &before, &self.endpoint.credentials());
                 return reply.send_result(answer);
             }
@@ -268,7 +271,6 @@ impl Keeper {
                 certificate,
                 authorities,
             } => {
-                tracing::info!(by, "renewed certificate received");
                 self.renew(Renewal {
                     key: self.new_key_of(&certificate),
                     certificate,

@@ -42,7 +42,7 @@ fn one_node_or_all_get_a_new_key() {
     assert_eq!(changes_keys(&cluster, "cert renew").0, [false; 2]);
     cluster
         .kvctl_line("cert renew --new-key --node n9")
-        .expect_code(1);
+        .expect_code(2);
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.start_all();
     cluster.kvctl_line("health --wait 60s --require-all").ok();

@@ -60,6 +60,7 @@ pub(super) fn check_all_answer(members: &Members<'_>, status: &ClusterStatus) ->
     for (name, node) in members {
         if let Err(why) = &node.status {
             return Err(fault_of(name, &NodeError::Unreachable(why.clone()))
+                .about_one_node()
                 .with_known("a change of the authorities needs every member")
                 .with_help(way_to_reach(name, why, is_awaited(node, status))));
         }
@@ -108,5 +109,6 @@ pub(super) fn not_noted(why: &str) -> String {
 }
 
 pub(super) fn again(fault: Fault) -> Fault {
-    fault.with_help("fix that and run the command again; it continues where it stopped")
+    let help = "fix that and run the command again; it continues where it stopped";
+    fault.about_one_node().with_help(help)
 }

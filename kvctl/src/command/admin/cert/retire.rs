@@ -31,6 +31,9 @@ use crate::output::{Printer, Sentence};
 /// How to reach a node that the holder of another authority has given a certificate.
 const FOREIGN_NODES: &str = "if the nodes have certificates of another authority, append the tls/ca.pem of one to your ca.pem";
 
+const KEPT_KEYS: &str = "note: the nodes keep their keys. Whoever has the bundle of a node can \
+    pose as that node, until the authority is replaced without --keep-keys.";
+
 pub(super) async fn run(
     args: &RetireArgs,
     global: &Global,
@@ -142,7 +145,11 @@ impl Retirement<'_> {
     async fn carry_out(&self, files: &CertificateFiles, keeps_keys: bool) -> Result<(), Fault> {
         self.renew_all(files, keeps_keys).await.map_err(again)?;
         self.drop_others().await.map_err(again)?;
-        self.read_back().await
+        self.read_back().await?;
+        if keeps_keys {
+            self.printer.note(KEPT_KEYS);
+        }
+        Ok(())
     }
 
     /// Gives this user and all nodes certificates of the new authority.

@@ -88,7 +88,7 @@ fn needs_of(request: &str) -> Needs {
         "DiscardLog" | "TransferLeader" | "ChangeMembers" | "RelayMemberChange" | "FindMembers"
         | "Scrub" | "Control" | "Backup" | "BackupOn" | "RenewCertificate" | "PrepareRenewal"
         | "Deny" | "DenyList" | "Trust" | "HasSeen" | "HasMet" | "Rights" | "Allow"
-        | "SeenClients" => Needs::Admin,
+        | "SeenClients" | "TrustOnly" => Needs::Admin,
         _ => panic!("who may send {request}?"),
     }
 }
