@@ -51,7 +51,8 @@ pub fn main() -> std::process::ExitCode {
                 Level::WARN,
                 &format!(
                     "exit {REMOVED}: this node was removed from the cluster; its data directory is \
-                 no longer needed"
+                 no longer needed. If it has never joined, its token may have expired: kvctl \
+                 member list says so"
                 ),
             );
             REMOVED.into()

@@ -296,6 +296,8 @@ fn requests_and_responses_keep_their_bytes() {
         outgoing_voters: vec!["n1".into()],
         round_trips_us: [("n2".into(), 9)].into(),
         packets: [("n2".into(), Packets { sent: 7, lost: 1 })].into(),
+        authorities: vec![TrustedAuthority::new("ca", "0f".into())],
+        etcd_authorities: Vec::new(),
     };
     let mut survey = cluster(1);
     kill(&mut survey, "n2");

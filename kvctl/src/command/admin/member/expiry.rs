@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use kvd_api::protocol::{Consistency, MemberAddress};
+use kvd_api::protocol::{Consistency, MemberAddress, Refusal};
 use kvd_api::rights::{JoinToken, RightsChange};
 use kvd_client::client::{Client, ClientError, MemberList};
 
@@ -29,10 +29,13 @@ pub(super) async fn set(
 ) -> Result<(), Fault> {
     let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     match change(client, RightsChange::OpenJoinToken { member, ttl_ms }).await {
-        // Members of older releases cannot keep the time.
-        Err(ClientError::Refused(why)) => {
+        // A leader of an older release cannot read the command.
+        Err(ClientError::Refused(
+            why @ (Refusal::OlderMembers { .. } | Refusal::BadRequest { .. }),
+        )) => {
             printer.note(format_args!(
-                "warning: only kvd join checks the end of this token, the cluster cannot: {why}"
+                "warning: only kvd join checks the end of this token, because a member may run an \
+                 older release ({why})"
             ));
             Ok(())
         }
