@@ -7,6 +7,7 @@
 //! browser: a request with an `Origin` or from another site is refused, and on loopback one with a
 //! foreign `Host`.
 
+mod authorization;
 mod authors;
 mod body;
 mod caller;

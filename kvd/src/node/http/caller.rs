@@ -14,8 +14,8 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Response;
 use raft_net::CertificateDer;
 
+use super::authorization::{is_login, login_required, not_logged_in, token};
 use super::connections::{Bounded, Place};
-use super::login::{self, is_login, login_required, not_logged_in};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
 use crate::node::logins::LoginError;
@@ -119,8 +119,7 @@ pub(super) async fn admit(
         return (StatusCode::FORBIDDEN, why).into_response();
     }
     caller.place.note_request();
-    // A client whose token has ended may go on sending it when it logs in again.
-    let token = login::token(request.headers()).filter(|_| !is_login(&request));
+    let token = token(&request);
     let proofs = Proofs { caller, token };
     let principal = match proofs.principal(&site).await {
         Ok(principal) => principal,

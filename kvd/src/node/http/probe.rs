@@ -11,8 +11,9 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 
+use super::authorization::{is_login, login_required, not_logged_in, token};
 use super::caller::{Caller, check_headers, http_principal, shield};
-use super::login::{self, is_login, log_in, login_required, not_logged_in};
+use super::login::log_in;
 use super::{Endpoint, Site, alive, close, ready};
 use crate::node::logins::LoginError;
 use crate::node::tls::certified::NO_CERTIFICATE;
@@ -36,8 +37,7 @@ async fn gate(
     if !caller.is_anonymous() {
         return next.run(request).await;
     }
-    let token = login::token(request.headers()).filter(|_| !is_login(&request));
-    let owner = match token {
+    let owner = match token(&request) {
         Some(token) => Some(site.logins.bearer(&token).await),
         None => None,
     };

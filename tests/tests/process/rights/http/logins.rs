@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 use std::thread;
 
 use kvd::kv::rights::RightsChange;
-use kvd_tests::{Cluster, HttpAnswer, NodeProcess, RawClient, eventually, http_request};
+use kvd_tests::{
+    Cluster, HttpAnswer, NodeProcess, PATIENCE, RawClient, eventually, http_events, http_request,
+    wait_for,
+};
 use serde_json::json;
 
 use super::{Caller, PASSWORD, bearer, cluster, enable_auth, log_in, login_body};
@@ -45,6 +48,25 @@ fn token_works_on_every_node_and_after_a_restart_until_its_user_is_revoked() {
     let refusal = callers[leader].expect(403, "GET /status").text();
     assert!(refusal.contains("revoked"), "{refusal}");
     assert_eq!(log_in(callers[leader].to, "ada", PASSWORD).code, 403);
+}
+
+#[test]
+fn token_and_its_watch_end_when_its_time_is_over() {
+    let builder = Cluster::builder().nodes(1);
+    let cluster = builder.set("limits", "token_lifetime", "2s").build();
+    enable_auth(&cluster);
+    let (ada, events) = wait_for("a watch to begin in time", PATIENCE, || {
+        let ada = Caller::ada(&cluster);
+        let events = http_events(ada.to, "/watch/app/1", &ada.headers()).ok()?;
+        Some((ada, events))
+    });
+    eventually("the token to end", || ada.ask("GET /whoami").code == 401);
+    cluster.kvctl_line("put app/1 later").ok();
+    let names: Vec<_> = events.take(2).map(|event| event.name).collect();
+    assert_eq!(names, [Some("end".to_owned())]);
+
+    let again = format!("POST /login {}", login_body("ada", PASSWORD));
+    assert_eq!(ada.expect(200, &again).json()["ttl_ms"], 2_000);
 }
 
 #[test]
