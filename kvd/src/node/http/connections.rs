@@ -441,7 +441,7 @@ mod tests {
         late.write_all(request).await.expect("it is open");
         let mut answer = String::new();
         let read = late.read_to_string(&mut answer);
-        let read = tokio::time::timeout(Duration::from_secs(30), read).await;
+        let read = timeout(Duration::from_secs(30), read).await;
         read.expect("answered in time").expect("a whole answer");
         assert!(answer.ends_with("here"), "{answer}");
         drop(idle);

@@ -134,11 +134,15 @@ function listNote({ items, revision }, link) {
   return `${keys} at revision ${revision}${caveat}`;
 }
 
-function changeRow({ revision, event, value, author, time }) {
+function authorLabel({ name, time }) {
+  return html("span", "author faint", `${preview(name)}, `, timeOf(Date.parse(time) * 1000, Date.now() * 1000));
+}
+
+function changeRow({ revision, event, value, author }) {
   const shown = event === "delete" ? html("i", "trouble", "deleted")
     : value === "" ? html("i", "faint", "empty")
     : html("code", "", readable(value, VALUE_LETTERS));
-  const by = author ? [html("span", "author faint", `${preview(author)}, `, timeOf(Date.parse(time) * 1000, Date.now() * 1000))] : [];
+  const by = author ? [authorLabel(author)] : [];
   return html("li", "", html("span", "revision", `rev ${revision}`), shown, ...by);
 }
 

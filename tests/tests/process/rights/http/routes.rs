@@ -164,10 +164,15 @@ fn watch_has_authors_and_ends_with_its_right_or_its_password() {
         let mut events = http_events(ada.to, path, &ada.headers()).unwrap();
         ada.expect(200, "PUT /set/app/1 blue");
         let changes: Value = serde_json::from_str(&events.next().unwrap().data).unwrap();
-        assert_eq!(changes[0]["author"], "ada");
+        assert_eq!(changes[0]["author"]["name"], "ada");
         let history = ada.expect(200, "GET /history/app/1?authors&limit=1").json();
         assert_eq!(history["changes"], changes);
-        assert!(changes[0]["time"].as_str().unwrap().ends_with('Z'));
+        assert!(
+            changes[0]["author"]["time"]
+                .as_str()
+                .unwrap()
+                .ends_with('Z')
+        );
         assert!(history["next"].as_str().unwrap().ends_with("&authors"));
 
         cluster.kvctl_line(end).ok();
