@@ -1,6 +1,7 @@
 //! Tests what a user with a limited role may do, and that waiting calls end with its right.
 
 use kvd_etcd_proto::client::Client;
+use kvd_etcd_proto::client::tonic::Code;
 use kvd_etcd_proto::{
     Empty, Error, LeaderRequest, LeaderResponse, LeaseId, LeaseLeasesResponse,
     LeaseTimeToLiveRequest, LockRequest, LockResponse, Method, PermissionType, PutRequest,
@@ -65,6 +66,18 @@ fn only_administrators_operate() {
                 client.call::<Empty>(method, Empty {}).await.unwrap();
             }
         }
+    });
+}
+
+/// The node cannot know whether the caller was revoked.
+#[test]
+fn node_without_a_quorum_gives_no_snapshot() {
+    with_cluster(2, async |cluster| {
+        let client = cluster.etcd_client(0);
+        put(&client, "a", "").await;
+        cluster.nodes[1].kill();
+        let answer = client.call::<Empty>(Method::Snapshot, Empty {}).await;
+        assert_eq!(answer.unwrap_err().code(), Code::Unavailable);
     });
 }
 

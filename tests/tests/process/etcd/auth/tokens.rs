@@ -5,7 +5,9 @@ use std::path::Path;
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use kvd_etcd_proto::{AuthUserAddRequest, Empty, Error, Method, WatchCreateRequest, WatchRequest};
-use kvd_tests::{Cluster, EtcdAccess, PATIENCE, http_request, open_runtime};
+use kvd_tests::{
+    Cluster, EtcdAccess, EtcdFiles, PATIENCE, etcd_client, http_request, open_runtime,
+};
 
 use super::{PASSWORD, admin, bearing, change_password, done, enable, log_in, read};
 use crate::etcd::calls::{Watching, assert_refused, put, put_of, soon, try_put, with_cluster};
@@ -130,6 +132,49 @@ fn caller_without_a_certificate_is_served_only_with_a_password_and_while_auth_is
         assert!(status.message().contains("needs a client certificate"));
         let closed = tokio::time::timeout(PATIENCE, stream.answers.message()).await;
         closed.unwrap().unwrap_err();
+    });
+}
+
+#[test]
+fn logins_take_the_places_of_clients() {
+    let builder = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain);
+    let cluster = builder.set("limits", "etcd_clients", 2).build();
+    open_runtime().block_on(async {
+        let admin = admin(&cluster);
+        enable(&admin).await;
+        let first = without_certificate(&cluster);
+        let token = log_in(&first, PASSWORD).await.unwrap();
+        let second = bearing(&without_certificate(&cluster), &token);
+        let status = read(&second, "app/").await.unwrap_err();
+        assert!(status.message().contains("etcd_clients is 2"), "{status}");
+        read(&bearing(&first, &token), "app/").await.unwrap();
+    });
+}
+
+#[test]
+fn token_does_not_help_a_revoked_certificate() {
+    with_cluster(1, async |cluster| {
+        enable(&admin(cluster)).await;
+        let issued = cluster.authority().issue_client("gone", 9).unwrap();
+        let files = EtcdFiles {
+            cert: cluster.home().join("gone.pem"),
+            key: cluster.home().join("gone.key"),
+            ..cluster.etcd_files()
+        };
+        std::fs::write(&files.cert, &issued.cert_pem).unwrap();
+        std::fs::write(&files.key, &issued.key_pem).unwrap();
+        let url = format!("https://{}", cluster.nodes[0].etcd());
+        let connect = || etcd_client(&url, Some(&files));
+        let token = log_in(&connect(), PASSWORD).await.unwrap();
+        let open = bearing(&connect(), &token);
+        read(&open, "app/").await.unwrap();
+
+        cluster.kvctl_line("cert revoke gone --yes").ok();
+        read(&open, "app/").await.unwrap_err();
+        read(&bearing(&connect(), &token), "app/")
+            .await
+            .unwrap_err();
+        log_in(&connect(), PASSWORD).await.unwrap_err();
     });
 }
 

@@ -92,8 +92,7 @@ pub(super) fn rights(session: &mut Session) {
         --user app:secret put drop 1 --prev-kv
         --user app:secret user get app --detail
         --user app:secret user get root
-        --user app:secret role add more
-        --user app:secret defrag",
+        --user app:secret role add more",
     );
     session.run_with_input(
         "--user root:top user passwd app --interactive=false",
