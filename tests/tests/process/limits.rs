@@ -59,7 +59,9 @@ fn every_limit_holds_at_its_value_and_refuses_more_by_its_name() {
 fn assert_all_are_listed(cluster: &Cluster) {
     let defaults = cluster.kvd(&["config", "default"]).ok();
     let defaults: toml::Table = defaults.parse().expect("TOML");
-    for name in defaults["limits"].as_table().expect("a table").keys() {
+    let names = defaults["limits"].as_table().expect("a table").keys();
+    // It counts nothing, and the tests of tokens reach it.
+    for name in names.filter(|name| *name != "token_lifetime") {
         assert!(LIMITS.iter().any(|it| it.0 == name), "{name} has no walk");
     }
 }
