@@ -269,6 +269,7 @@ fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
         "why leader",
         "timeline",
         "cert list",
+        "cert revoke robot --dry-run",
         "member list",
         "debug -",
     ] {
@@ -280,7 +281,7 @@ fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
         "check scrub",
         "check disk",
         "node discard-log --dry-run",
-        "cert revoke robot --dry-run",
+        "cert allow robot --dry-run",
     ] {
         script.answers(line, 1);
     }
