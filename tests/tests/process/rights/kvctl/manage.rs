@@ -29,9 +29,9 @@ fn commands_that_refusals_suggest_work_as_printed() {
     let cluster = guarded();
     cluster.kvctl_line("cert issue app").ok();
     let app = Owner(&cluster, "app");
-    // The first line needs the user, the right to write and the right to read.
+    // The first line needs the user with the right to write, and then the right to read.
     for (line, refusals) in [
-        ("incr it's$(odd)", 3),
+        ("incr it's$(odd)", 2),
         ("set -- -dash 1", 1),
         ("get app/ --prefix --count", 1),
         ("get m --range=p --count", 1),
