@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use kvd_api::control::SeenClient;
 use kvd_api::rights::{ROOT, RightsChange, RightsTable};
 use kvd_api::wording::counted;
+use kvd_client::client::NodeError;
 
 use super::table::{Editor, with_table};
 use super::{Shown, listed};
@@ -29,7 +31,8 @@ pub(crate) async fn run(
 }
 
 async fn enable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
-    let without_access = without_access(&editor.table, SystemTime::now());
+    let seen = seen_clients(editor).await;
+    let without_access = without_access(&editor.table, &seen, SystemTime::now());
     let losses = losses(&without_access);
     let facts = AuthSwitched {
         ok: true,
@@ -87,14 +90,36 @@ fn state(is_enabled: bool) -> &'static str {
     if is_enabled { "enabled" } else { "disabled" }
 }
 
-/// The users, and the owners of valid certificates, that have no right to any key.
-fn without_access(table: &RightsTable, now: SystemTime) -> Vec<String> {
+/// The clients that the nodes have seen. The table lacks certificates that an older release issued.
+async fn seen_clients(editor: &Editor<'_>) -> Vec<SeenClient> {
+    let mut seen = Vec::new();
+    for node in &editor.client.cluster_status().await.nodes {
+        let clients = match &node.status {
+            Ok(_) => editor.client.seen_clients(node).await,
+            Err(found) => Err(NodeError::Unreachable(found.clone())),
+        };
+        match clients {
+            Ok(clients) => seen.extend(clients),
+            Err(error) => {
+                let name = node.name.as_ref().unwrap_or(&node.address);
+                let note = format!("note: the clients of {name} are not known: {error}");
+                editor.printer.note(note);
+            }
+        }
+    }
+    seen
+}
+
+/// The users, and the owners of certificates in use or still valid, that have no right to any key.
+fn without_access(table: &RightsTable, seen: &[SeenClient], now: SystemTime) -> Vec<String> {
     let certificates = table.issued.iter().filter(|(serial, (it, _))| {
         let is_valid = UNIX_EPOCH + Duration::from_millis(it.expires_ms) > now;
         is_valid && !it.is_admin && !table.denied.contains_key(*serial)
     });
     let owners = certificates.map(|(_, (it, _))| &it.name);
-    let names: BTreeSet<&String> = owners.chain(table.users.keys()).collect();
+    let is_served = |it: &&SeenClient| !it.is_admin && !table.denied.contains_key(&it.serial);
+    let visitors = seen.iter().filter(is_served).map(|it| &it.name);
+    let names: BTreeSet<&String> = owners.chain(visitors).chain(table.users.keys()).collect();
     let gives_keys =
         |role: &String| role == ROOT || table.roles.get(role).is_some_and(|it| !it.is_empty());
     let has_keys = |name: &String| {

@@ -22,7 +22,7 @@ pub(super) struct Editor<'a> {
     pub(super) table: RightsTable,
     pub(super) global: &'a Global,
     pub(super) printer: Printer,
-    client: &'a Client,
+    pub(super) client: &'a Client,
 }
 
 /// The user and the role that a command names.

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::status::Status;
 use crate::cli::HealthArgs;
 use crate::command::Answer;
+use crate::command::nodes::check_admitted;
 use crate::command::trust::Trust;
 use crate::connect::Session;
 use crate::document::cluster::HealthVerdict;
@@ -126,6 +127,10 @@ async fn serves(client: &Client) -> Result<(), String> {
 fn outage(cause: &str, status: &Status) -> String {
     if status.survey.two_lines.is_some() {
         return cause.to_owned();
+    }
+    // Nothing suggests that the cluster needs a recovery.
+    if let Err(rejected) = check_admitted(&status.cluster_status, Duration::ZERO) {
+        return rejected.what;
     }
     let findings = status.cluster_status.evidence(Duration::ZERO).findings;
     let asked: Vec<String> = findings.iter().map(ToString::to_string).collect();

@@ -92,6 +92,7 @@ fn plain_certificate_needs_no_cluster_and_its_renewal_tells_the_cluster() {
         &cluster.kvctl_line("cert issue app").expect_code(0),
         "will not know of it",
     );
+    cluster.kvctl_line("cert issue old --timeout 10ms").ok();
     cluster.start_all();
     cluster.leader();
     let known =
@@ -101,4 +102,6 @@ fn plain_certificate_needs_no_cluster_and_its_renewal_tells_the_cluster() {
         .kvctl_line("cert renew --file app.pem --timeout 60s")
         .ok();
     assert_eq!(known(), json!(["app"]));
+    Owner(&cluster, "old").run("whoami").ok();
+    assert_eq!(known(), json!(["app", "old"]));
 }

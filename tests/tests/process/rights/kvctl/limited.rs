@@ -87,7 +87,7 @@ fn commands_work_within_the_right_and_name_it_outside() {
     for line in [&READS[..], &WRITES, &BOTH].concat() {
         expect(&app, line, true);
         expect(&app, &line.replace("app/", "other/"), false);
-        // The editor leaves the value of `app` as it is, and a reader may do that.
+        // An edit that changes nothing writes nothing, so the reader edits a new key.
         expect(
             &reader,
             &line.replace("app/e", "app/f"),
@@ -95,7 +95,7 @@ fn commands_work_within_the_right_and_name_it_outside() {
         );
         expect(&writer, line, WRITES.contains(&line));
     }
-    expect(&app, "check perf --duration 1h", false);
+    expect(&app, "check perf --duration 5s", false);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     app.is_refused("lock job -- true", "role grant app job/ --write --prefix");
     app.is_refused("get other/k", "kvctl whoami");
@@ -159,6 +159,11 @@ fn watch_and_lock_end_with_their_right_and_top_with_its_certificate() {
     lock.wait_for_note("its right has ended");
     cluster.kvctl_line("cert revoke app").ok();
     assert_eq!((top.end(), events.end()), (Some(6), Some(6)));
+    let health = app.run("health").expect_code(1).text();
+    assert!(
+        health.contains("not authorised") && !health.contains("recover"),
+        "{health}"
+    );
 }
 
 #[test]
