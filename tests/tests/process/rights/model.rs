@@ -83,7 +83,10 @@ async fn try_one(
         false => None,
     };
     let before = world.revision().await;
-    if let Some(answer) = world.ask((way, caller), &act, lease.as_ref(), rng).await {
+    if let Some(answer) = world
+        .ask((way, caller), &act, (lease.as_ref(), before), rng)
+        .await
+    {
         let rules = &world.rules;
         let case = format!("{caller:?} over {way:?}: {act:?}\n{lease:?}\n{answer:?}\n{rules:?}");
         let is_allowed = rules.allows(caller, &act, lease.as_ref());

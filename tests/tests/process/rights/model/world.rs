@@ -107,14 +107,14 @@ impl World {
         &mut self,
         (way, caller): (Way, Caller),
         act: &Act,
-        lease: Option<&Lease>,
+        (lease, revision): (Option<&Lease>, u64),
         rng: &mut StdRng,
     ) -> Option<Answer> {
         // A node gives out no token while auth is off.
         if caller == Caller::Tom && !self.rules.is_enabled {
             return None;
         }
-        let (node, revision) = (rng.random_range(0..2), self.revision().await);
+        let node = rng.random_range(0..2);
         let about = (lease.map_or(0, |it| it.id), revision);
         match way {
             Way::Quic | Way::Socket => {
@@ -303,7 +303,7 @@ fn two_nodes() -> (Cluster, SocketAddr) {
     cluster.start_all();
     // Waits until the cluster has a leader, and keeps a history.
     cluster
-        .kvctl(&["lease", "grant", "1h", "--timeout", "1m"])
+        .kvctl(&["lease", "grant", "--ttl", "1h", "--timeout", "1m"])
         .ok();
     (cluster, (Ipv4Addr::LOCALHOST, port).into())
 }
