@@ -542,7 +542,7 @@ mod tests {
         let terms = JoinTerms {
             denied: vec!["bob".into()],
             expires_s: Some(100),
-            etcd: None,
+            ..JoinTerms::default()
         };
         assert!(
             bundle()
