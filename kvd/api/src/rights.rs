@@ -16,6 +16,8 @@ use crate::span::Span;
 mod change;
 #[cfg(feature = "passwords")]
 pub mod password;
+#[cfg(test)]
+mod tests;
 
 pub use change::{RightsChange, RightsRefusal};
 

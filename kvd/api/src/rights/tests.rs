@@ -1,0 +1,47 @@
+use serde::de::DeserializeOwned;
+
+use super::*;
+use crate::command::Command;
+use crate::golden;
+use crate::protocol::{Request, Response};
+
+/// The variants from a number on, each with its fields in order and all of them zero or empty.
+fn variants<T: DeserializeOwned + fmt::Debug>(first: u8) -> Vec<(String, Vec<u8>)> {
+    let of_kind = |kind: u8| {
+        let bytes = [&[kind][..], &[0; 64]].concat();
+        let (value, rest) = postcard::take_from_bytes::<T>(&bytes).ok()?;
+        Some((
+            format!("{value:?}"),
+            bytes[..bytes.len() - rest.len()].to_vec(),
+        ))
+    };
+    (first..128).filter_map(of_kind).collect()
+}
+
+#[test]
+fn changes_requests_and_responses_keep_their_bytes() {
+    let password = Some(PasswordHash {
+        iterations: 300,
+        salt: [1; 16],
+        verifier: [2; 32],
+        token_key: [3; 32],
+    });
+    let add = RightsChange::AddUser {
+        user: "ada".into(),
+        password,
+    };
+    let commands = [add.into(), Command::Clock { unix_ms: 300 }];
+    let commands = commands.map(|it| (format!("{it:?}"), it.encode().to_vec()));
+    let samples = [
+        commands.to_vec(),
+        variants::<RightsChange>(0),
+        variants::<RightsRefusal>(0),
+        variants::<Level>(0),
+        variants::<Request>(38),
+        variants::<Response>(29),
+    ];
+    golden::check(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/src/golden/rights.txt"),
+        &samples.concat(),
+    );
+}
