@@ -491,7 +491,7 @@ impl Driver {
         self.watches.expire(replica);
         self.leases.expire(replica);
         self.members.expire(replica);
-        self.members.tokens.tick(self.clock.unix_ms, replica);
+        self.members.tokens.tick(replica);
         self.checkpoints.watch_reports(replica);
         self.outbox.note_commit(replica);
     }
@@ -500,6 +500,9 @@ impl Driver {
         let replica = &mut self.replica;
         if replica.store.members().is_removed(from.0) {
             tracing::debug!(%from, "message of a removed node dropped");
+            return;
+        }
+        if replica.may_be_late(from) {
             return;
         }
         match message {

@@ -50,13 +50,20 @@ pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
     finish(&report(&bundle, &outcome, args), args)
 }
 
+/// Linux cuts a line of a terminal to this length, with its line break.
+const TERMINAL_LINE_BYTES: usize = 4_096;
+
 /// Reads one line from a terminal, or all of a pipe or file.
 fn read_token() -> std::io::Result<String> {
     let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
     let mut token = String::new();
     if input.get_ref().is_terminal() {
         std::io::stderr().write_all(b"token: ")?;
-        input.read_line(&mut token)?;
+        if input.read_line(&mut token)? >= TERMINAL_LINE_BYTES {
+            return Err(std::io::Error::other(
+                "the terminal has cut the token, which holds many revocations; pass it through a pipe, or from a file with <",
+            ));
+        }
     } else {
         input.read_to_string(&mut token)?;
     }

@@ -1,5 +1,5 @@
 //! The leader relates log time to the time of day, so that the history can tell when a key was
-//! changed. Nothing else depends on the time of day.
+//! changed.
 
 use kvd_api::command::Command;
 
@@ -8,11 +8,9 @@ use super::replica::Replica;
 /// The most that the time of a change differs from the clock of its leader.
 const DRIFT_MS_MAX: u64 = 250;
 
-/// The time of day, and what this leader has said about it.
+/// What this leader has said about the time of day.
 #[derive(Debug, Default)]
 pub(super) struct Clock {
-    /// Milliseconds since 1970; `None` if the shell does not tell.
-    pub(super) unix_ms: Option<u64>,
     /// The time of day minus log time, in the last entry of this leader.
     proposed_offset_ms: Option<i64>,
 }
@@ -21,7 +19,7 @@ impl Clock {
     /// States the time if this node leads and the last statement has drifted. To be called before
     /// changes are proposed, so that an idle cluster writes nothing.
     pub(super) fn state_time(&mut self, replica: &mut Replica) {
-        let Some(unix_ms) = self.unix_ms.filter(|_| replica.is_leader()) else {
+        let Some(unix_ms) = replica.unix_ms.filter(|_| replica.is_leader()) else {
             return;
         };
         let offset_ms = unix_ms.wrapping_sub(replica.log_time_ms()).cast_signed();

@@ -114,8 +114,8 @@ pub enum Input {
 pub enum Note {
     /// The time in microseconds, from any monotonic clock. It is used only to measure writes.
     Clock(u64),
-    /// The time in milliseconds since 1970. It is used only to date changes. Without this note they
-    /// have neither author nor time.
+    /// The time in milliseconds since 1970. It dates changes and ends join tokens. Without this
+    /// note, changes have neither author nor time.
     TimeOfDay(u64),
     /// An earlier start has applied a change of the rights at this index.
     RightsSeenAt(u64),

@@ -7,7 +7,7 @@ impl Driver {
         let replica = &mut self.replica;
         match note {
             Note::Clock(us) => replica.clock_us = us,
-            Note::TimeOfDay(unix_ms) => self.clock.unix_ms = Some(unix_ms),
+            Note::TimeOfDay(unix_ms) => replica.unix_ms = Some(unix_ms),
             Note::RightsSeenAt(index) => replica.rights_seen_at = index,
             Note::ClientSlow(client) => _ = replica.slow_clients.insert(client),
             Note::ClientCaughtUp(client) => _ = replica.slow_clients.remove(&client),

@@ -82,9 +82,16 @@ impl Outbox {
 pub(super) fn send_all(messages: Vec<Envelope>, replica: &mut Replica) {
     for envelope in messages {
         let to = envelope.to;
-        match envelope.message.snapshot().is_some() {
-            true => replica.effects.push(Output::SendSnapshot { to, envelope }),
-            false => replica.send(to, PeerMessage::Raft(envelope)),
+        match (
+            envelope.message.snapshot().is_some(),
+            replica.may_be_late(to),
+        ) {
+            (true, false) => replica.effects.push(Output::SendSnapshot { to, envelope }),
+            (false, false) => replica.send(to, PeerMessage::Raft(envelope)),
+            (true, true) => replica
+                .node
+                .on_snapshot_sent(to, raft_core::SnapshotOutcome::Failed),
+            (false, true) => {}
         }
     }
 }

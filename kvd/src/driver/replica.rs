@@ -55,6 +55,11 @@ pub(super) struct Replica {
     pub(super) applied_term: Term,
     /// Index of the last change of the rights that an earlier start has applied.
     pub(super) rights_seen_at: u64,
+    /// Milliseconds since 1970; `None` if the shell does not tell.
+    pub(super) unix_ms: Option<u64>,
+    /// The nodes with a join token that had a link to this one in time. Followers note them too,
+    /// because there may be no leader until the time is over.
+    pub(super) punctual: BTreeSet<u64>,
     /// Ticks since the driver was made.
     pub(super) now: u64,
     /// Microseconds by a clock of the shell; 0 without one. Only measurements may use it.
@@ -114,6 +119,8 @@ impl Replica {
             id: node.id(),
             applied_term: snapshot.map_or(Term(0), |meta| meta.id.term),
             rights_seen_at: 0,
+            unix_ms: None,
+            punctual: BTreeSet::new(),
             now: 0,
             clock_us: 0,
             waited_us: 0,

@@ -1,6 +1,8 @@
 //! Adds nodes with tokens.
 
 use std::net::SocketAddr;
+use std::process::Command;
+use std::time::{Duration, Instant};
 use std::time::{Duration, SystemTime};
 
 use kvd::bundle::Bundle;
@@ -93,6 +95,27 @@ fn cluster_refuses_a_token_after_its_end_whatever_its_date_says() {
 }
 
 #[test]
+fn node_that_starts_late_gets_no_data_from_a_cluster_that_was_down() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set secret only-for-members").ok();
+    let (mut node, token) = create(&cluster, "3s");
+    let end = Instant::now() + Duration::from_millis(3_500);
+    cluster.nodes[0].stop();
+    let (bundle, mut terms) = Bundle::from_token(&token).unwrap();
+    terms.expires_s = None;
+    join(&cluster, &bundle.to_token(&terms).unwrap()).ok();
+    eventually("the end of the token", || Instant::now() > end);
+    node.start();
+    cluster.nodes[0].start();
+    assert_eq!(node.wait_exit(PATIENCE).code(), Some(67));
+    let search = Command::new("grep")
+        .args(["-rq", "only-for-members"])
+        .arg(&node.dir)
+        .status();
+    assert_eq!(search.unwrap().code(), Some(1), "the node has the value");
+}
+
+#[test]
 fn node_that_joined_in_time_outlives_its_token() {
     let mut cluster = Cluster::builder().nodes(1).build();
     let (mut node, token) = create(&cluster, "1h");
@@ -167,4 +190,18 @@ fn unusable_tokens_and_bundles_change_nothing() {
             .expect("a new file");
         refused(cluster.kvd(&["join", file, "--dir", "n2"]), &[file, why]);
     }
+}
+
+#[test]
+fn name_in_a_deny_file_gets_no_token() {
+    let cluster = Cluster::builder().nodes(1).build();
+    std::fs::write(cluster.nodes[0].dir.join("tls/deny"), "n2\n").unwrap();
+    cluster.kvctl_line("node reload").ok();
+    let refused = cluster
+        .kvctl_line("token create n2=127.0.0.1:1")
+        .expect_code(2);
+    assert!(
+        refused.stderr.contains("kvctl cert allow n2"),
+        "{refused:?}"
+    );
 }

@@ -249,7 +249,7 @@ async fn join(
         let trust = new_node::trust(session).await;
         let bundles = new_node::bundles(&new, args, global, client, &table, &trust).await?;
         expiry::lift(client, &new).await?;
-        let terms = new_node::terms(session).await?;
+        let terms = new_node::terms(session, &new).await?;
         new_node::write_bundles(&new, &bundles, &terms, &args.extras.to_extras())?;
     }
     match client.change_members(changes(), false).await {

@@ -2,9 +2,8 @@
 //!
 //! A token is open in the table of rights until a leader decides about it. If its node has had a
 //! link in time, the leader closes the token, and the node is a member like any other. Otherwise
-//! the token expires and the node is removed. A node with a token in the table is never promoted.
-
-use std::collections::BTreeSet;
+//! the token expires and the node is removed. A node with a token in the table is never promoted,
+//! and is neither heard nor sent entries unless it was in time.
 
 use kvd_api::command::Command;
 use kvd_api::members::MemberState;
@@ -22,41 +21,58 @@ const ADDING_MS_MAX: u64 = 24 * 3_600_000;
 pub(in crate::driver) struct Tokens {
     /// The time of day at the last tick, until the leader has checked the tokens against it.
     unchecked_ms: Option<u64>,
-    /// The nodes that had a link to this one in time. Followers note them too, because there may be
-    /// no leader until the time is over.
-    punctual: BTreeSet<u64>,
 }
 
 impl Tokens {
-    pub(in crate::driver) fn tick(&mut self, unix_ms: Option<u64>, replica: &Replica) {
+    pub(in crate::driver) fn tick(&mut self, replica: &mut Replica) {
         let tokens = &replica.store.rights().table().join_tokens;
-        self.unchecked_ms = unix_ms.filter(|_| !tokens.is_empty());
-        self.punctual.retain(|id| tokens.contains_key(id));
+        self.unchecked_ms = replica.unix_ms.filter(|_| !tokens.is_empty());
+        replica.punctual.retain(|id| tokens.contains_key(id));
         let Some(now_ms) = self.unchecked_ms else {
             return;
         };
         let is_in_time = |id: &u64| tokens.get(id).is_some_and(|it| now_ms < it.expires_ms);
         let linked = replica.links.iter().map(|id| id.0);
-        self.punctual.extend(linked.filter(is_in_time));
+        replica.punctual.extend(linked.filter(is_in_time));
     }
+}
 
-    /// The change that is due for a token that has not expired.
-    fn decide(
-        &self,
-        (member, token): (u64, &JoinToken),
-        state: Option<MemberState>,
-        now_ms: u64,
-    ) -> Option<RightsChange> {
-        let is_over = token.expires_ms <= now_ms;
-        let close = RightsChange::CloseJoinToken { member };
-        match state {
-            // The token comes first, so its node may still be added.
-            None => (token.expires_ms.saturating_add(ADDING_MS_MAX) <= now_ms).then_some(close),
-            // An administrator has decided.
-            Some(MemberState::Voter | MemberState::Removed) => Some(close),
-            Some(_) if self.punctual.contains(&member) => Some(close),
-            Some(_) => is_over.then_some(RightsChange::ExpireJoinToken { member }),
+impl Replica {
+    /// Whether a node may have come after the end of its token. A new leader cannot tell that of any
+    /// learner until it has applied its log.
+    pub(in crate::driver) fn may_be_late(&self, node: NodeId) -> bool {
+        if let Some(token) = self.store.rights().table().join_tokens.get(&node.0) {
+            let is_voter = self.node.configuration().voters.contains(&node);
+            return !is_voter && (token.is_expired || !self.punctual.contains(&node.0));
         }
+        // Without the time of day there are no tokens.
+        self.unix_ms.is_some()
+            && self.is_leader()
+            && !self.has_applied_earlier_terms()
+            && self.node.configuration().learners.contains(&node)
+    }
+}
+
+/// The change that is due for a token that has not expired.
+fn decide(
+    (member, token): (u64, &JoinToken),
+    now_ms: u64,
+    replica: &Replica,
+) -> Option<RightsChange> {
+    let is_over = token.expires_ms <= now_ms;
+    let close = RightsChange::CloseJoinToken { member };
+    match replica
+        .store
+        .members()
+        .get(member)
+        .map(|record| record.state)
+    {
+        // The token comes first, so its node may still be added.
+        None => (token.expires_ms.saturating_add(ADDING_MS_MAX) <= now_ms).then_some(close),
+        // An administrator has decided.
+        Some(MemberState::Voter | MemberState::Removed) => Some(close),
+        Some(_) if replica.punctual.contains(&member) => Some(close),
+        Some(_) => is_over.then_some(RightsChange::ExpireJoinToken { member }),
     }
 }
 
@@ -75,12 +91,9 @@ impl Members {
         if !late.is_empty() {
             return propose_change(&late, replica).is_ok();
         }
-        let (tokens, members) = (replica.store.rights().table(), replica.store.members());
-        let open = tokens.join_tokens.iter().filter(|(_, it)| !it.is_expired);
-        let due = open.filter_map(|(id, token)| {
-            let state = members.get(*id).map(|record| record.state);
-            self.tokens.decide((*id, token), state, now_ms)
-        });
+        let tokens = &replica.store.rights().table().join_tokens;
+        let open = tokens.iter().filter(|(_, it)| !it.is_expired);
+        let due = open.filter_map(|(id, token)| decide((*id, token), now_ms, replica));
         let due: Vec<RightsChange> = due.collect();
         if due.is_empty() {
             return false;

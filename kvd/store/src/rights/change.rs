@@ -44,10 +44,12 @@ impl Store {
         self.without_results()
     }
 
-    /// Another cluster has another authority, and accepts none of these certificates.
+    /// Another cluster has another authority, and accepts none of these certificates and tokens.
     pub(crate) fn forget_issued(&mut self) {
         let mut table = self.rights.table.clone();
         table.issued.clear();
+        table.join_tokens.clear();
+        table.trust.clear();
         self.rights = Arc::new(Rights::new(table, self.rights.changed_at));
     }
 }

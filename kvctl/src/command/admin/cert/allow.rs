@@ -24,6 +24,9 @@ pub(super) async fn run(
     global: &Global,
     session: &Session,
 ) -> Result<Answer, Fault> {
+    if args.who.is_empty() {
+        return Err(Fault::usage("the name or serial number is empty"));
+    }
     let client = session.client();
     let allowed = allow(args, global, session, &client).await;
     client.close().await;

@@ -1,5 +1,6 @@
 //! Tells the cluster of new certificates of clients, so that it can list them.
 
+use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use kvd_api::protocol::Consistency;
@@ -8,16 +9,43 @@ use kvd_client::client::{Client, ClientOptions};
 use raft_net::Identity;
 use raft_net::pki::CertificateFacts;
 
+use super::denials::is_denied;
+use super::list::read_facts;
 use crate::cli::Global;
 use crate::command::rights::table;
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::Printer;
+use crate::output::{Printer, write_stderr};
 
 /// Certificates are also made while no node runs. Without `--timeout`, a request waits only this
 /// long.
 const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A certificate and its successor.
+pub(super) struct Renewal {
+    old: CertificateFacts,
+    new: CertificateFacts,
+    keeps_key: bool,
+}
+
+impl Renewal {
+    /// Compares a file with what it held before. `None` if it has not changed.
+    pub(super) fn in_file(file: &Path, old: Option<CertificateFacts>) -> Option<Renewal> {
+        let (old, new) = (old?, first_in(file)?);
+        let keeps_key = old.key_fingerprint == new.key_fingerprint;
+        (old.serial != new.serial).then_some(Renewal {
+            old,
+            new,
+            keeps_key,
+        })
+    }
+}
+
+/// The first certificate in a file. The renewal itself reports a file that cannot be read.
+pub(super) fn first_in(file: &Path) -> Option<CertificateFacts> {
+    read_facts(file).ok()?.into_iter().next()
+}
 
 /// The entry for a certificate. Those of nodes and authorities have none.
 pub(super) fn entry(facts: &CertificateFacts) -> Option<RightsChange> {
@@ -73,6 +101,28 @@ pub(super) async fn if_possible(
     let told = told.await;
     told.inspect_err(|fault| note_untold(fault, &Printer::new(global)))
         .ok()
+}
+
+/// Tells the cluster of renewed certificates and of their predecessors, which stay valid.
+pub(super) async fn renewals(
+    renewals: &[Renewal],
+    global: &Global,
+    session: impl FnOnce() -> Result<Session, Fault>,
+) {
+    let both = renewals
+        .iter()
+        .flat_map(|it| [it.old.clone(), it.new.clone()]);
+    let Some(table) = if_possible(&Vec::from_iter(both), global, session).await else {
+        return;
+    };
+    let is_revived = |it: &&Renewal| it.keeps_key && is_denied(&it.old.serial, &table);
+    for Renewal { old, new, .. } in renewals.iter().filter(is_revived) {
+        write_stderr(&format!(
+            "warning: {} was revoked, and its renewal has the same key but is not revoked.\n  If the key has \
+             leaked, run kvctl cert revoke {}, and renew again with --new-key.\n",
+            old.serial, new.serial
+        ));
+    }
 }
 
 fn impatient_client(session: &Session, global: &Global) -> Client {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use kvd_api::names::is_same_client;
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::RightsTable;
 use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
@@ -50,6 +51,11 @@ pub(super) async fn read_files(
         }
     }
     entries
+}
+
+/// Whether the table has this name, or this serial number in any spelling.
+pub(super) fn is_denied(who: &str, table: &RightsTable) -> bool {
+    table.denied.keys().any(|entry| is_same_client(entry, who))
 }
 
 pub(super) fn answering(status: &ClusterStatus) -> impl Iterator<Item = &NodeReport> {

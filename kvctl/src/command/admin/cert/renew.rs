@@ -11,11 +11,11 @@ use kvd_client::bootstrap::Extras;
 use kvd_client::client::{CertificateFiles, ClusterStatus, NodeReport};
 use kvd_client::durable_file;
 use raft_net::Identity;
-use raft_net::pki::{CertificateFacts, plain_key, replace_key};
+use raft_net::pki::{plain_key, replace_key};
 
 use self::report::{Renewed, Report};
 pub(super) use self::signer::Signer;
-use super::list::read_facts;
+use super::announce::{Renewal, first_in};
 use super::{announce, load_authorities, replace};
 use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
@@ -39,11 +39,15 @@ pub(super) async fn run(
     let files = certificate_files(global)?;
     let authorities = load_authorities(&files, args.ca_key.as_deref())?;
     if !args.file.is_empty() {
+        let before = Vec::from_iter(args.file.iter().map(|file| (file, first_in(file))));
         let all = renew_files(&authorities, args)?;
-        announce::if_possible(&renewed_facts(&args.file, &all)?, global, session).await;
+        let renewals = before
+            .into_iter()
+            .filter_map(|(file, old)| Renewal::in_file(file, old));
+        announce::renewals(&Vec::from_iter(renewals), global, session).await;
         return Ok(answer(all, &Printer::new(global)));
     }
-    renew_all(authorities, args, &files, session).await
+    renew_all(authorities, args, (&files, global), session).await
 }
 
 /// A key changes only on request: whoever has so far copied just the certificate to its owner would
@@ -65,20 +69,9 @@ fn renew_files(authorities: &Authorities, args: &RenewArgs) -> Result<Vec<Renewe
     Ok(args.file.iter().map(renew).collect())
 }
 
-/// The new certificates in the files. `results` has one for each file.
-fn renewed_facts(files: &[PathBuf], results: &[Renewed]) -> Result<Vec<CertificateFacts>, Fault> {
-    let mut all = Vec::new();
-    for (file, result) in files.iter().zip(results) {
-        if result.error().is_none() {
-            all.extend(read_facts(file)?.into_iter().next());
-        }
-    }
-    Ok(all)
-}
-
 /// The node whose certificate is in a file. Its address is unknown.
 fn node_in(file: &Path) -> Option<MemberAddress> {
-    let identity = read_facts(file).ok()?.into_iter().next()?.identity?;
+    let identity = first_in(file)?.identity?;
     let Identity::Node { name, id, .. } = identity else {
         return None;
     };
@@ -101,10 +94,10 @@ fn key_file_of(file: &Path) -> PathBuf {
 async fn renew_all(
     mut authorities: Authorities,
     args: &RenewArgs,
-    files: &CertificateFiles,
+    (files, global): (&CertificateFiles, &Global),
     session: impl FnOnce() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
-    let mut all = Vec::new();
+    let (mut all, own_before) = (Vec::new(), first_in(&files.cert));
     let mut renewed_ca = None;
     if args.same_key {
         renewed_ca = Some(authorities.renew_certificate()?);
@@ -149,7 +142,9 @@ async fn renew_all(
              kvctl cert renew --file node.pem, and copy it back; the node loads it by itself.",
         );
     }
-    Ok(answer(all, &session.printer))
+    let own = Vec::from_iter(Renewal::in_file(&files.cert, own_before));
+    announce::renewals(&own, global, || Ok(session)).await;
+    Ok(answer(all, &Printer::new(global)))
 }
 
 fn nodes_to_renew<'a>(

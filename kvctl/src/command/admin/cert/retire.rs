@@ -120,8 +120,8 @@ fn answer(old: BTreeSet<TrustedAuthority>, nodes: Vec<String>, dry_run: bool) ->
     let verb = if dry_run { "would be" } else { "are" };
     Answer::done(Sentence {
         text: format!(
-            "certificates of {:?} {verb} refused by {}",
-            retired.join(", "),
+            "certificates of {} {verb} refused by {}",
+            Vec::from_iter(retired.iter().map(|name| format!("{name:?}"))).join(" and "),
             nodes.join(", ")
         ),
         facts: AuthoritiesRetired {

@@ -6,13 +6,15 @@
 mod check;
 mod from_files;
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use kvd_api::names::{check_client_or_serial, is_same_client};
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{RightsChange, RightsRefusal};
+use kvd_api::rights::{RightsChange, RightsRefusal, RightsTable};
 use kvd_client::client::{CertificateFiles, Client, ClusterStatus, NodeReport};
 use serde_json::Value;
 
-use super::denials::{name_of, read_table};
+use super::denials::{is_denied, name_of, read_table};
 use crate::cli::{Global, RevokeArgs};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
@@ -80,15 +82,25 @@ impl Revoker<'_> {
             let table = read_table(client, self.status).await;
             if let Ok(table) = &table {
                 let mut issued = table.issued.iter();
-                if issued.any(|(serial, (it, _))| it.name == *who || is_same_client(serial, who)) {
+                if table.users.contains_key(who)
+                    || issued
+                        .any(|(serial, (it, _))| it.name == *who || is_same_client(serial, who))
+                {
                     revoked.seen = Some(true);
                 }
                 revoked.copied = self.missing_in(table).await;
+                warn_of_other_certificates(who, table);
             }
             self.warn_of_spelling(revoked.seen);
             if !self.args.dry_run {
                 name_cluster(client, printer, &format!("revoking {who}")).await?;
-                let question = format!("{who} will be refused by every node. Revoke?");
+                let all = [std::slice::from_ref(who), &revoked.copied]
+                    .concat()
+                    .join(", ");
+                let question = format!(
+                    "{} will be refused by every node. Revoke?",
+                    printable(all.as_bytes())
+                );
                 confirm(&question, global)?;
             }
             let obstacle = table.err().map(|it| it.to_string());
@@ -160,6 +172,32 @@ impl Revoker<'_> {
         }
         let denied = self.client.deny(node, &self.args.who).await;
         denied.map_err(|why| why.to_string())
+    }
+}
+
+/// A renewal keeps the key, so one serial number does not shut out whoever has that key.
+fn warn_of_other_certificates(who: &str, table: &RightsTable) {
+    let issued = || table.issued.iter().map(|(serial, (it, _))| (serial, it));
+    let Some((_, own)) = issued().find(|(serial, _)| is_same_client(serial, who)) else {
+        return;
+    };
+    let is_valid = |ends_ms| UNIX_EPOCH + Duration::from_millis(ends_ms) > SystemTime::now();
+    let others = issued().filter(|(serial, it)| {
+        it.name == own.name
+            && is_valid(it.expires_ms)
+            && !is_same_client(serial, who)
+            && !is_denied(serial, table)
+    });
+    let others: Vec<&str> = others.map(|(serial, _)| serial.as_str()).collect();
+    if !others.is_empty() && !is_denied(&own.name, table) {
+        let (name, others) = (
+            printable(own.name.as_bytes()),
+            printable(others.join(", ").as_bytes()),
+        );
+        write_stderr(&format!(
+            "warning: {name} has other valid certificates, and a renewal keeps the key: {others}\n  \
+             If the key has leaked, revoke them too, or revoke the name.\n"
+        ));
     }
 }
 

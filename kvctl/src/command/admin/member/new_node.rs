@@ -256,7 +256,7 @@ pub(super) async fn impatient_status(session: &Session) -> Result<ClusterStatus,
 }
 
 /// The terms for new nodes: they refuse every client that a running member refuses.
-pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
+pub(super) async fn terms(session: &Session, new: &[NewNode]) -> Result<JoinTerms, Fault> {
     let (client, status) = (session.client(), impatient_status(session).await?);
     let mut denied = BTreeSet::new();
     for (name, node) in chosen(&status, &[])?
@@ -272,6 +272,15 @@ pub(super) async fn terms(session: &Session) -> Result<JoinTerms, Fault> {
             }
             Err(error) => return Err(fault_of(name, &error).with_known("nothing was changed")),
         }
+    }
+    let mut names = new.iter().map(|node| node.member().name);
+    if let Some(name) = names.find(|name| denied.contains(name)) {
+        return Err(Fault::usage(format!(
+            "{name} is in the deny file of a member, which would refuse the node"
+        ))
+        .with_help(format!(
+            "choose another name, or run kvctl cert allow {name}"
+        )));
     }
     let mut terms = JoinTerms::default();
     terms.revoked = revoked(&client, &status).await?;

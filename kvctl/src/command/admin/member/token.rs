@@ -113,7 +113,7 @@ pub(super) async fn create(
     planned.map_err(|error| awaited::name_learner(&new, &table, error.into()))?;
     let trust = new_node::trust(session).await;
     let bundles = new_node::bundles(&new, args.new, global, client, &table, &trust).await?;
-    let terms = new_node::terms(session).await?;
+    let terms = new_node::terms(session, &new).await?;
     let terms = args.new.extras.to_extras().terms_of(name, terms);
     expiry::set(client, new[0].member(), args.ttl, &session.printer).await?;
     let changed = client

@@ -11,7 +11,7 @@ fn is_warned(cluster: &Cluster) -> bool {
 }
 
 #[test]
-fn revocation_without_a_quorum_stays_in_the_file_until_a_later_one_copies_it() {
+fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let ann = Holder::new(&cluster, "ann");
     cluster.nodes[1].stop();
@@ -29,8 +29,14 @@ fn revocation_without_a_quorum_stays_in_the_file_until_a_later_one_copies_it() {
     cluster.leader();
     assert!(!ann.is_refused(&cluster, 1));
     eventually("the warning", || is_warned(&cluster));
-    let revoked = cluster.kvctl_line("cert revoke bob -o json").json();
-    assert_eq!(revoked["copied"], json!(["ann"]), "{revoked}");
+    // A revoked administrator could have written this entry, so it does not spread by itself.
+    let other = cluster.kvctl_line("cert revoke bob").expect_code(0);
+    assert!(
+        other.stderr.contains("ann is only in the deny file of n1"),
+        "{other:?}"
+    );
+    assert!(!ann.is_refused(&cluster, 1));
+    cluster.kvctl_line("cert revoke ann").ok();
     assert!(ann.is_refused(&cluster, 1));
     eventually("the warning to end", || !is_warned(&cluster));
 
@@ -123,4 +129,36 @@ fn callers_without_a_certificate_cannot_be_revoked() {
         let refused = cluster.kvctl(&["cert", "revoke", name]).expect_code(2);
         assert!(refused.stderr.contains("cannot be revoked"), "{refused:?}");
     }
+}
+
+/// A renewal keeps the key, and gives it another serial number.
+#[test]
+fn other_certificates_of_a_revoked_key_are_named() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let serial = |file: &str| {
+        let listed = cluster
+            .kvctl(&["cert", "inspect", file, "-o", "json"])
+            .json();
+        listed["certificates"][0]["serial"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    cluster.kvctl_line("cert issue boss --admin").ok();
+    let own = cluster.secrets().join("admin.pem").display().to_string();
+    let first = serial(&own);
+    cluster.kvctl_line("cert renew").ok();
+    let second = serial(&own);
+    let revoke = format!("--cert boss.pem --key boss.key cert revoke {second}");
+    let revoked = cluster.kvctl_line(&revoke).expect_code(0);
+    assert!(
+        revoked.stderr.contains(&format!("keeps the key: {first}")),
+        "{revoked:?}"
+    );
+
+    let renewed = cluster.kvctl(&[
+        "--cert", "boss.pem", "--key", "boss.key", "cert", "renew", "--file", &own,
+    ]);
+    let advice = format!("kvctl cert revoke {}", serial(&own));
+    assert!(renewed.stderr.contains(&advice), "{renewed:?}");
 }

@@ -9,10 +9,11 @@ use crate::escape::printable;
 use crate::output::write_stderr;
 
 impl Revoker<'_> {
-    /// The clients that only files refuse. The caller and the nodes are left out.
+    /// The clients that only files refuse. The caller and the nodes are left out, and so are entries
+    /// that only a minority has: a revoked administrator can write to a node that was away.
     pub(super) async fn missing_in(&self, table: &RightsTable) -> Vec<String> {
         let files = read_files(self.client, self.status).await;
-        let mut missing: Vec<String> = files.into_keys().collect();
+        let mut missing: Vec<String> = files.keys().cloned().collect();
         missing.retain(|entry| {
             let mut denied = table.denied.keys().chain([&self.args.who]);
             !denied.any(|it| is_same_client(it, entry))
@@ -22,6 +23,14 @@ impl Revoker<'_> {
         if !missing.is_empty() {
             let members = check::Members::ask(self.client, self.status).await;
             missing.retain(|entry| members.check(entry).is_ok());
+        }
+        let is_rare = |entry: &mut String| files[entry].len() * 2 <= self.status.nodes.len();
+        for entry in missing.extract_if(.., is_rare) {
+            write_stderr(&format!(
+                "warning: {} is only in the deny file of {}, and is not copied. Check who has put it there, and revoke or allow it.\n",
+                printable(entry.as_bytes()),
+                files[&entry].join(", ")
+            ));
         }
         missing
     }
