@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use std::time::{Duration, SystemTime};
 
 use kvd::bundle::Bundle;
 use kvd::client::{Client, Consistency};
