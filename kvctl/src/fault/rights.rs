@@ -24,7 +24,7 @@ impl From<RightsRefusal> for Fault {
             | RightsRefusal::NotDenied(_) => no.with_known(NOTHING_CHANGED),
             RightsRefusal::BadName(_) | RightsRefusal::EmptySpan => Fault::usage(refusal),
             RightsRefusal::RootIsNeeded => refused(&refusal).with_help(
-                "clients of etcd may have no other administrator; kvctl auth disable lifts this",
+                "clients of etcd may have no other administrator; an administrator's certificate can do this",
             ),
             _ => refused(&refusal),
         }

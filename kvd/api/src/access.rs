@@ -38,8 +38,10 @@ pub enum Need<'a> {
     Write(Keys<'a>),
     /// To create a lease.
     NewLease,
-    /// To renew or revoke this lease, or to give it a key.
+    /// To renew or revoke this lease.
     UseLease(u64),
+    /// To give this lease a key.
+    ExtendLease(u64),
     /// To see the times and keys of this lease.
     SeeLease(u64),
 }
@@ -55,7 +57,9 @@ impl<'a> Access<'a> {
     pub fn of(need: Need<'a>) -> Access<'a> {
         let operation = match need {
             Need::Read(_) | Need::SeeLease(_) => Operation::Read,
-            Need::Write(_) | Need::NewLease | Need::UseLease(_) => Operation::Write,
+            Need::Write(_) | Need::NewLease | Need::UseLease(_) | Need::ExtendLease(_) => {
+                Operation::Write
+            }
         };
         let touches = Touches::One(need);
         Access { operation, touches }
@@ -224,7 +228,7 @@ impl<'a, E> Needs<'_, 'a, E> {
         self.write(Keys::Key(key), reveals)?;
         match lease {
             0 => Ok(()),
-            lease => self.check(Need::UseLease(lease)),
+            lease => self.check(Need::ExtendLease(lease)),
         }
     }
 

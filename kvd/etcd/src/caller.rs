@@ -24,8 +24,17 @@ const UNPROVEN_CALLS_MAX: usize = 256;
 /// row, so that its client has the time to log in again.
 const RECHECK_EVERY: Duration = Duration::from_secs(3);
 
-/// Finds a lasting place for a connection, or says why there is none.
-type TakePlace = Box<dyn Fn() -> Result<(), String> + Send + Sync>;
+/// Where a connection without a certificate stays until it has shown a password or a token.
+pub trait Waiting: Send + Sync + 'static {
+    /// A password has arrived. Its check may have to wait for those of other callers.
+    fn logs_in(&self);
+
+    /// Finds a lasting place for the connection. It is called once.
+    ///
+    /// # Errors
+    /// Why there is none. The calls then end as those [beyond the limit](Caller::beyond_limit).
+    fn take_place(&self) -> Result<(), String>;
+}
 
 /// Who is at the other end of a connection.
 pub struct Caller {
@@ -38,7 +47,7 @@ enum Proof<U> {
     /// A certificate, or a connection on loopback.
     Known(U),
     /// The caller needs a password or a token.
-    Missing(TakePlace),
+    Missing(Box<dyn Waiting>),
     /// Only the endpoints for probes are served.
     Refused(Status),
 }
@@ -54,17 +63,12 @@ impl Caller {
         }
     }
 
-    /// A caller with TLS but without a certificate. `take_place` is called once, when the caller has
-    /// shown a password or a token. If it fails, the calls end as those
-    /// [beyond the limit](Caller::beyond_limit).
-    pub fn without_certificate(
-        from: IpAddr,
-        take_place: impl Fn() -> Result<(), String> + Send + Sync + 'static,
-    ) -> Caller {
+    /// A caller with TLS but without a certificate.
+    pub fn without_certificate(from: IpAddr, waiting: impl Waiting) -> Caller {
         Caller {
             from,
             is_tls: true,
-            proof: Proof::Missing(Box::new(take_place)),
+            proof: Proof::Missing(Box::new(waiting)),
         }
     }
 
@@ -93,7 +97,7 @@ pub(crate) struct Peer {
     from: IpAddr,
     pub(crate) is_tls: bool,
     proof: Proof<Arc<User>>,
-    /// The result of [`TakePlace`].
+    /// The result of [`Waiting::take_place`].
     place: OnceLock<Result<(), Status>>,
     /// The owner of the last valid token.
     last_owner: Mutex<Option<Arc<User>>>,
@@ -104,7 +108,7 @@ impl Peer {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Peer {
         let proof = match caller.proof {
             Proof::Known(principal) => Proof::Known(User::new(&shared, principal, false)),
-            Proof::Missing(take_place) => Proof::Missing(take_place),
+            Proof::Missing(waiting) => Proof::Missing(waiting),
             Proof::Refused(status) => Proof::Refused(status),
         };
         Peer {
@@ -159,6 +163,11 @@ impl Peer {
         let _waiting = waiting.map_err(|_| too_many_calls())?;
         let ((name, password), node) = (request.await?, &self.shared.node);
         self.admit()?;
+        if let Proof::Missing(waiting) = &self.proof
+            && self.has_auth()
+        {
+            waiting.logs_in();
+        }
         let token = node.log_in(&name, password.as_bytes(), self.from).await;
         let token = token.map_err(refusals::of_login)?;
         // The token may have ended already. Its first use reports that.
@@ -178,6 +187,10 @@ impl Peer {
         while failures < 2 {
             tokio::time::sleep(RECHECK_EVERY).await;
             let rights = Some(self.shared.node.rights().changed_at());
+            // The time of a connection without a place is limited elsewhere.
+            if self.place.get().is_none() {
+                continue;
+            }
             if passed_at == rights || self.has_password().await {
                 (passed_at, failures) = (rights, 0);
             } else {
@@ -212,8 +225,8 @@ impl Peer {
 
     /// Notes the owner of a valid token.
     fn welcome(&self, principal: Principal) -> Result<Arc<User>, Status> {
-        if let Proof::Missing(take_place) = &self.proof {
-            let take = || take_place().map_err(|why| no_room(&why));
+        if let Proof::Missing(waiting) = &self.proof {
+            let take = || waiting.take_place().map_err(|why| no_room(&why));
             self.place.get_or_init(take).clone()?;
         }
         let mut last = lock(&self.last_owner);

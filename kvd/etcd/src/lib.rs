@@ -32,7 +32,7 @@ mod views;
 mod wire;
 mod writer;
 
-pub use caller::Caller;
+pub use caller::{Caller, Waiting};
 pub use node::{BoxFuture, Connection, LoginFailure, Node, Standing};
 pub use server::Server;
 

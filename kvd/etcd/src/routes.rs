@@ -222,6 +222,8 @@ fn token(encoding: Encoding, headers: &HeaderMap) -> Option<&str> {
     let text = given.to_str().unwrap_or("?");
     let token = match text.split_once(' ') {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim(),
+        // It is meant for a proxy.
+        Some((scheme, _)) if scheme.eq_ignore_ascii_case("basic") => return None,
         _ => text,
     };
     Some(token).filter(|token| !token.is_empty())

@@ -21,6 +21,9 @@ use self::guests::{Guests, SEATS};
 /// How long a connection keeps its seat, however much it sends.
 const STAY_MAX: Duration = Duration::from_secs(5);
 
+/// How long a login may keep its seat in the lobby. It may have to wait for others.
+pub(super) const LOGIN_STAY: Duration = Duration::from_secs(45);
+
 /// Dropping a sender ends its connection.
 type SharedGuests = Arc<Mutex<Guests<oneshot::Sender<()>>>>;
 

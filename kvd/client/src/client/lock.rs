@@ -151,7 +151,10 @@ impl Client {
             };
             let Some(lock) = queued else { continue };
             let place = tokio::select! {
-                place = lock.wait_for_turn(&prefix, ttl, waits) => Some(place?),
+                place = lock.wait_for_turn(&prefix, ttl, waits) => match place {
+                    Ok(place) => Some(place),
+                    Err(error) => return Err(self.name_missing_right(&prefix, error).await),
+                },
                 () = &mut give_up => None,
             };
             match place {

@@ -18,7 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::users::Users;
 use crate::node::known_problems::KnownProblems;
-use crate::node::lobby::{Lobby, Seat};
+use crate::node::lobby::{LOGIN_STAY, Lobby, Seat};
 
 /// The first byte of TLS. No HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -158,19 +158,26 @@ impl Reception {
     /// The connection stays in the lobby until it has shown a password or a token.
     async fn serve_without_certificate(self: Arc<Self>, stream: impl Stream, guest: Guest) {
         let Guest { remote, mut seat } = guest;
-        let (reception, (hand_over, mut places)) = (self.clone(), mpsc::unbounded_channel());
-        let caller = Caller::without_certificate(remote.ip(), move || {
-            // The send fails if the connection has ended.
-            let _ = hand_over.send(reception.take_place(remote)?);
-            Ok(())
-        });
-        let mut serving = pin!(self.server.serve(stream, caller));
-        let _place = tokio::select! {
-            biased;
-            Some(place) = places.recv() => place,
-            () = &mut serving => return,
-            () = seat.lost() => return,
+        let (tell, mut steps) = mpsc::unbounded_channel();
+        let waiting = InLobby {
+            reception: self.clone(),
+            remote,
+            tell,
         };
+        let caller = Caller::without_certificate(remote.ip(), waiting);
+        let mut serving = pin!(self.server.serve(stream, caller));
+        let _place = loop {
+            tokio::select! {
+                biased;
+                Some(step) = steps.recv() => match step {
+                    Step::LogsIn => seat.prolong(LOGIN_STAY),
+                    Step::Placed(place) => break place,
+                },
+                () = &mut serving => return,
+                () = seat.lost() => return,
+            }
+        };
+        drop(steps);
         seat.leave_as_client();
         serving.await;
     }
@@ -196,6 +203,32 @@ impl Reception {
         if self.problems.is_new(&remote.ip().to_string(), error) {
             tracing::warn!(%remote, error, "etcd connection refused");
         }
+    }
+}
+
+/// What a connection without a certificate has achieved.
+enum Step {
+    LogsIn,
+    Placed(OwnedSemaphorePermit),
+}
+
+/// Tells the task of such a connection. A send fails if the connection has left the lobby.
+struct InLobby {
+    reception: Arc<Reception>,
+    remote: SocketAddr,
+    tell: mpsc::UnboundedSender<Step>,
+}
+
+impl kvd_etcd::Waiting for InLobby {
+    fn logs_in(&self) {
+        let _ = self.tell.send(Step::LogsIn);
+    }
+
+    fn take_place(&self) -> Result<(), String> {
+        let _ = self
+            .tell
+            .send(Step::Placed(self.reception.take_place(self.remote)?));
+        Ok(())
     }
 }
 

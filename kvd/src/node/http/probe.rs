@@ -3,7 +3,6 @@
 //! makes them clients.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, RawQuery, Request, State};
@@ -15,11 +14,9 @@ use super::authorization::{is_login, login_required, not_logged_in, token};
 use super::caller::{Caller, check_headers, http_principal, shield};
 use super::login::log_in;
 use super::{Endpoint, Site, alive, close, ready};
+use crate::node::lobby::LOGIN_STAY;
 use crate::node::logins::LoginError;
 use crate::node::tls::certified::NO_CERTIFICATE;
-
-/// How long a login may keep its seat in the lobby. It may have to wait for others.
-const LOGIN_STAY: Duration = Duration::from_secs(45);
 
 /// Keeps callers without a certificate from the routes. A layer of the routes themselves would run
 /// after the routing, whose header `Allow` tells which paths exist.

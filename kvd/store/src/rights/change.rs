@@ -4,7 +4,7 @@ mod nodes;
 
 use std::sync::Arc;
 
-use kvd_api::auth::{Credential, PrincipalRef};
+use kvd_api::auth::{Credential, PrincipalRef, Role};
 use kvd_api::codec;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::names::{is_reserved_name, is_same_client};
@@ -125,9 +125,11 @@ impl Draft<'_> {
         require(root.roles.contains(ROOT), || RightsRefusal::NoRootRole)
     }
 
-    /// Clients of etcd may have no other administrator than the user `root`.
+    /// Clients of etcd may have no other administrator than the user `root`. An administrator with
+    /// a certificate is one.
     fn keep_root(&self, is_touched: bool) -> Done {
-        let is_needed = self.table.is_enabled && self.require_root().is_ok();
+        let is_needed =
+            self.table.is_enabled && self.require_root().is_ok() && self.who.role != Role::Admin;
         require(!(is_touched && is_needed), || RightsRefusal::RootIsNeeded)
     }
 

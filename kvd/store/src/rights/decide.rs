@@ -106,6 +106,9 @@ impl Store {
             Need::UseLease(id) => {
                 !allowed.write.is_empty() && self.reaches_lease(who, &allowed.write, id)
             }
+            Need::ExtendLease(id) => {
+                !self.is_lease_of_other_user(who, id) && self.reaches_lease(who, &allowed.write, id)
+            }
             Need::SeeLease(id) => self.reaches_lease(who, &allowed.read, id),
         };
         is_met.then_some(()).ok_or(Lack::Need(need))

@@ -3,7 +3,7 @@
 use std::borrow::Borrow as _;
 
 use kvd_api::access::{Access, Keys, Need};
-use kvd_api::auth::PrincipalRef;
+use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::command::Command;
 use kvd_api::lock::lease_named;
 use kvd_api::transaction::Condition;
@@ -57,6 +57,13 @@ impl Store {
             key = self.leases.first_key_from(id, next)?.borrow();
         }
         Some(key)
+    }
+
+    /// Whether a user with limited rights has created the lease. A key of somebody else could take it
+    /// away from that user, who might not be allowed to write the key.
+    pub(super) fn is_lease_of_other_user(&self, who: PrincipalRef<'_>, id: u64) -> bool {
+        let owner = self.leases.owner(id).map(Principal::borrowed);
+        owner.is_some_and(|owner| owner != who.without_credential() && !self.rights.is_admin(owner))
     }
 
     /// Whether all keys of a lease are covered. A lease without keys belongs to the principal that

@@ -58,6 +58,11 @@ impl Rights {
                 return format!("{who} may not create a lease, because it may write no key");
             }
             Need::UseLease(id) => return not_its_lease(who, "use", id, "write"),
+            Need::ExtendLease(id) => {
+                return format!(
+                    "{who} may not give lease {id} a key: the lease must be its own, or one of an administrator with keys that it may write"
+                );
+            }
             Need::SeeLease(id) => return not_its_lease(who, "see", id, "read"),
         };
         let commands = self.granting(who, verb, keys).join(" && ");
@@ -79,7 +84,11 @@ impl Rights {
     /// The commands that give a right to this user and to no other one.
     fn granting(&self, who: PrincipalRef<'_>, verb: &str, keys: Keys<'_>) -> Vec<String> {
         let (name, user) = (who.user(), self.user(who));
-        let own = user.and_then(|user| user.roles.iter().find(|role| self.is_held_once(role)));
+        let own = user.and_then(|user| {
+            user.roles
+                .iter()
+                .find(|role| is_named_after(role, name) && self.is_held_once(role))
+        });
         let role = own.cloned().unwrap_or_else(|| self.free_role_name(name));
         let mut commands = Vec::new();
         if user.is_none() {
@@ -126,6 +135,16 @@ impl Rights {
     }
 }
 
+/// Whether a role is `NAME` or `NAME-2`. Any other one may be meant for sharing.
+fn is_named_after(role: &str, user: &str) -> bool {
+    let is_number = |rest: &str| {
+        rest.strip_prefix('-')
+            .is_some_and(|it| it.parse::<u32>().is_ok())
+    };
+    role.strip_prefix(user)
+        .is_some_and(|rest| rest.is_empty() || is_number(rest))
+}
+
 fn not_its_lease(who: PrincipalRef<'_>, verb: &str, id: u64, right: &str) -> String {
     format!(
         "{who} may not {verb} lease {id}: it needs the right to {right} all keys of the lease, and \
@@ -145,11 +164,11 @@ fn command(verb: &str, options: &str, words: &[&[u8]]) -> String {
 /// One word for a shell, or a placeholder if a terminal could not show it.
 fn quoted(word: &[u8]) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
-    let is_shown = |c: char| c == '\'' || c == '"' || c.escape_debug().len() == 1;
+    let is_shown = |c: char| "'\"\\".contains(c) || c.escape_debug().len() == 1;
     let text = std::str::from_utf8(word).ok();
     match text.filter(|it| it.len() <= QUOTED_BYTES_MAX && it.chars().all(is_shown)) {
         Some(text) if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
         Some(text) => format!("'{}'", text.replace('\'', r"'\''")),
-        None => "KEY".to_owned(),
+        None => "<KEY>".to_owned(),
     }
 }

@@ -4,6 +4,7 @@ use kvd_api::access::{Access, Keys, Need};
 use kvd_api::auth::Credential;
 use kvd_api::rights::{self, Issued, Level, Permission, RightsChange, RightsRefusal};
 use kvd_api::span::Span;
+use kvd_api::transaction::{Step, Transaction};
 
 use super::*;
 
@@ -169,16 +170,13 @@ fn administrators_cannot_lock_themselves_out() {
         );
     }
     assert_eq!(cluster.manage([user("root"), give("root", "root")]), None);
-    let remove = || {
-        [RightsChange::RemoveUser {
-            user: "root".into(),
-        }]
+    let remove = RightsChange::RemoveUser {
+        user: "root".into(),
     };
-    assert_eq!(cluster.manage(remove()), Some(RightsRefusal::RootIsNeeded));
-    assert_eq!(
-        cluster.manage([RightsChange::Disable].into_iter().chain(remove())),
-        None
-    );
+    let by_root = Write::new(SessionRef::None, 0, remove.clone()).by("root");
+    let needed = OpResult::RightsRefused(RightsRefusal::RootIsNeeded);
+    assert_eq!(done(cluster.send(&by_root)).1.results, [needed]);
+    assert_eq!(cluster.manage([remove]), None);
 }
 
 #[test]
@@ -242,7 +240,7 @@ fn refusal_keeps_a_key_from_the_shell_and_the_terminal() {
         (&b"x/1"[..], "kvctl role grant app x/1 --write"),
         (b"it's $(x)", r"kvctl role grant app 'it'\''s $(x)' --write"),
         (b"-x", "kvctl role grant --write -- app -x"),
-        (b"\x1b[2J\xff", "kvctl role grant app KEY --write"),
+        (b"\x1b[2J\xff", "kvctl role grant app <KEY> --write"),
     ] {
         let access = Access::of(Need::Write(Keys::Key(key)));
         let text = cluster.replicas[0]
@@ -254,4 +252,33 @@ fn refusal_keeps_a_key_from_the_shell_and_the_terminal() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn refusal_suggests_no_role_that_may_be_shared() {
+    let mut cluster = Cluster::with_app();
+    cluster.manage([role("all-teams"), give("app", "all-teams")]);
+    let text = refused(cluster.send(&Write::new(SessionRef::None, 0, put("x", "v")))).to_string();
+    assert!(text.ends_with("kvctl role grant app x --write"), "{text}");
+}
+
+#[test]
+fn key_of_another_user_cannot_take_a_lease_away() {
+    let mut cluster = Cluster::with_app();
+    cluster.manage([user("other"), give("other", "app")]);
+    cluster.run(Command::Lease(LeaseChange::Grant {
+        id: 5,
+        ttl_ms: 9_000,
+    }));
+    let attach = |key: &'static str| {
+        let put = Step::PutLeased {
+            key: key.into(),
+            value: Bytes::new(),
+            lease: 5,
+            want_previous: false,
+        };
+        Write::new(SessionRef::None, 0, Transaction::step(put))
+    };
+    done(cluster.send(&attach("app/lock")));
+    refused(cluster.send(&attach("app/other").by("other")));
 }

@@ -1,12 +1,14 @@
 //! Tests where a token counts, and for how long.
 
 use std::path::Path;
+use std::time::Duration;
 
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use kvd_etcd_proto::{AuthUserAddRequest, Empty, Error, Method, WatchCreateRequest, WatchRequest};
 use kvd_tests::{
-    Cluster, EtcdAccess, EtcdFiles, PATIENCE, etcd_client, http_request, open_runtime,
+    Cluster, EtcdAccess, EtcdFiles, Https, PATIENCE, Presented, etcd_client, http_request,
+    open_runtime,
 };
 
 use super::{PASSWORD, admin, bearing, change_password, done, enable, log_in, read};
@@ -231,4 +233,24 @@ fn password_that_cannot_be_kept_is_refused_with_its_cause() {
             assert!(status.message().contains(cause), "{status}");
         }
     });
+}
+
+/// A login may have to wait for many others. Any other connection without a certificate has five
+/// seconds.
+#[test]
+fn connection_that_logs_in_may_stay_longer() {
+    let cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
+    open_runtime().block_on(async { enable(&admin(&cluster)).await });
+    let (to, ca) = (cluster.nodes[0].etcd(), cluster.secret("ca.pem"));
+    let mut connection = Https::connect(to, &ca, Presented::Nothing).unwrap();
+    let body = r#"{"name":"app","password":"wrong"}"#;
+    let length = body.len();
+    let head = format!(
+        "POST /v3/auth/authenticate HTTP/1.1\r\nHost: node.kvd\r\nContent-Length: {length}"
+    );
+    for pause in [0, 7] {
+        std::thread::sleep(Duration::from_secs(pause));
+        connection.send(&format!("{head}\r\n\r\n{body}")).unwrap();
+        connection.read_until("HTTP/1.1 400").unwrap();
+    }
 }

@@ -134,7 +134,11 @@ impl Rules {
                 } => self.reads(who, compared) && self.writes(who, put) && reads(read),
                 Act::Held | Act::ListLeases => self.is_user(who),
                 Act::Grant => is_writer,
-                Act::Attach(key) => self.writes(who, key) && uses_lease(),
+                Act::Attach(key) => {
+                    self.writes(who, key)
+                        && uses_lease()
+                        && lease.is_some_and(|it| self.may_extend(who, it))
+                }
                 Act::Renew | Act::Revoke => uses_lease(),
                 Act::SeeLease => lease.is_some_and(|it| self.sees(who, it)),
                 Act::Machine => reads(Range::ALL) && writes(Range::ALL),
@@ -174,6 +178,13 @@ impl Rules {
 
     pub(super) fn writes(&self, who: Caller, key: &str) -> bool {
         self.may_use_all(who) || self.grants_of(who).any(|it| it.writes && it.range.has(key))
+    }
+
+    fn may_extend(&self, who: Caller, lease: &Lease) -> bool {
+        self.may_use_all(who)
+            || lease
+                .creator
+                .is_none_or(|creator| creator == who || self.is_admin(creator))
     }
 
     fn sees(&self, who: Caller, lease: &Lease) -> bool {
