@@ -1,6 +1,6 @@
 //! The table of users, roles and denied clients, with what makes a check of it quick.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use kvd_api::auth::{Credential, PrincipalRef, Role};
@@ -24,8 +24,9 @@ pub struct Rights {
     /// The hash and the size of the encoded table.
     digest: (u64, u64),
     denied_serials: BTreeSet<Credential>,
-    /// One for each user. It is computed at the user's first request.
-    allowed: BTreeMap<String, OnceLock<Allowed>>,
+    /// One for each user. It is computed at the user's first request. The map is only searched, so its
+    /// order cannot make replicas differ.
+    allowed: HashMap<String, OnceLock<Allowed>>,
 }
 
 /// The sum of the roles of a user. A check takes the same time for any number of roles.

@@ -82,6 +82,11 @@ impl<'a> PrincipalRef<'a> {
         }
     }
 
+    /// Whether the credential is a password. This is quicker than reading it.
+    pub fn has_password(self) -> bool {
+        self.split().1.is_some_and(|it| it.starts_with('p'))
+    }
+
     fn split(self) -> (&'a str, Option<&'a str>) {
         let at = self.name.len().checked_sub(SUFFIX_BYTES);
         match at.filter(|at| self.name.as_bytes()[*at] == SEPARATOR) {

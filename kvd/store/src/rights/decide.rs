@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvd_api::access::{Access, Need};
-use kvd_api::auth::{self, Credential, Operation, PrincipalRef, Role};
+use kvd_api::auth::{self, Operation, PrincipalRef, Role};
 use kvd_api::protocol::Refusal;
 
 use super::refusal::Lack;
@@ -142,14 +142,11 @@ impl Rights {
 
     /// A token ends with its password, also in a call that has begun before.
     fn check_password(&self, who: PrincipalRef<'_>) -> Result<(), Lack<'static>> {
-        if !self.table.is_enabled {
+        if !self.table.is_enabled || !who.has_password() {
             return Ok(());
         }
-        let Some(shown @ Credential::Password(_)) = who.credential() else {
-            return Ok(());
-        };
         let password = self.user(who).and_then(|user| user.password.as_ref());
-        match password.is_some_and(|it| it.credential() == shown) {
+        match password.is_some_and(|it| Some(it.credential()) == who.credential()) {
             true => Ok(()),
             false => Err(Lack::Password),
         }
