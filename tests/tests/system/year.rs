@@ -117,11 +117,22 @@ impl Operator<'_> {
         }
         if month.is_multiple_of(3) {
             self.follow("Replace the authority");
+            self.compare_fingerprints();
         }
         if month % 3 == 2 {
             self.follow("Upgrade");
         }
         assert_eq!(self.read_as_app(1), 0);
+    }
+
+    /// The command of the page prints the fingerprint that the nodes report.
+    fn compare_fingerprints(&mut self) {
+        let listed = self.site.run("admin", "kvctl cert list -o json").ok();
+        for typed in commands_of_chapter(PAGE, "See what the nodes trust") {
+            let printed = self.site.run(&typed.at, &typed.line).ok();
+            assert!(listed.contains(&printed[..64]), "{printed}{listed}");
+            self.typed.push(typed);
+        }
     }
 
     /// The exit code of a read of the client `app` from one node.
