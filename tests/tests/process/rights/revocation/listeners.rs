@@ -64,7 +64,13 @@ fn idle_connections_and_streams_end_and_get_no_later_write() {
 
     for mut stream in streams {
         let ended = runtime.block_on(stream.receiver.recv()).unwrap_err();
-        assert!(ended.to_string().contains("deny list"), "{ended}");
+        // This client has not run since the revocation. If it sends before it reads, the node has
+        // forgotten the connection and resets it.
+        let why = ended.to_string();
+        assert!(
+            why.contains("deny list") || why.contains("restarted"),
+            "{why}"
+        );
     }
     for mut connection in open {
         let end = connection.read_until("never sent").unwrap_err();
