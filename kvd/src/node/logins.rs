@@ -9,7 +9,7 @@ mod records;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Refusal;
@@ -24,6 +24,7 @@ use self::failures::FailureLog;
 use self::hasher::Hasher;
 use self::records::{Outcome, Source};
 use super::clients::connection::Connector;
+use super::shared::now_ms;
 
 /// How long the node may take to catch up with the cluster.
 const CATCH_UP_MS: u32 = 5_000;
@@ -229,9 +230,4 @@ fn check_length(password: &[u8]) -> Result<(), LoginError> {
         bytes: password.len() as u64,
         limit: PASSWORD_BYTES_MAX as u64,
     }))
-}
-
-fn now_ms() -> u64 {
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-    u64::try_from(since_1970.unwrap_or(Duration::ZERO).as_millis()).unwrap_or(0)
 }

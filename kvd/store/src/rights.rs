@@ -29,7 +29,7 @@ pub struct Rights {
     allowed: HashMap<String, OnceLock<Allowed>>,
 }
 
-/// The sum of the roles of a user. A check takes the same time for any number of roles.
+/// The sum of the roles of a user. A check is one binary search, for any number of roles.
 #[derive(Debug, Default)]
 struct Allowed {
     is_root: bool,

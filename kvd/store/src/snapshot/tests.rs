@@ -57,6 +57,21 @@ fn put(store: &mut Store, key: Bytes, value: Bytes, name: u128) {
     store.apply(index, &payload);
 }
 
+/// Applies a command without a session.
+fn run_as(store: &mut Store, (role, name): (Role, &str), command: &Command) {
+    let command = command.encode();
+    let envelope = CommandEnvelope {
+        principal: PrincipalRef { role, name },
+        session: SessionRef::None,
+        sequence: 0,
+        done_below: 0,
+        log_time_ms: 0,
+        command_crc: command_crc(&command),
+        command: &command,
+    };
+    store.apply(store.applied_index() + 1, &envelope.encode());
+}
+
 fn context() -> SnapshotContext {
     let member = |name: &str, id| MemberAddress {
         name: name.into(),
@@ -152,20 +167,8 @@ fn with_rights() -> Store {
             ttl_ms: 5_000,
         }),
     ];
-    for command in commands.map(|command| command.encode()) {
-        let envelope = CommandEnvelope {
-            principal: PrincipalRef {
-                role: Role::Internal,
-                name: "n1",
-            },
-            session: SessionRef::None,
-            sequence: 0,
-            done_below: 0,
-            log_time_ms: 0,
-            command_crc: command_crc(&command),
-            command: &command,
-        };
-        store.apply(store.applied_index() + 1, &envelope.encode());
+    for command in commands {
+        run_as(&mut store, (Role::Internal, "n1"), &command);
     }
     put(&mut store, "app/k".into(), "v".into(), 9);
     assert!(store.authorship(store.revision()).is_some());
@@ -584,20 +587,7 @@ proptest! {
 /// The log leaves this much room for the next snapshot.
 #[test]
 fn estimated_size_covers_the_snapshot_and_follows_a_compaction() {
-    let run = |store: &mut Store, command: Command| {
-        let command = command.encode();
-        let admin = Principal::new(Role::Admin, "root");
-        let envelope = CommandEnvelope {
-            principal: admin.borrowed(),
-            session: SessionRef::None,
-            sequence: 0,
-            done_below: 0,
-            log_time_ms: 0,
-            command_crc: command_crc(&command),
-            command: &command,
-        };
-        store.apply(store.applied_index() + 1, &envelope.encode());
-    };
+    let run = |store: &mut Store, command: Command| run_as(store, (Role::Admin, "root"), &command);
     let checked = |store: &Store| {
         let bytes: Vec<u8> = SnapshotWriter::new(store.clone(), context())
             .flatten()

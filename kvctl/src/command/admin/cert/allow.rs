@@ -6,7 +6,7 @@ use kvd_api::rights::{RightsChange, RightsRefusal, RightsTable};
 use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
 use serde_json::Value;
 
-use super::denials::{NoTable, name_of, read_table};
+use super::denials::{NoTable, is_denied, name_of, read_table};
 use crate::cli::{AllowArgs, Global};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
@@ -94,7 +94,7 @@ async fn change_table(
         }
     };
     let who = allowed.allowed.clone();
-    allowed.in_table = table.denied.keys().any(|it| is_same_client(it, &who));
+    allowed.in_table = is_denied(&who, &table);
     allowed.still_revoked = other_entries(&table, &who);
     if allowed.dry_run || !allowed.in_table {
         return Ok(());
@@ -115,8 +115,10 @@ fn other_entries(table: &RightsTable, who: &str) -> Vec<String> {
         let name = is_same_client(serial, who).then_some(&issued.name);
         (issued.name == who).then_some(serial).or(name)
     });
-    let is_denied = |other: &&String| table.denied.keys().any(|it| is_same_client(it, other));
-    others.filter(is_denied).cloned().collect()
+    others
+        .filter(|other| is_denied(other, table))
+        .cloned()
+        .collect()
 }
 
 /// Lets one node serve the client. Returns whether its file has named it.

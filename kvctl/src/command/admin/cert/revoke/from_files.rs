@@ -4,7 +4,7 @@ use kvd_api::names::{is_reserved_name, is_same_client};
 use kvd_api::rights::{CHANGES_MAX, DENIED_BYTES_MAX, RightsChange, RightsTable};
 
 use super::{Revoker, check};
-use crate::command::admin::cert::denials::read_files;
+use crate::command::admin::cert::denials::{is_denied, read_files};
 use crate::escape::printable;
 use crate::output::write_stderr;
 
@@ -15,8 +15,8 @@ impl Revoker<'_> {
         let files = read_files(self.client, self.status).await;
         let mut missing: Vec<String> = files.keys().cloned().collect();
         missing.retain(|entry| {
-            let mut denied = table.denied.keys().chain([&self.args.who]);
-            !denied.any(|it| is_same_client(it, entry))
+            !is_denied(entry, table)
+                && !is_same_client(&self.args.who, entry)
                 && fits_the_table(entry)
                 && check::check_not_own(entry, self.files).is_ok()
         });
