@@ -26,6 +26,9 @@ use crate::fault::Fault;
 use crate::memory::Memory;
 use crate::output::Printer;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> std::process::ExitCode {
     job::tied::become_command_if_asked();
     complete::answer_shell();
