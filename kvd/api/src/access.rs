@@ -2,7 +2,7 @@
 //! leases.
 
 use crate::auth::Operation;
-use crate::command::{CmpOp, Command, Compare, IMPOSSIBLE_VERSION, KeyRange, Op, Test};
+use crate::command::{CmpOp, Command, Compare, IMPOSSIBLE_VERSION, KeyRange, Op, PutRef, Test};
 use crate::etcd::EtcdChange;
 use crate::lease::LeaseChange;
 use crate::nested::{Action, NestedTxn};
@@ -27,6 +27,7 @@ enum Touches<'a> {
     Nothing,
     One(Need<'a>),
     Command(&'a Command),
+    Put(PutRef<'a>),
 }
 
 /// One right that an access needs.
@@ -79,6 +80,7 @@ impl<'a> Access<'a> {
             Touches::Nothing => Ok(()),
             Touches::One(need) => needs.check(need),
             Touches::Command(command) => needs.of_command(command),
+            Touches::Put(put) => needs.put(put.key, 0, put.want_previous),
         }
     }
 }
@@ -111,6 +113,16 @@ impl Command {
         };
         let touches = Touches::Command(self);
         Access { operation, touches }
+    }
+}
+
+impl<'a> PutRef<'a> {
+    /// The same as [`Command::access`].
+    pub fn access(self) -> Access<'a> {
+        Access {
+            operation: Operation::Write,
+            touches: Touches::Put(self),
+        }
     }
 }
 

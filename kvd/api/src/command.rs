@@ -19,8 +19,11 @@ use super::nested::{NestedTxn, PARTS_MAX};
 use super::rights::{CHANGES_MAX, RightsChange, RightsRefusal};
 use super::transaction::{Condition, Step, Transaction};
 
+mod put;
 #[cfg(test)]
 pub(crate) mod tests;
+
+pub use put::PutRef;
 
 /// Version of the encoding of a [`Command`].
 pub const COMMAND_VERSION: u8 = 6;

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::command::{
-    ANSWER_ITEMS_CEILING, Command, Compare, KeyRange, Op, RangeQuery, TXN_LIST_CEILING, Test, Txn,
+    ANSWER_ITEMS_CEILING, Command, Compare, KeyRange, Op, PutRef, RangeQuery, TXN_LIST_CEILING,
+    Test, Txn,
 };
 use super::etcd::{EtcdChange, URL_BYTES_MAX};
 use super::lease::{LEASE_TTL_MS_MAX, LeaseChange};
@@ -126,6 +127,16 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
         | Command::Members(_)
         | Command::StateHash(_) => Ok(()),
     }
+}
+
+/// The same as [`check`], for a put that is not decoded.
+///
+/// # Errors
+/// The limit that the put exceeds.
+pub fn check_put(limits: &CommandLimits, put: PutRef<'_>) -> Result<(), LimitError> {
+    let limits = limits.capped();
+    limits.check_key(put.key)?;
+    limits.check_value(put.value)
 }
 
 /// Checks the lists of an encoded transaction. One with a list beyond [`TXN_LIST_CEILING`] cannot be
@@ -309,7 +320,7 @@ impl CommandLimits {
         self.check_value(value)
     }
 
-    fn check_key(&self, key: &Bytes) -> Result<(), LimitError> {
+    fn check_key(&self, key: &[u8]) -> Result<(), LimitError> {
         if key.is_empty() {
             return Err(LimitError::EmptyKey);
         }
@@ -317,11 +328,11 @@ impl CommandLimits {
     }
 
     /// Unlike a key, the end of a range may be empty.
-    fn check_bound(&self, bound: &Bytes) -> Result<(), LimitError> {
+    fn check_bound(&self, bound: &[u8]) -> Result<(), LimitError> {
         at_most("key", bound.len(), self.key_bytes)
     }
 
-    fn check_value(&self, value: &Bytes) -> Result<(), LimitError> {
+    fn check_value(&self, value: &[u8]) -> Result<(), LimitError> {
         at_most("value", value.len(), self.value_bytes)
     }
 }
