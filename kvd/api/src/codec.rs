@@ -1,6 +1,8 @@
 //! The encoding of everything that this package sends or replicates: one version byte, then
 //! postcard.
 
+use bytes::{Bytes, BytesMut};
+use postcard::ser_flavors::{Flavor, Size};
 use serde::de::Deserialize;
 use serde::ser::Serialize;
 
@@ -34,6 +36,30 @@ pub enum DecodeError {
     },
 }
 
+const INFALLIBLE: &str = "a buffer takes any length, and our types have no fallible serialiser";
+
+/// Lets postcard append to a buffer.
+struct Append<'a>(&'a mut BytesMut);
+
+impl Flavor for Append<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
 /// Encodes a value after a version byte.
 pub fn encode<T: Serialize + ?Sized>(version: u8, value: &T) -> Vec<u8> {
     extend(vec![version], value)
@@ -41,8 +67,22 @@ pub fn encode<T: Serialize + ?Sized>(version: u8, value: &T) -> Vec<u8> {
 
 /// Appends the encoding of `value`.
 pub fn extend<T: Serialize + ?Sized>(buffer: Vec<u8>, value: &T) -> Vec<u8> {
-    postcard::to_extend(value, buffer)
-        .expect("a Vec takes any length, and our types have no fallible serialiser")
+    postcard::to_extend(value, buffer).expect(INFALLIBLE)
+}
+
+/// As [`encode`], with one allocation. It measures the value first, which costs less than a buffer
+/// that grows.
+pub(crate) fn encode_exactly<T: Serialize>(version: u8, value: &T) -> Bytes {
+    let bytes: usize = postcard::serialize_with_flavor(value, Size::default()).expect(INFALLIBLE);
+    let mut buffer = Vec::with_capacity(1 + bytes);
+    buffer.push(version);
+    extend(buffer, value).into()
+}
+
+/// As [`encode`], at the end of a buffer.
+pub(crate) fn encode_into<T: Serialize>(version: u8, value: &T, out: &mut BytesMut) {
+    out.extend_from_slice(&[version]);
+    postcard::serialize_with_flavor(value, Append(out)).expect(INFALLIBLE);
 }
 
 /// Decodes what [`encode`] wrote; the input must end with the value.

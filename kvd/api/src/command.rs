@@ -344,7 +344,7 @@ impl Command {
 
     /// Encodes the command. These bytes are checksummed by the client and stored unchanged.
     pub fn encode(&self) -> Bytes {
-        codec::encode(self.version(), self).into()
+        codec::encode_exactly(self.version(), self)
     }
 
     /// Whether all members of the cluster must know leases and past revisions first.

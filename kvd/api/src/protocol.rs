@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use super::status::NodeStatus;
@@ -86,7 +86,12 @@ pub struct RequestFrame {
 impl RequestFrame {
     /// Encodes the frame.
     pub fn encode(&self) -> Bytes {
-        codec::encode(CLIENT_VERSION, self).into()
+        codec::encode_exactly(CLIENT_VERSION, self)
+    }
+
+    /// Appends the encoded frame to a buffer.
+    pub fn encode_into(&self, out: &mut BytesMut) {
+        codec::encode_into(CLIENT_VERSION, self, out);
     }
 
     /// Decodes a frame.
@@ -110,7 +115,12 @@ pub struct ResponseFrame {
 impl ResponseFrame {
     /// Encodes the frame.
     pub fn encode(&self) -> Bytes {
-        codec::encode(CLIENT_VERSION, self).into()
+        codec::encode_exactly(CLIENT_VERSION, self)
+    }
+
+    /// Appends the encoded frame to a buffer.
+    pub fn encode_into(&self, out: &mut BytesMut) {
+        codec::encode_into(CLIENT_VERSION, self, out);
     }
 
     /// Decodes a frame.

@@ -28,6 +28,7 @@ mod backups;
 mod certificate_files;
 mod certificates;
 mod cluster_status;
+mod collections;
 mod dial;
 mod dial_attempts;
 mod direct;
@@ -283,7 +284,8 @@ impl Client {
     /// See [`ClientError`]. After [`ClientError::Unknown`] the write may have taken effect; after
     /// any other error it has not.
     pub async fn write(&self, command: Command) -> Result<CommandResult, ClientError> {
-        self.submit(command).await?.result().await
+        let command = command.encode();
+        self.write_call(Call::Write { command }).await
     }
 
     /// Like [`Client::write`], but in a session of this name. Repeating the write with the same
@@ -299,8 +301,18 @@ impl Client {
         name: u128,
     ) -> Result<CommandResult, ClientError> {
         let command = command.encode();
-        let pending = self.submit_call(Call::NamedWrite { command, name }).await?;
-        pending.result().await
+        self.write_call(Call::NamedWrite { command, name }).await
+    }
+
+    /// As [`Client::submit`] and [`PendingWrite::result`], without a clone of the client.
+    async fn write_call(&self, call: Call) -> Result<CommandResult, ClientError> {
+        self.beginnings.settle(self).await?;
+        let _window = self
+            .window
+            .acquire()
+            .await
+            .map_err(|_| ClientError::Closed)?;
+        command_result(self.request(call).await?)
     }
 
     /// Submits a write without waiting for its result. It takes effect after all writes that were
@@ -311,17 +323,13 @@ impl Client {
     /// [`Client::watch`] reads where the watch begins, and can fail as [`Client::read`] does.
     pub async fn submit(&self, command: Command) -> Result<PendingWrite, ClientError> {
         let command = command.encode();
-        self.submit_call(Call::Write { command }).await
-    }
-
-    async fn submit_call(&self, call: Call) -> Result<PendingWrite, ClientError> {
         self.beginnings.settle(self).await?;
         let permit = self.window.clone().acquire_owned().await;
         let window = permit.map_err(|_| ClientError::Closed)?;
         Ok(PendingWrite {
             client: self.clone(),
             began: Instant::now(),
-            reply: self.call(call)?,
+            reply: self.call(Call::Write { command })?,
             _window: window,
         })
     }
@@ -555,10 +563,18 @@ impl Client {
 
     async fn request(&self, call: Call) -> Result<Response, ClientError> {
         let began = Instant::now();
-        let answer = self.call(call)?;
-        match answer.await.map_err(|_| ClientError::Closed)? {
+        self.response(self.call(call)?, began).await
+    }
+
+    async fn response(
+        &self,
+        reply: oneshot::Receiver<Reply>,
+        began: Instant,
+    ) -> Result<Response, ClientError> {
+        match reply.await.map_err(|_| ClientError::Closed)? {
             Ok(response) => Ok(response),
-            Err(failed) => Err(self.explain(failed, began).await),
+            // Boxed, so that its state does not make the future of every call large.
+            Err(failed) => Err(Box::pin(self.explain(failed, began)).await),
         }
     }
 
@@ -629,11 +645,7 @@ impl PendingWrite {
     /// # Errors
     /// As for [`Client::write`].
     pub async fn result(self) -> Result<CommandResult, ClientError> {
-        match self.reply.await.map_err(|_| ClientError::Closed)? {
-            Ok(Response::Written { result, .. }) => Ok(result),
-            Ok(_) => Err(unexpected()),
-            Err(failed) => Err(self.client.explain(failed, self.began).await),
-        }
+        command_result(self.client.response(self.reply, self.began).await?)
     }
 }
 
@@ -682,6 +694,13 @@ fn unreachable_error(findings: Vec<Finding>, waited: Duration) -> ClientError {
         Some(why) => ClientError::NotAuthorised { why, evidence },
         None => ClientError::Unreachable(evidence),
     }
+}
+
+fn command_result(response: Response) -> Result<CommandResult, ClientError> {
+    let Response::Written { result, .. } = response else {
+        return Err(unexpected());
+    };
+    Ok(result)
 }
 
 fn read_answer(response: Response) -> Result<ReadAnswer, ClientError> {

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 
-use super::frame::{FrameBuffer, FrameError, PREFIX_BYTES, encode_frames};
+use super::frame::{FrameBuffer, FrameError, PREFIX_BYTES, append_frame, encode_frames};
 use crate::error::{CloseReason, frame_error};
 
 /// Bytes of scratch memory that a sender keeps between calls. Memory for a larger batch is freed.
@@ -108,6 +108,28 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
     pub async fn send_all(&mut self, frames: &[Bytes]) -> Result<(), FrameError> {
         self.scratch.clear();
         encode_frames(frames, self.limit, &mut self.scratch)?;
+        self.write_scratch().await
+    }
+
+    /// As [`send_all`](FrameSender::send_all), with one frame for each of `items`. `encode` appends
+    /// the content of a frame to the sender's own buffer, which saves an allocation and a copy.
+    ///
+    /// # Errors
+    ///
+    /// If a frame is too large (then none was sent), or the stream failed.
+    pub async fn send_with<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        encode: impl Fn(&T, &mut BytesMut),
+    ) -> Result<(), FrameError> {
+        self.scratch.clear();
+        for item in items {
+            append_frame(&mut self.scratch, self.limit, |out| encode(&item, out))?;
+        }
+        self.write_scratch().await
+    }
+
+    async fn write_scratch(&mut self) -> Result<(), FrameError> {
         let written = self.writer.write_all(&self.scratch).await;
         if self.scratch.capacity() > SCRATCH_BYTES_KEPT {
             self.scratch = BytesMut::new();
@@ -220,6 +242,16 @@ mod tests {
         assert_eq!(receiver.try_recv(), Ok(Some(Bytes::from_static(b"two"))));
         sender.finish().await.unwrap();
         assert_eq!(receiver.recv().await, Ok(None));
+    }
+
+    #[tokio::test]
+    async fn batch_that_is_encoded_in_place_is_sent_whole_or_not_at_all() {
+        let mut sender = FrameSender::new(Vec::new(), 3);
+        let encode = |text: &&str, out: &mut BytesMut| out.extend_from_slice(text.as_bytes());
+        let refused = sender.send_with(["two", "four"], encode).await;
+        assert_eq!(refused, Err(FrameError::TooLarge { bytes: 4, limit: 3 }));
+        sender.send_with(["one", ""], encode).await.unwrap();
+        assert_eq!(sender.writer, b"\x03\0\0\0one\0\0\0\0");
     }
 
     #[tokio::test]

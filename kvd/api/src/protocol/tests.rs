@@ -374,6 +374,20 @@ fn golden_bytes() {
     );
 }
 
+#[test]
+fn frames_have_the_same_bytes_at_the_end_of_a_buffer() {
+    let (mut appended, mut expected) = (BytesMut::new(), Vec::new());
+    for frame in requests() {
+        frame.encode_into(&mut appended);
+        expected.extend(frame.encode());
+    }
+    for frame in responses() {
+        frame.encode_into(&mut appended);
+        expected.extend(frame.encode());
+    }
+    assert_eq!(appended, expected);
+}
+
 /// Case 61: truncated frames and unknown message types are refused.
 #[test]
 fn every_frame_comes_back_and_no_part_of_one_does() {

@@ -4,7 +4,7 @@
 //! The engine dials when there are requests, sends unanswered requests again after a link breaks,
 //! and leaves a node that is silent or cannot help.
 
-use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::address_book::AddressBook;
+use super::collections::NumberMap;
 use super::dial::{Dial, Greeting, Target, reach};
 use super::dial_attempts::{DialAttempts, STAGGER};
 use super::error::{Finding, Reachability};
@@ -131,7 +132,7 @@ pub(crate) struct Engine {
     addresses: AddressBook,
     options: EngineOptions,
     requests: Requests,
-    replies: HashMap<Ticket, oneshot::Sender<Reply>>,
+    replies: NumberMap<Ticket, oneshot::Sender<Reply>>,
     greetings: Vec<(Instant, GreetingReply)>,
     connected: Option<Connected>,
     /// Only an engine that carries watches has one.
@@ -162,7 +163,7 @@ impl Engine {
             requests: Requests::new(options.session_name, options.retry_overloaded),
             pulse: options.watches_for.is_some().then(Pulse::new),
             options,
-            replies: HashMap::new(),
+            replies: NumberMap::default(),
             greetings: Vec::new(),
             connected: None,
             tasks: JoinSet::new(),
@@ -178,30 +179,37 @@ impl Engine {
     /// Runs until it is told to close, or until the client was dropped and all requests are
     /// answered.
     pub(crate) async fn run(mut self) {
+        let mut alarm = pin!(tokio::time::sleep(IDLE_WAKE));
         while self.open || !self.requests.is_empty() {
             if let Some(done) = self.closing.take() {
                 return self.close(done).await;
             }
-            let turn = Instant::now();
-            self.expire();
-            self.leave_if_time();
-            self.take_pulse();
-            self.send();
-            self.dial_if_needed();
-            let wake = self.next_wake(turn);
+            let now = Instant::now();
+            let wake = self.turn(now);
+            // Nearly every request puts the next wake off. A turn too many costs less than moving
+            // the alarm each time.
+            if wake < alarm.deadline() || alarm.deadline() <= now {
+                alarm.as_mut().reset(wake);
+            }
             tokio::select! {
                 first = self.inbox.recv(), if self.open => self.take_inbox(first),
                 frames = frames_of(&mut self.connected) => self.take_frames(frames),
                 Some(report) = self.tasks.join_next() => {
                     self.take_report(report.expect("dialling does not panic"));
                 }
-                () = tokio::time::sleep_until(wake) => {}
+                () = &mut alarm => {}
             }
         }
     }
 
-    fn now(&self) -> Duration {
-        self.began.elapsed()
+    /// Does all that is due. Returns when the next turn is needed at the latest.
+    fn turn(&mut self, now: Instant) -> Instant {
+        self.expire(now);
+        self.leave_if_time(now);
+        self.take_pulse(now);
+        self.send(now);
+        self.dial_if_needed(now);
+        self.next_wake(now)
     }
 
     /// Takes this request and all others that have arrived, so that they are sent in one write.
@@ -210,25 +218,26 @@ impl Engine {
             self.open = false;
             return;
         };
-        self.take_request(first);
+        let now = Instant::now();
+        self.take_request(first, now);
         while let Ok(request) = self.inbox.try_recv() {
-            self.take_request(request);
+            self.take_request(request, now);
         }
     }
 
-    fn take_request(&mut self, request: EngineRequest) {
+    fn take_request(&mut self, request: EngineRequest, now: Instant) {
         match request {
             EngineRequest::Call {
                 call,
                 timeout,
                 reply,
             } => {
-                let ticket = self.requests.add(call, self.now() + timeout);
+                let ticket = self.requests.add(call, now - self.began + timeout);
                 self.replies.insert(ticket, reply);
             }
             EngineRequest::Greeting { timeout, reply } => match &self.connected {
                 Some(connected) => drop(reply.send(Ok(connected.greeting.clone()))),
-                None => self.greetings.push((Instant::now() + timeout, reply)),
+                None => self.greetings.push((now + timeout, reply)),
             },
             EngineRequest::Leave(target) => {
                 let at = self.connected.as_ref().map(|it| &it.target.address);
@@ -240,11 +249,10 @@ impl Engine {
         }
     }
 
-    fn expire(&mut self) {
-        for (ticket, failed) in self.requests.expire(self.now()) {
+    fn expire(&mut self, now: Instant) {
+        for (ticket, failed) in self.requests.expire(now - self.began) {
             self.reply(ticket, Err(failed));
         }
-        let now = Instant::now();
         let over = self
             .greetings
             .extract_if(.., |(deadline, _)| *deadline <= now);
@@ -266,19 +274,18 @@ impl Engine {
         let _ = reply.send(result);
     }
 
-    fn send(&mut self) {
+    fn send(&mut self, now: Instant) {
         let Some(connected) = &mut self.connected else {
             return;
         };
-        if Instant::now() < self.not_before || connected.leaving.is_some() {
+        if now < self.not_before || connected.leaving.is_some() {
             return;
         }
         let idle = self.requests.in_flight() == 0;
-        let (frames, longest) = self.requests.take_to_send(self.began.elapsed());
+        let (frames, longest) = self.requests.take_to_send(now - self.began);
         if frames.is_empty() {
             return;
         }
-        let now = Instant::now();
         if idle {
             // The silence of an idle link does not count.
             connected.last_heard = now;
@@ -296,10 +303,17 @@ impl Engine {
         if now >= connected.members_asked + MEMBERS_EVERY {
             connected.ask_members();
         }
-        let older = connected.greeting.node.clone();
+        if !unknown.is_empty() {
+            let older = connected.greeting.node.clone();
+            self.refuse_unknown(unknown, &older);
+        }
+    }
+
+    /// Answers the frames with these ids in the place of a node that does not know their requests.
+    fn refuse_unknown(&mut self, unknown: Vec<u64>, older: &str) {
         for id in unknown {
             let refusal = Refusal::OlderMembers {
-                older: older.clone(),
+                older: older.to_owned(),
             };
             let body = Response::Refused(refusal);
             self.take_response(ResponseFrame { id, body });
@@ -311,12 +325,13 @@ impl Engine {
             Ok(frames) => frames,
             Err(reason) => return self.lose_link(Reachability::Lost(reason)),
         };
+        let now = Instant::now();
         if let Some(connected) = &mut self.connected {
-            connected.last_heard = Instant::now();
+            connected.last_heard = now;
             connected.probed = false;
         }
         if let Some(pulse) = &mut self.pulse {
-            pulse.note_answer(Instant::now());
+            pulse.note_answer(now);
         }
         for response in frames {
             match response.id {
@@ -420,11 +435,10 @@ impl Engine {
     }
 
     /// Pings the node if it is silent while watches wait. Leaves the node if it does not answer.
-    fn take_pulse(&mut self) {
+    fn take_pulse(&mut self, now: Instant) {
         let (Some(pulse), Some(connected)) = (&mut self.pulse, &mut self.connected) else {
             return;
         };
-        let now = Instant::now();
         if self.requests.in_flight() == 0 || now < pulse.due(connected.last_heard) {
             return;
         }
@@ -452,14 +466,14 @@ impl Engine {
         Some(silent_since + PROBE_AFTER)
     }
 
-    fn leave_if_time(&mut self) {
+    fn leave_if_time(&mut self, now: Instant) {
         let probe_due = self.probe_due();
         let Some(connected) = &mut self.connected else {
             return;
         };
         let in_flight = self.requests.in_flight();
         if let Some(until) = connected.leaving {
-            if in_flight == 0 && !connected.members_awaited || until <= Instant::now() {
+            if in_flight == 0 && !connected.members_awaited || until <= now {
                 self.leave();
             }
             return;
@@ -467,7 +481,6 @@ impl Engine {
         if in_flight == 0 {
             return;
         }
-        let now = Instant::now();
         if now >= connected.patient_until && now >= connected.last_heard + SILENCE_MAX {
             self.lose_link(Reachability::TimedOut);
         } else if probe_due.is_some_and(|due| now >= due) {
@@ -488,8 +501,7 @@ impl Engine {
         !self.requests.is_empty() || !self.greetings.is_empty()
     }
 
-    fn dial_if_needed(&mut self) {
-        let now = Instant::now();
+    fn dial_if_needed(&mut self, now: Instant) {
         let wanted = self.needs_link();
         if !wanted {
             self.attempts.stop();

@@ -10,6 +10,9 @@ use tokio::task::JoinHandle;
 /// the stream stops the node.
 const INCOMING_MAX: usize = 64;
 
+/// The most frames in one write.
+const BATCH_MAX: usize = 1024;
+
 /// Runs when the link is closed deliberately, for example to notify the node.
 pub type Farewell = Box<dyn FnOnce() -> super::dial::Pending<()> + Send>;
 
@@ -102,16 +105,12 @@ async fn write<W: AsyncWrite + Unpin>(
     farewell: Option<Farewell>,
 ) {
     let mut batch = Vec::new();
-    while let Some(frame) = queued.recv().await {
-        batch.push(frame.encode());
-        while let Ok(frame) = queued.try_recv() {
-            batch.push(frame.encode());
-        }
-        if sender.send_all(&batch).await.is_err() {
+    while queued.recv_many(&mut batch, BATCH_MAX).await > 0 {
+        let sent = sender.send_with(batch.drain(..), RequestFrame::encode_into);
+        if sent.await.is_err() {
             // The reader reports the reason.
             return;
         }
-        batch.clear();
     }
     if let Some(farewell) = farewell {
         farewell().await;
@@ -122,9 +121,11 @@ async fn read<R: AsyncRead + Unpin>(
     mut receiver: FrameReceiver<R>,
     arrived: mpsc::Sender<Arrived>,
 ) {
+    let mut expected = 1;
     loop {
-        let mut batch = Vec::new();
+        let mut batch = Vec::with_capacity(expected);
         let read = read_batch(&mut receiver, &mut batch).await;
+        expected = batch.len();
         // The responses before an error still count.
         if !batch.is_empty() && arrived.send(Ok(batch)).await.is_err() {
             return;

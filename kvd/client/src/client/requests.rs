@@ -17,7 +17,6 @@
 //! While the cluster has no room for another session, a write is sent without one. Such a write is
 //! never repeated after an open attempt.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +28,8 @@ use kvd_api::history::WatchQuery;
 use kvd_api::protocol::{
     Consistency, MemberAddress, Outcome, Refusal, Request, RequestFrame, Response,
 };
+
+use super::collections::{NumberMap, SortedQueue};
 
 /// The timeout that a node gets for the first attempt of a request. A node that waits for a leader
 /// then refuses the request definitely, and the client can try another node. The timeout doubles
@@ -189,7 +190,7 @@ struct Session {
     id: Option<u64>,
     next: u64,
     /// Sequence numbers of unanswered writes.
-    unanswered: BTreeSet<u64>,
+    unanswered: SortedQueue<u64>,
 }
 
 #[derive(Debug)]
@@ -211,11 +212,11 @@ struct Unanswered {
 /// The unanswered requests of one client.
 #[derive(Debug)]
 pub(crate) struct Requests {
-    unanswered: BTreeMap<Ticket, Unanswered>,
+    unanswered: NumberMap<Ticket, Unanswered>,
     /// The requests that are not in flight.
-    waiting: BTreeSet<Ticket>,
-    deadlines: BTreeSet<(Duration, Ticket)>,
-    frames: HashMap<u64, Ticket>,
+    waiting: SortedQueue<Ticket>,
+    deadlines: SortedQueue<(Duration, Ticket)>,
+    frames: NumberMap<u64, Ticket>,
     sessions: Vec<Session>,
     /// Index of the session for new writes.
     current: usize,
@@ -230,10 +231,10 @@ impl Requests {
     /// Creates an empty set. Writes will use a session with this name.
     pub(crate) fn new(session_name: u128, retry_overloaded: bool) -> Requests {
         Requests {
-            unanswered: BTreeMap::new(),
-            waiting: BTreeSet::new(),
-            deadlines: BTreeSet::new(),
-            frames: HashMap::new(),
+            unanswered: NumberMap::default(),
+            waiting: SortedQueue::new(),
+            deadlines: SortedQueue::new(),
+            frames: NumberMap::default(),
             sessions: vec![Session::new(session_name)],
             current: 0,
             bare: None,
@@ -292,20 +293,23 @@ impl Requests {
 
     /// The earliest deadline.
     pub(crate) fn next_deadline(&self) -> Option<Duration> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.deadlines.first().map(|(deadline, _)| deadline)
     }
 
     /// Handles a lost link. The requests on it may or may not have arrived, and are sent again on
     /// the next link.
     pub(crate) fn on_link_lost(&mut self) {
-        for (_, ticket) in self.frames.drain() {
+        let mut lost: Vec<Ticket> = self.frames.drain().map(|(_, ticket)| ticket).collect();
+        // A queue takes them fastest in their order.
+        lost.sort_unstable();
+        for ticket in lost {
             let Some(request) = self.unanswered.get_mut(&ticket) else {
                 continue;
             };
             request.frame = None;
             if request.is_bare {
                 // It ends at once, with an unknown outcome.
-                self.deadlines.remove(&(request.deadline, ticket));
+                self.deadlines.remove((request.deadline, ticket));
                 request.deadline = Duration::ZERO;
                 request.last_refusal = None;
                 self.deadlines.insert((request.deadline, ticket));
@@ -318,20 +322,22 @@ impl Requests {
     /// Takes all requests that are not in flight, in their order. Also returns the longest timeout
     /// among them.
     pub(crate) fn take_to_send(&mut self, now: Duration) -> (Vec<RequestFrame>, Duration) {
-        let mut frames = Vec::new();
         let mut longest = Duration::ZERO;
-        if self.waits_for_old_session() {
-            return (frames, longest);
+        if self.waiting.first().is_none() || self.waits_for_old_session() {
+            return (Vec::new(), longest);
         }
-        for ticket in std::mem::take(&mut self.waiting) {
-            if self.would_overtake_bare(ticket) {
-                self.waiting.insert(ticket);
-                continue;
+        let mut frames = Vec::with_capacity(self.waiting.len());
+        let mut waiting = std::mem::replace(&mut self.waiting, SortedQueue::new());
+        waiting.retain(|ticket| {
+            let waits = self.would_overtake_bare(ticket);
+            if !waits {
+                let (frame, timeout) = self.attempt(ticket, now);
+                longest = longest.max(timeout);
+                frames.push(frame);
             }
-            let (frame, timeout) = self.attempt(ticket, now);
-            longest = longest.max(timeout);
-            frames.push(frame);
-        }
+            waits
+        });
+        self.waiting = waiting;
         (frames, longest)
     }
 
@@ -446,7 +452,7 @@ impl Requests {
     /// The client needs no results of the session below this sequence number.
     fn done_below(&self, session: usize) -> u64 {
         let session = &self.sessions[session];
-        session.unanswered.first().copied().unwrap_or(session.next)
+        session.unanswered.first().unwrap_or(session.next)
     }
 
     /// Handles a response. If the session has expired, `fresh_name` gives the name for a new one.
@@ -463,24 +469,16 @@ impl Requests {
             return Step::Nothing;
         };
         request.frame = None;
-        self.waiting.insert(ticket);
         if let Response::Refused(refusal) = response {
+            self.waiting.insert(ticket);
             return self.on_refusal(ticket, refusal, fresh_name);
         }
-        if let Response::Written { session, .. } = &response {
-            self.learn_session(ticket, *session);
+        if let (Response::Written { session: id, .. }, Some((session, _))) =
+            (&response, request.place)
+        {
+            self.sessions[session].id = Some(*id).filter(|id| *id != 0);
         }
         self.done(ticket, Ok(response))
-    }
-
-    fn learn_session(&mut self, ticket: Ticket, id: u64) {
-        if let Some((session, _)) = self
-            .unanswered
-            .get(&ticket)
-            .and_then(|request| request.place)
-        {
-            self.sessions[session].id = Some(id).filter(|id| *id != 0);
-        }
     }
 
     fn done(&mut self, ticket: Ticket, result: Result<Response, CallError>) -> Step {
@@ -490,13 +488,13 @@ impl Requests {
 
     fn remove(&mut self, ticket: Ticket) -> Option<Unanswered> {
         let request = self.unanswered.remove(&ticket)?;
-        self.waiting.remove(&ticket);
-        self.deadlines.remove(&(request.deadline, ticket));
+        self.waiting.remove(ticket);
+        self.deadlines.remove((request.deadline, ticket));
         if let Some(frame) = request.frame {
             self.frames.remove(&frame);
         }
         if let Some((session, sequence)) = request.place {
-            self.sessions[session].unanswered.remove(&sequence);
+            self.sessions[session].unanswered.remove(sequence);
         }
         Some(request)
     }
@@ -553,7 +551,7 @@ impl Requests {
             return false;
         };
         if let Some((session, sequence)) = request.place.take() {
-            self.sessions[session].unanswered.remove(&sequence);
+            self.sessions[session].unanswered.remove(sequence);
         }
         request.is_bare = true;
         self.bare = Some(ticket);
@@ -583,7 +581,7 @@ impl Requests {
         }
         let expired = request.place.take();
         if let Some((session, sequence)) = expired {
-            self.sessions[session].unanswered.remove(&sequence);
+            self.sessions[session].unanswered.remove(sequence);
         }
         if expired.is_some_and(|(session, _)| session == self.current) {
             self.sessions.push(Session::new(fresh_name()));
@@ -595,7 +593,7 @@ impl Requests {
     /// Ends all requests whose deadline has passed.
     pub(crate) fn expire(&mut self, now: Duration) -> Vec<(Ticket, CallError)> {
         let mut over = Vec::new();
-        while let Some(&(deadline, ticket)) = self.deadlines.first()
+        while let Some((deadline, ticket)) = self.deadlines.first()
             && deadline <= now
         {
             let request = self
@@ -645,7 +643,7 @@ impl Session {
             name,
             id: None,
             next: 1,
-            unanswered: BTreeSet::new(),
+            unanswered: SortedQueue::new(),
         }
     }
 
