@@ -1,7 +1,7 @@
 //! The encoding of everything that this package sends or replicates: one version byte, then
 //! postcard.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use postcard::ser_flavors::{Flavor, Size};
 use serde::de::Deserialize;
 use serde::ser::Serialize;
@@ -38,36 +38,20 @@ pub enum DecodeError {
 
 const INFALLIBLE: &str = "a buffer takes any length, and our types have no fallible serialiser";
 
-/// Lets postcard append to a buffer.
-struct Append<'a>(&'a mut BytesMut);
-
-impl Flavor for Append<'_> {
-    type Output = ();
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.try_extend(&[byte])
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
-}
-
 /// Encodes a value after a version byte.
 pub fn encode<T: Serialize + ?Sized>(version: u8, value: &T) -> Vec<u8> {
     extend(vec![version], value)
 }
 
 /// Appends the encoding of `value`.
-pub fn extend<T: Serialize + ?Sized>(buffer: Vec<u8>, value: &T) -> Vec<u8> {
-    postcard::to_extend(value, buffer).expect(INFALLIBLE)
+pub fn extend<T: Serialize + ?Sized>(mut buffer: Vec<u8>, value: &T) -> Vec<u8> {
+    append(&mut buffer, value);
+    buffer
+}
+
+/// As [`extend`], for a borrowed buffer.
+pub(crate) fn append<T: Serialize + ?Sized>(buffer: &mut Vec<u8>, value: &T) {
+    postcard::serialize_with_flavor(value, Appender(buffer)).expect(INFALLIBLE);
 }
 
 /// As [`encode`], with one allocation. It measures the value first, which costs less than a buffer
@@ -79,10 +63,27 @@ pub(crate) fn encode_exactly<T: Serialize>(version: u8, value: &T) -> Bytes {
     extend(buffer, value).into()
 }
 
-/// As [`encode`], at the end of a buffer.
-pub(crate) fn encode_into<T: Serialize>(version: u8, value: &T, out: &mut BytesMut) {
-    out.extend_from_slice(&[version]);
-    postcard::serialize_with_flavor(value, Append(out)).expect(INFALLIBLE);
+/// The output of postcard, at the end of a buffer.
+struct Appender<'a>(&'a mut Vec<u8>);
+
+impl Flavor for Appender<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
 }
 
 /// Decodes what [`encode`] wrote; the input must end with the value.

@@ -72,6 +72,18 @@ const HEAD_BYTES_TYPICAL: usize = 64;
 impl<'a> CommandEnvelope<'a> {
     /// Encodes the payload of the log entry.
     pub fn encode(&self) -> Bytes {
+        let mut payload = Vec::with_capacity(self.typical_bytes());
+        self.encode_into(&mut payload);
+        payload.into()
+    }
+
+    /// The size of the payload, or a little more. It suits as the capacity of a buffer.
+    pub fn typical_bytes(&self) -> usize {
+        HEAD_BYTES_TYPICAL + self.principal.name.len() + self.command.len()
+    }
+
+    /// Appends the payload of the log entry to a buffer.
+    pub fn encode_into(&self, buffer: &mut Vec<u8>) {
         let head = Head {
             principal: self.principal,
             session: self.session,
@@ -80,12 +92,9 @@ impl<'a> CommandEnvelope<'a> {
             log_time_ms: self.log_time_ms,
             command_crc: self.command_crc,
         };
-        let mut payload =
-            Vec::with_capacity(HEAD_BYTES_TYPICAL + self.principal.name.len() + self.command.len());
-        payload.push(ENVELOPE_VERSION);
-        let mut payload = codec::extend(payload, &head);
-        payload.extend_from_slice(self.command);
-        payload.into()
+        buffer.push(ENVELOPE_VERSION);
+        codec::append(buffer, &head);
+        buffer.extend_from_slice(self.command);
     }
 
     /// Decodes the output of [`CommandEnvelope::encode`] without copying. The command itself is not

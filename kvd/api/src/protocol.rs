@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::status::NodeStatus;
@@ -90,8 +90,9 @@ impl RequestFrame {
     }
 
     /// Appends the encoded frame to a buffer.
-    pub fn encode_into(&self, out: &mut BytesMut) {
-        codec::encode_into(CLIENT_VERSION, self, out);
+    pub fn encode_into(&self, buffer: &mut Vec<u8>) {
+        buffer.push(CLIENT_VERSION);
+        codec::append(buffer, self);
     }
 
     /// Decodes a frame.
@@ -119,8 +120,9 @@ impl ResponseFrame {
     }
 
     /// Appends the encoded frame to a buffer.
-    pub fn encode_into(&self, out: &mut BytesMut) {
-        codec::encode_into(CLIENT_VERSION, self, out);
+    pub fn encode_into(&self, buffer: &mut Vec<u8>) {
+        buffer.push(CLIENT_VERSION);
+        codec::append(buffer, self);
     }
 
     /// Decodes a frame.

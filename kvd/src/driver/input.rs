@@ -1,5 +1,7 @@
 //! The inputs of the driver.
 
+use std::sync::Arc;
+
 use kvd_api::auth::Principal;
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{RequestFrame, ResponseFrame};
@@ -45,7 +47,7 @@ pub enum Input {
         /// Where the answer goes.
         client: ClientId,
         /// The client's identity, from its certificate.
-        principal: Principal,
+        principal: Arc<Principal>,
         /// The request.
         frame: RequestFrame,
     },

@@ -6,6 +6,8 @@
 //! A new leader continues from the time of the last entry. So while there are leases, an idle
 //! leader writes the time into the log, as an entry that ends no lease.
 
+use std::sync::Arc;
+
 use kvd_api::access::{Access, Need};
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::command::{ANSWER_ITEMS_CEILING, Command, HISTORY_VERSION};
@@ -36,7 +38,7 @@ const RENEWALS_MAX: usize = 1 << 20;
 #[derive(Debug)]
 struct Renewal {
     origin: Origin,
-    principal: Principal,
+    principal: Arc<Principal>,
     lease: u64,
     deadline: u64,
 }
@@ -64,7 +66,7 @@ impl Leases {
     pub(super) fn renew(
         &mut self,
         origin: Origin,
-        principal: Principal,
+        principal: Arc<Principal>,
         lease: u64,
         timeout_ms: u32,
         replica: &mut Replica,
@@ -103,7 +105,7 @@ impl Leases {
         let [lease] = ids[..] else { return false };
         self.renew(
             Origin::Peer { node, request },
-            principal.clone(),
+            Arc::new(principal.clone()),
             lease,
             write.timeout_ms,
             replica,

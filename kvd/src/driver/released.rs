@@ -189,7 +189,7 @@ fn input_of(event: Event) -> Input {
             frame,
         } => Input::Request {
             client,
-            principal,
+            principal: principal.into(),
             frame,
         },
         Event::ClientGone(it) => Input::ClientGone(it),

@@ -1,5 +1,7 @@
 //! Who waits for the answer to a read or a watch.
 
+use std::sync::Arc;
+
 use kvd_api::access::Access;
 use kvd_api::auth::{Operation, Principal};
 use kvd_api::command::KeyRange;
@@ -16,7 +18,7 @@ pub(super) struct Requester {
     pub(super) client: ClientId,
     /// The id of the request.
     pub(super) id: u64,
-    pub(super) principal: Principal,
+    pub(super) principal: Arc<Principal>,
     /// The operation in the row of the request.
     pub(super) operation: Operation,
 }
@@ -56,7 +58,7 @@ impl Requester {
         Requester {
             client: ClientId(1),
             id: 1,
-            principal: Principal::new(kvd_api::auth::Role::Client, "app"),
+            principal: Principal::new(kvd_api::auth::Role::Client, "app").into(),
             operation,
         }
     }

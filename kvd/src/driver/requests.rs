@@ -1,5 +1,7 @@
 //! Dispatches requests: checks rights, and hands each kind to the part that answers it.
 
+use std::sync::Arc;
+
 use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{
@@ -83,7 +85,7 @@ impl Driver {
         let by = Requester {
             client,
             id: 0,
-            principal: Principal::new(Role::Internal, ""),
+            principal: Principal::new(Role::Internal, "").into(),
             operation: Operation::Read,
         };
         let (lack, replica) = (self.lack(needs), &mut self.replica);
@@ -113,7 +115,7 @@ impl Driver {
     pub(super) fn handle_request(
         &mut self,
         client: ClientId,
-        principal: Principal,
+        principal: Arc<Principal>,
         frame: RequestFrame,
     ) {
         let RequestFrame { id, body } = frame;

@@ -4,6 +4,7 @@
 pub(super) mod concurrent;
 pub(super) mod connection;
 pub(super) mod embedded;
+mod stream;
 pub(super) mod unix_socket;
 
 use std::collections::{BTreeSet, HashMap};
@@ -11,19 +12,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use kvd_api::auth::{Credential, Principal, Role};
-use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
+use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_store::view::View;
-use raft_net::limits::CLIENT_FRAME_BYTES_MAX;
-use raft_net::{FrameError, FrameReceiver, FrameSender, Identity};
+use raft_net::{FrameReceiver, FrameSender, Identity};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
 use self::connection::Connector;
+use self::stream::{read_requests, write_answers};
 use super::inbox::{Inbox, ViewReply};
-use super::outlet::{Answers, BATCH_BYTES, Outlet};
+use super::outlet::{Answers, Outlet};
 use crate::driver::{ClientId, Input};
 
 /// Unanswered requests of one connection. Beyond this limit the connection is not read, and the
@@ -128,7 +128,7 @@ impl Clients {
         let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         self.writers
             .spawn(write_answers(client.sender, answers, permits.clone()));
-        let (principal, receiver) = (client.principal, client.receiver);
+        let (principal, receiver) = (Arc::new(client.principal), client.receiver);
         let place = client.place;
         tokio::spawn(async move {
             read_requests(id, principal, receiver, &inbox, &permits).await;
@@ -199,166 +199,4 @@ pub(super) fn principal_of(identity: &Identity, serial: &str) -> Option<Principa
         Identity::Node { .. } => return None,
     };
     Some(Principal::new(role, identity.name()).with_credential(Credential::of_serial(serial)))
-}
-
-async fn read_requests<R: AsyncRead + Unpin>(
-    id: ClientId,
-    principal: Principal,
-    mut receiver: FrameReceiver<R>,
-    inbox: &Inbox,
-    permits: &Semaphore,
-) {
-    loop {
-        let frame = match receiver.recv().await {
-            Ok(Some(frame)) => frame,
-            Ok(None) => return,
-            Err(error) => {
-                tracing::debug!(%error, "client stream ended");
-                return;
-            }
-        };
-        let frame = match RequestFrame::decode(&frame) {
-            Ok(frame) => frame,
-            Err(error) => {
-                tracing::warn!(%error, client = %principal.user(), "invalid request: stream closed");
-                return;
-            }
-        };
-        let Ok(permit) = permits.acquire().await else {
-            return;
-        };
-        permit.forget();
-        if inbox
-            .send(Input::Request {
-                client: id,
-                principal: principal.clone(),
-                frame,
-            })
-            .await
-            .is_err()
-        {
-            return;
-        }
-    }
-}
-
-/// Writes answers until the node ends the stream or the client cannot be reached.
-async fn write_answers<W: AsyncWrite + Unpin>(
-    mut sender: FrameSender<W>,
-    mut answers: Answers,
-    permits: Arc<Semaphore>,
-) {
-    if let Err(error) = write_all(&mut sender, &mut answers, &permits).await {
-        tracing::debug!(%error, "client went away before its answers");
-    }
-    // Permits are no longer returned. Without this the reader could wait for one for ever, and the
-    // node would never learn that the client has disconnected.
-    permits.close();
-}
-
-async fn write_all<W: AsyncWrite + Unpin>(
-    sender: &mut FrameSender<W>,
-    answers: &mut Answers,
-    permits: &Semaphore,
-) -> Result<(), FrameError> {
-    let mut batch: Vec<Bytes> = Vec::new();
-    while let Some(first) = answers.recv().await {
-        let mut next = Some(first);
-        let mut bytes = 0;
-        while let Some(answer) = next {
-            let frame = encode(&answer);
-            bytes += frame.len();
-            batch.push(frame);
-            next = (bytes < BATCH_BYTES).then(|| answers.try_recv()).flatten();
-        }
-        sender.send_all(&batch).await?;
-        permits.add_permits(batch.len());
-        batch.clear();
-    }
-    // The node has ended the stream. What was written must arrive before the connection closes.
-    sender.finish().await
-}
-
-/// Encodes an answer, or a refusal if no frame holds it. Otherwise the connection would end, and the
-/// client would ask again for ever.
-fn encode(answer: &ResponseFrame) -> Bytes {
-    let frame = answer.encode();
-    if frame.len() <= CLIENT_FRAME_BYTES_MAX {
-        return frame;
-    }
-    let mut refusal = Refusal::TooLarge {
-        what: "answer".into(),
-        bytes: frame.len() as u64,
-        limit: CLIENT_FRAME_BYTES_MAX as u64,
-    };
-    if let Response::Written { .. } = answer.body {
-        let why = format!("the write was applied, but its {refusal}");
-        refusal = Refusal::OutcomeUnknown { why };
-    }
-    let (id, body) = (answer.id, Response::Refused(refusal));
-    ResponseFrame { id, body }.encode()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kvd_api::auth::Role;
-    use kvd_api::protocol::Request;
-
-    const FRAME_BYTES: usize = 1 << 20;
-
-    #[tokio::test]
-    async fn client_with_a_full_window_is_let_go_when_its_answers_cannot_be_written() {
-        let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
-        let (answers, nobody) = tokio::io::duplex(64);
-        drop(nobody);
-        let (inbox, mut events) = Inbox::new(2 * IN_FLIGHT_MAX);
-        let mut clients = Clients::default();
-        let client = NewClient {
-            principal: Principal::new(Role::Client, "app"),
-            receiver: FrameReceiver::new(requests, FRAME_BYTES),
-            sender: FrameSender::new(answers, FRAME_BYTES),
-            place: None,
-        };
-        clients.serve(client, inbox);
-        let frame = |id| {
-            let body = Request::Status;
-            RequestFrame { id, body }.encode()
-        };
-        let frames: Vec<Bytes> = (0..=IN_FLIGHT_MAX as u64).map(frame).collect();
-        let mut theirs = FrameSender::new(theirs, FRAME_BYTES);
-        theirs.send_all(&frames).await.unwrap();
-        let mut last = None;
-        for _ in 0..IN_FLIGHT_MAX {
-            match events.recv().await.map(|queued| queued.event) {
-                Some(Input::Request { client, .. }) => last = Some(client),
-                other => panic!("{other:?}"),
-            }
-        }
-        let body = Response::Done;
-        clients.answer(last.unwrap(), ResponseFrame { id: 0, body });
-        let gone = tokio::time::timeout(Duration::from_secs(30), events.recv()).await;
-        let gone = gone.map(|queued| queued.map(|queued| queued.event));
-        assert!(matches!(gone, Ok(Some(Input::ClientGone(_)))), "{gone:?}");
-    }
-
-    #[tokio::test]
-    async fn answers_that_nobody_reads_are_not_encoded_ahead() {
-        let (answers, _unread) = tokio::io::duplex(64);
-        let (outlet, mut waiting) = Outlet::new();
-        let why = "x".repeat(BATCH_BYTES / 4);
-        for id in 0..100 {
-            let why = why.clone();
-            let body = Response::Refused(Refusal::BadRequest { why });
-            assert!(outlet.send(ResponseFrame { id, body }));
-        }
-        let permits = Semaphore::new(0);
-        let mut sender = FrameSender::new(answers, FRAME_BYTES);
-        let writing = write_all(&mut sender, &mut waiting, &permits);
-        let stuck = tokio::time::timeout(Duration::from_millis(50), writing).await;
-        assert!(stuck.is_err(), "{stuck:?}");
-        let left = std::iter::from_fn(|| waiting.try_recv()).count();
-        assert!(left >= 95, "{left} are left");
-        assert_eq!(permits.available_permits(), 0, "nothing was delivered");
-    }
 }

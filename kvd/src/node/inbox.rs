@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvd_api::protocol::Refusal;
+use kvd_api::protocol::{Refusal, RequestFrame};
 use kvd_store::view::View;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
@@ -18,6 +18,8 @@ pub(super) type ViewReply = oneshot::Sender<Result<View, Refusal>>;
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) event: Input,
+    /// With a request: the next requests of the same client, which have arrived together with it.
+    pub(super) following: Vec<RequestFrame>,
     /// Where the answers go, with the first request of a connection inside the process.
     pub(super) outlet: Option<Outlet>,
     /// Where the view goes, with a request for one.
@@ -29,6 +31,7 @@ impl Queued {
     fn new(event: Input) -> Queued {
         Queued {
             event,
+            following: Vec::new(),
             outlet: None,
             viewer: None,
             since: Instant::now(),
@@ -60,6 +63,17 @@ impl Inbox {
     pub(super) async fn send(&self, event: Input) -> Result<(), Stopped> {
         let sent = self.0.send(Queued::new(event)).await;
         sent.map_err(|_| Stopped)
+    }
+
+    /// As [`send`](Inbox::send), for a request and the next ones of its client.
+    pub(super) async fn send_requests(
+        &self,
+        first: Input,
+        following: Vec<RequestFrame>,
+    ) -> Result<(), Stopped> {
+        let mut queued = Queued::new(first);
+        queued.following = following;
+        self.0.send(queued).await.map_err(|_| Stopped)
     }
 
     /// As [`send`](Inbox::send). Takes the outlet along, unless the call fails or is cancelled.

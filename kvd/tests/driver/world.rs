@@ -449,7 +449,7 @@ impl World {
             id,
             Input::Request {
                 client: CLIENT,
-                principal,
+                principal: principal.into(),
                 frame,
             },
         );

@@ -143,10 +143,11 @@ impl FrameBuffer {
 ///
 /// If together they exceed `limit`, or the largest length that a prefix can hold.
 pub(crate) fn prefix_of(parts: &[Bytes], limit: usize) -> Result<[u8; PREFIX_BYTES], FrameError> {
-    prefix_for(parts.iter().map(Bytes::len).sum(), limit)
+    prefix(parts.iter().map(Bytes::len).sum(), limit)
 }
 
-fn prefix_for(bytes: usize, limit: usize) -> Result<[u8; PREFIX_BYTES], FrameError> {
+/// As [`prefix_of`], for a frame of this many bytes.
+pub(super) fn prefix(bytes: usize, limit: usize) -> Result<[u8; PREFIX_BYTES], FrameError> {
     match u32::try_from(bytes) {
         Ok(length) if bytes <= limit => Ok(length.to_le_bytes()),
         _ => Err(FrameError::TooLarge {
@@ -170,24 +171,6 @@ pub fn encode_frames(frames: &[Bytes], limit: usize, out: &mut BytesMut) -> Resu
         out.put_slice(&prefix_of(std::slice::from_ref(frame), limit)?);
         out.put_slice(frame);
     }
-    Ok(())
-}
-
-/// Appends a frame whose content `encode` appends.
-///
-/// # Errors
-///
-/// If the content exceeds `limit`. `out` must not be sent then.
-pub(crate) fn append_frame(
-    out: &mut BytesMut,
-    limit: usize,
-    encode: impl FnOnce(&mut BytesMut),
-) -> Result<(), FrameError> {
-    out.extend_from_slice(&[0; PREFIX_BYTES]);
-    let start = out.len();
-    encode(out);
-    let prefix = prefix_for(out.len() - start, limit)?;
-    out[start - PREFIX_BYTES..start].copy_from_slice(&prefix);
     Ok(())
 }
 

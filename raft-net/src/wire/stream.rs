@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 
-use super::frame::{FrameBuffer, FrameError, PREFIX_BYTES, append_frame, encode_frames};
+use super::frame::{FrameBuffer, FrameError, PREFIX_BYTES, prefix};
 use crate::error::{CloseReason, frame_error};
 
 /// Bytes of scratch memory that a sender keeps between calls. Memory for a larger batch is freed.
@@ -84,7 +84,8 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
 #[derive(Debug)]
 pub struct FrameSender<W = StreamWriter> {
     writer: W,
-    scratch: BytesMut,
+    /// The queued frames, each after its prefix.
+    queued: Vec<u8>,
     limit: usize,
 }
 
@@ -93,7 +94,7 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
     pub fn new(writer: W, frame_bytes_max: usize) -> FrameSender<W> {
         FrameSender {
             writer,
-            scratch: BytesMut::new(),
+            queued: Vec::new(),
             limit: frame_bytes_max,
         }
     }
@@ -106,33 +107,53 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
     ///
     /// If a frame is too large (then none was sent), or the stream failed.
     pub async fn send_all(&mut self, frames: &[Bytes]) -> Result<(), FrameError> {
-        self.scratch.clear();
-        encode_frames(frames, self.limit, &mut self.scratch)?;
-        self.write_scratch().await
+        for frame in frames {
+            prefix(frame.len(), self.limit)?;
+        }
+        self.queued.reserve(Self::wire_bytes(frames));
+        for frame in frames {
+            self.queue(|buffer| buffer.extend_from_slice(frame))?;
+        }
+        self.send_queued().await
     }
 
-    /// As [`send_all`](FrameSender::send_all), with one frame for each of `items`. `encode` appends
-    /// the content of a frame to the sender's own buffer, which saves an allocation and a copy.
+    /// Queues one frame, which `encode` appends to the buffer that it is given. It must leave the
+    /// earlier contents alone. This spares an allocation and a copy for each frame.
     ///
     /// # Errors
     ///
-    /// If a frame is too large (then none was sent), or the stream failed.
-    pub async fn send_with<T>(
-        &mut self,
-        items: impl IntoIterator<Item = T>,
-        encode: impl Fn(&T, &mut BytesMut),
-    ) -> Result<(), FrameError> {
-        self.scratch.clear();
-        for item in items {
-            append_frame(&mut self.scratch, self.limit, |out| encode(&item, out))?;
-        }
-        self.write_scratch().await
+    /// If the frame is too large. It is not queued then, and the sender can still be used.
+    pub fn queue(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), FrameError> {
+        let start = self.queued.len();
+        let body = start + PREFIX_BYTES;
+        self.queued.resize(body, 0);
+        encode(&mut self.queued);
+        let prefix = prefix(self.queued.len() - body, self.limit);
+        let prefix = prefix.inspect_err(|_| self.queued.truncate(start))?;
+        self.queued[start..body].copy_from_slice(&prefix);
+        Ok(())
     }
 
-    async fn write_scratch(&mut self) -> Result<(), FrameError> {
-        let written = self.writer.write_all(&self.scratch).await;
-        if self.scratch.capacity() > SCRATCH_BYTES_KEPT {
-            self.scratch = BytesMut::new();
+    /// Number of bytes that the queued frames take on the stream.
+    #[must_use]
+    pub fn queued_bytes(&self) -> usize {
+        self.queued.len()
+    }
+
+    /// Sends the queued frames with one write. Waits while the other side's window is full.
+    ///
+    /// Not cancel-safe: if the future is dropped half-way, the stream ends in a cut frame.
+    ///
+    /// # Errors
+    ///
+    /// If the stream failed.
+    pub async fn send_queued(&mut self) -> Result<(), FrameError> {
+        // Taken, so that nothing is sent twice after a cancellation.
+        let mut queued = std::mem::take(&mut self.queued);
+        let written = self.writer.write_all(&queued).await;
+        if queued.capacity() <= SCRATCH_BYTES_KEPT {
+            queued.clear();
+            self.queued = queued;
         }
         written.map_err(frame_error)?;
         self.writer.flush().await.map_err(frame_error)
@@ -245,13 +266,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn batch_that_is_encoded_in_place_is_sent_whole_or_not_at_all() {
+    async fn frame_that_is_too_large_for_the_queue_leaves_the_others_whole() {
         let mut sender = FrameSender::new(Vec::new(), 3);
-        let encode = |text: &&str, out: &mut BytesMut| out.extend_from_slice(text.as_bytes());
-        let refused = sender.send_with(["two", "four"], encode).await;
-        assert_eq!(refused, Err(FrameError::TooLarge { bytes: 4, limit: 3 }));
-        sender.send_with(["one", ""], encode).await.unwrap();
+        let mut queue = |text: &str| sender.queue(|it| it.extend_from_slice(text.as_bytes()));
+        assert_eq!(queue("one"), Ok(()));
+        assert_eq!(
+            queue("four"),
+            Err(FrameError::TooLarge { bytes: 4, limit: 3 })
+        );
+        assert_eq!(queue(""), Ok(()));
+        assert_eq!(sender.queued_bytes(), 11);
+        sender.send_queued().await.unwrap();
         assert_eq!(sender.writer, b"\x03\0\0\0one\0\0\0\0");
+        assert_eq!(sender.queued_bytes(), 0);
     }
 
     #[tokio::test]

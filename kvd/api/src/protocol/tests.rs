@@ -376,7 +376,7 @@ fn golden_bytes() {
 
 #[test]
 fn frames_have_the_same_bytes_at_the_end_of_a_buffer() {
-    let (mut appended, mut expected) = (BytesMut::new(), Vec::new());
+    let (mut appended, mut expected) = (Vec::new(), Vec::new());
     for frame in requests() {
         frame.encode_into(&mut appended);
         expected.extend(frame.encode());

@@ -106,8 +106,8 @@ async fn write<W: AsyncWrite + Unpin>(
 ) {
     let mut batch = Vec::new();
     while queued.recv_many(&mut batch, BATCH_MAX).await > 0 {
-        let sent = sender.send_with(batch.drain(..), RequestFrame::encode_into);
-        if sent.await.is_err() {
+        let queue = |frame: RequestFrame| sender.queue(|buffer| frame.encode_into(buffer));
+        if batch.drain(..).try_for_each(queue).is_err() || sender.send_queued().await.is_err() {
             // The reader reports the reason.
             return;
         }

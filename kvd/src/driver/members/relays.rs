@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use kvd_api::auth::Principal;
 use kvd_api::protocol::{MemberRequest, Refusal, Response};
 use raft_core::NodeId;
 
@@ -45,7 +46,7 @@ impl Relays {
         let request = replica.options.boot_counter << 32 | u64::from(self.count);
         let relayed = RelayedChange {
             request,
-            principal: by.principal.clone(),
+            principal: Principal::clone(&by.principal),
             change,
             timeout_ms,
         };

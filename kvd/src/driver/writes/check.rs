@@ -8,24 +8,25 @@ use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::Applied;
 use raft_core::NodeId;
 
+use super::Writes;
 use super::keyed::check_members;
-use super::{Ticket, TicketId, Writes};
+use super::ticket::{Ticket, Traits};
 use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
 use crate::peers::wire::peer::ForwardedWrite;
 
 impl Writes {
-    /// Returns the command of a write that may be queued.
+    /// Returns the traits of a write that may be queued.
     pub(super) fn check(
         &self,
         principal: &Principal,
         write: &ForwardedWrite,
-        replica: &Replica,
-    ) -> Result<Command, Refusal> {
+        replica: &mut Replica,
+    ) -> Result<Traits, Refusal> {
         if replica.stopping.is_some() && !replica.is_leader() {
             return Err(Refusal::Stopping);
         }
-        if self.tickets.len() >= replica.options.waiting_count
+        if self.count >= replica.options.waiting_count
             || self.bytes >= replica.options.waiting_bytes
         {
             return Err(Refusal::Overloaded {
@@ -36,6 +37,25 @@ impl Writes {
         if command_crc(&write.command) != write.crc {
             return Err(Refusal::CommandCorrupt);
         }
+        // Most writes are puts, which are checked without a copy of key and value.
+        let Some(put) = Command::peek_put(&write.command) else {
+            return self.check_command(principal, write, replica);
+        };
+        check_members(write, replica)?;
+        limits::check_put(&replica.options.limits, put)?;
+        check_size(write, replica)?;
+        replica.authorize_early(principal, put.access())?;
+        self.check_share(write, replica)?;
+        Ok(Traits::default())
+    }
+
+    /// The checks for any kind of command.
+    fn check_command(
+        &self,
+        principal: &Principal,
+        write: &ForwardedWrite,
+        replica: &mut Replica,
+    ) -> Result<Traits, Refusal> {
         let command = decode(&write.command, &replica.options.limits)?;
         check_issuer(&command)?;
         check_members(write, replica)?;
@@ -58,11 +78,7 @@ impl Writes {
             });
         }
         limits::check(&replica.options.limits, &command)?;
-        let (bytes, limit) = (write.command.len() as u64, replica.request_bytes_max);
-        if bytes > limit {
-            let what = "request".into();
-            return Err(Refusal::TooLarge { what, bytes, limit });
-        }
+        check_size(write, replica)?;
         replica.authorize_early(principal, command.access())?;
         if let Command::Custom(custom) = &command {
             // The next refusal would tell which state machines there are.
@@ -72,7 +88,11 @@ impl Writes {
             replica.store.check_machine_command(custom)?;
         }
         self.check_share(write, replica)?;
-        Ok(command)
+        replica.note_compaction(&command);
+        Ok(Traits {
+            is_grant: is_grant(&command),
+            frees_space: replica.frees_space(&command),
+        })
     }
 
     /// Refuses the waiting writes that an older member could not apply. Only the leader can tell,
@@ -81,15 +101,14 @@ impl Writes {
         if replica.may_write_newest_commands() {
             return;
         }
-        let is_newer = |id: &TicketId| self.tickets[id].write.command[0] >= STRICT_VERSION;
-        let newer: Vec<TicketId> = self.waiting.iter().copied().filter(is_newer).collect();
+        let is_newer = |ticket: &Ticket| ticket.write.command[0] >= STRICT_VERSION;
         let may_all_be_new = replica.met_older_than(STRICT_VERSION).is_empty();
-        for id in newer {
-            let cut = may_all_be_new.then(|| cut_read(&self.tickets[&id], replica));
+        for ticket in self.waiting.take_if(is_newer) {
+            let cut = may_all_be_new.then(|| cut_read(&ticket, replica));
             let refusal = cut
                 .flatten()
                 .unwrap_or_else(|| older_members(&replica.older_than(STRICT_VERSION)));
-            self.finish(id, Response::Refused(refusal), replica);
+            self.finish(ticket, Response::Refused(refusal), replica);
         }
     }
 }
@@ -119,7 +138,16 @@ pub(super) fn older_leader(
     is_older.then(|| older_members(&[replica.name_of(leader)]))
 }
 
-pub(super) fn is_grant(command: &Command) -> bool {
+fn check_size(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
+    let (bytes, limit) = (write.command.len() as u64, replica.request_bytes_max);
+    if bytes > limit {
+        let what = "request".into();
+        return Err(Refusal::TooLarge { what, bytes, limit });
+    }
+    Ok(())
+}
+
+fn is_grant(command: &Command) -> bool {
     matches!(command, Command::Lease(LeaseChange::Grant { .. }))
 }
 

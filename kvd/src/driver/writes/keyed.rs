@@ -8,7 +8,8 @@ use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_api::wording::agreeing;
 
-use super::{Writes, envelope, response_of};
+use super::ticket::envelope;
+use super::{Writes, response_of};
 use crate::driver::replica::Replica;
 use crate::peers::wire::peer::ForwardedWrite;
 

@@ -32,7 +32,7 @@ impl Connector {
         let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         let requests = RequestSender {
             client: self.ids.next(),
-            principal,
+            principal: Arc::new(principal),
             node: self.clone(),
             permits: permits.clone(),
             outlet: Some(outlet),
@@ -136,7 +136,7 @@ pub(super) fn unanswered(changes_something: bool) -> Response {
 /// The half of a [`Connection`] that sends.
 pub(super) struct RequestSender {
     client: ClientId,
-    principal: Principal,
+    principal: Arc<Principal>,
     node: Connector,
     /// One for each further request that may be in flight.
     permits: Arc<Semaphore>,

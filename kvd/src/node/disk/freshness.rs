@@ -105,7 +105,7 @@ impl FreshnessKeeper {
         };
         shared.driver.step(Input::Request {
             client: self.client,
-            principal: Principal::new(Role::Internal, "freshness"),
+            principal: Principal::new(Role::Internal, "freshness").into(),
             frame: RequestFrame { id: 0, body },
         });
     }

@@ -1,11 +1,14 @@
 //! One turn of the loop: all that has arrived goes to the driver, which then makes one batch of it.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use kvd_api::auth::Principal;
-use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_api::table::Part;
 
 use super::{End, EventLoop, Woken};
-use crate::driver::{Input, Note};
+use crate::driver::{ClientId, Input, Note};
 use crate::exit::Failure;
 use crate::node::clients::Reply;
 use crate::node::disk::log_thread::FromLog;
@@ -64,11 +67,12 @@ impl EventLoop {
             };
             self.handle_network(event)?;
         }
-        for _ in 0..TURN_MAX {
-            let Ok(event) = self.queues.inbox.try_recv() else {
-                break;
-            };
-            self.handle_event(event);
+        let mut taken = 0;
+        while taken < TURN_MAX
+            && let Ok(queued) = self.queues.inbox.try_recv()
+        {
+            taken += 1 + queued.following.len();
+            self.handle_event(queued);
         }
         Ok(())
     }
@@ -87,24 +91,41 @@ impl EventLoop {
         if let Input::SnapshotWritten(Some(written)) = &event {
             self.observer.record_snapshot(written.meta.id.index.0);
         }
-        if let Input::Request {
+        let Input::Request {
             client,
             principal,
             frame,
-        } = &event
-        {
-            if let Some(outlet) = queued.outlet {
-                self.clients.attach(*client, outlet);
-            }
-            if frame.body.row().part != Part::Driver {
-                let reply = self.clients.reply(*client, frame.id);
-                return self.answer_beside_driver(principal, &frame.body, reply);
-            }
-            self.observer
-                .tally
-                .begin(*client, frame, self.shared.clock_us);
+        } = event
+        else {
+            return self.shared.driver.step_queued(event, waited);
+        };
+        if let Some(outlet) = queued.outlet {
+            self.clients.attach(client, outlet);
         }
-        self.shared.driver.step_queued(event, waited);
+        for frame in std::iter::once(frame).chain(queued.following) {
+            self.handle_request(client, &principal, frame, waited);
+        }
+    }
+
+    fn handle_request(
+        &mut self,
+        client: ClientId,
+        principal: &Arc<Principal>,
+        frame: RequestFrame,
+        waited: Duration,
+    ) {
+        if frame.body.row().part != Part::Driver {
+            let reply = self.clients.reply(client, frame.id);
+            return self.answer_beside_driver(principal, &frame.body, reply);
+        }
+        let now_us = self.shared.clock_us;
+        self.observer.tally.begin(client, &frame, now_us);
+        let request = Input::Request {
+            client,
+            principal: principal.clone(),
+            frame,
+        };
+        self.shared.driver.step_queued(request, waited);
     }
 
     /// Checks the rights for a request that the driver does not answer, and passes it to its part.

@@ -599,7 +599,7 @@ impl World {
     ) -> Result<(), Violation> {
         let event = Input::Request {
             client,
-            principal: Principal::new(PrincipalRole::Admin, "sim"),
+            principal: Principal::new(PrincipalRole::Admin, "sim").into(),
             frame: RequestFrame { id, body: request },
         };
         self.handle(place, event)

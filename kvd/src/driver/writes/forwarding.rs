@@ -1,0 +1,86 @@
+//! Sends the waiting writes to the leader, and takes its answers.
+
+use kvd_api::command::STRICT_VERSION;
+use kvd_api::protocol::{Refusal, Response};
+use raft_core::NodeId;
+
+use super::ticket::Ticket;
+use super::{Origin, Writes, check};
+use crate::driver::replica::Replica;
+use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
+use crate::tick::TICK_MS;
+
+impl Writes {
+    pub(super) fn forward_all(&mut self, leader: NodeId, replica: &mut Replica) {
+        while let Some(ticket) = self.waiting.in_order().pop_front() {
+            if let Some(refusal) = refusal(&ticket, leader, replica) {
+                self.finish(ticket, Response::Refused(refusal), replica);
+                continue;
+            }
+            let message = message(&ticket, leader, replica);
+            replica.send(leader, message);
+            self.forwarded.push(leader, ticket);
+        }
+    }
+
+    /// The leader's answer to a forwarded write.
+    pub(in crate::driver) fn handle_reply(
+        &mut self,
+        from: NodeId,
+        request: u64,
+        response: Response,
+        replica: &mut Replica,
+    ) {
+        let Some(ticket) = self.forwarded.take(request, from) else {
+            // The write has expired, or was resent elsewhere. The newer attempt will give the same
+            // result.
+            return;
+        };
+        let Response::Refused(refusal) = &response else {
+            return self.finish(ticket, response, replica);
+        };
+        if matches!(refusal, Refusal::NotLeader { .. } | Refusal::Stopping) {
+            self.not_before = replica.now + 1;
+            self.waiting.push(ticket);
+        } else if matches!(refusal, Refusal::OutcomeUnknown { .. }) && ticket.is_repeatable() {
+            // The leader was deposed or could not reach a quorum. The next leader may know the
+            // outcome.
+            self.not_before = replica.now + 1;
+            self.doubt(ticket);
+        } else {
+            self.finish(ticket, response, replica);
+        }
+    }
+
+    /// `peer` has lost its link or its leadership, so the writes that were forwarded to it may
+    /// never be answered.
+    pub(in crate::driver) fn reroute_forwarded_to(&mut self, peer: NodeId, replica: &mut Replica) {
+        for ticket in self.forwarded.take_if(|to, _| to == peer) {
+            self.retry_if_harmless(ticket, replica);
+        }
+    }
+}
+
+/// The refusal of a write that is not to be forwarded.
+fn refusal(ticket: &Ticket, leader: NodeId, replica: &Replica) -> Option<Refusal> {
+    if let Origin::Peer { .. } = ticket.origin {
+        // The sender considered this node the leader, and by now knows better where to send the
+        // write.
+        let leader = replica.member(leader);
+        return Some(Refusal::NotLeader { leader });
+    }
+    check::older_leader(&ticket.write, leader, replica)
+}
+
+fn message(ticket: &Ticket, leader: NodeId, replica: &Replica) -> PeerMessage {
+    let left_ms = (ticket.deadline - replica.now) * TICK_MS;
+    let principal = ticket.principal(replica.knows_command(leader, STRICT_VERSION));
+    PeerMessage::Forward {
+        request: ticket.id,
+        principal: principal.to_owned(),
+        write: ForwardedWrite {
+            timeout_ms: u32::try_from(left_ms).unwrap_or(u32::MAX),
+            ..ticket.write.clone()
+        },
+    }
+}

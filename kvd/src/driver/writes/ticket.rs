@@ -1,0 +1,100 @@
+//! One write that has not been answered, and what may be said about its outcome.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvd_api::auth::{Principal, PrincipalRef};
+use kvd_api::envelope::{CommandEnvelope, SessionRef};
+use kvd_api::protocol::{Outcome, Refusal, Response};
+
+use super::Origin;
+use crate::driver::space::ENTRY_OVERHEAD_BYTES;
+use crate::peers::wire::peer::ForwardedWrite;
+
+#[derive(Debug)]
+pub(super) struct Ticket {
+    /// Ids ascend in the order of arrival.
+    pub(super) id: u64,
+    pub(super) origin: Origin,
+    pub(super) principal: Arc<Principal>,
+    pub(super) write: ForwardedWrite,
+    /// The tick at which it expires.
+    pub(super) deadline: u64,
+    /// Microseconds, by the clock of the shell.
+    pub(super) arrived_us: u64,
+    /// An earlier attempt may still take effect, so a later refusal leaves the outcome unknown.
+    pub(super) in_doubt: bool,
+    pub(super) traits: Traits,
+}
+
+/// What the checks have found out about a command, so that it need not be decoded again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Traits {
+    /// It creates a lease.
+    pub(super) is_grant: bool,
+    /// It is proposed even if no quorum has room.
+    pub(super) frees_space: bool,
+}
+
+impl Ticket {
+    /// Its size in the log.
+    pub(super) fn bytes(&self) -> u64 {
+        self.write.command.len() as u64 + ENTRY_OVERHEAD_BYTES
+    }
+
+    /// Whether a repetition is harmless even if an earlier attempt took effect.
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.write.session != SessionRef::None
+    }
+
+    /// An older member would take a credential for a part of the name.
+    pub(super) fn principal(&self, knows_credentials: bool) -> PrincipalRef<'_> {
+        match knows_credentials {
+            true => self.principal.borrowed(),
+            false => self.principal.borrowed().without_credential(),
+        }
+    }
+
+    pub(super) fn payload(&self, log_time_ms: u64) -> Bytes {
+        self.envelope(log_time_ms).encode()
+    }
+
+    pub(super) fn envelope(&self, log_time_ms: u64) -> CommandEnvelope<'_> {
+        envelope(self.principal.borrowed(), &self.write, log_time_ms)
+    }
+
+    /// Turns a refusal into an unknown outcome if an earlier attempt is in doubt. This includes an
+    /// expired session: the client would assume that its only attempt failed, and retry in another
+    /// session.
+    pub(super) fn honest(&self, response: Response) -> Response {
+        if let Response::Refused(refusal) = &response
+            && self.in_doubt
+            && (refusal.outcome() == Outcome::Definite || *refusal == Refusal::SessionExpired)
+        {
+            return unknown(&format!(
+                "an earlier attempt may take effect; the last one was refused: {refusal}"
+            ));
+        }
+        response
+    }
+}
+
+pub(super) fn envelope<'a>(
+    principal: PrincipalRef<'a>,
+    write: &'a ForwardedWrite,
+    log_time_ms: u64,
+) -> CommandEnvelope<'a> {
+    CommandEnvelope {
+        principal,
+        session: write.session,
+        sequence: write.sequence,
+        done_below: write.done_below,
+        log_time_ms,
+        command_crc: write.crc,
+        command: &write.command,
+    }
+}
+
+pub(super) fn unknown(why: &str) -> Response {
+    Response::Refused(Refusal::OutcomeUnknown { why: why.into() })
+}

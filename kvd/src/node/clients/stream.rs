@@ -1,0 +1,236 @@
+//! The two tasks of a client's stream. Both work on batches: all requests of one read enter the
+//! inbox together, and all answers that wait leave in one write.
+
+use std::sync::Arc;
+
+use kvd_api::auth::Principal;
+use kvd_api::codec::DecodeError;
+use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
+use raft_net::{FrameError, FrameReceiver, FrameSender};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Semaphore;
+
+use crate::driver::{ClientId, Input};
+use crate::node::inbox::Inbox;
+use crate::node::outlet::{Answers, BATCH_BYTES};
+
+/// The most requests that follow another one into the inbox, where they share its place.
+const FOLLOWING_MAX: usize = 255;
+
+/// Why a stream is not read any further.
+enum Ended {
+    /// The client has closed it or is gone, or the node stops.
+    Closed,
+    Broken(FrameError),
+    Invalid(DecodeError),
+}
+
+/// Reads requests until the stream ends. Each one takes a permit, which its answer gives back.
+pub(super) async fn read_requests<R: AsyncRead + Unpin>(
+    client: ClientId,
+    principal: Arc<Principal>,
+    mut receiver: FrameReceiver<R>,
+    inbox: &Inbox,
+    permits: &Semaphore,
+) {
+    let ended = loop {
+        if let Err(ended) = read_batch(client, &principal, &mut receiver, inbox, permits).await {
+            break ended;
+        }
+    };
+    match ended {
+        Ended::Closed => {}
+        Ended::Broken(error) => tracing::debug!(%error, "client stream ended"),
+        Ended::Invalid(error) => {
+            tracing::warn!(%error, client = %principal.user(), "invalid request: stream closed");
+        }
+    }
+}
+
+/// Waits for a request, and passes it on with those that have arrived behind it.
+async fn read_batch<R: AsyncRead + Unpin>(
+    client: ClientId,
+    principal: &Arc<Principal>,
+    receiver: &mut FrameReceiver<R>,
+    inbox: &Inbox,
+    permits: &Semaphore,
+) -> Result<(), Ended> {
+    let frame = receiver.recv().await.map_err(Ended::Broken)?;
+    let frame = RequestFrame::decode(&frame.ok_or(Ended::Closed)?).map_err(Ended::Invalid)?;
+    permits.acquire().await.map_err(|_| Ended::Closed)?.forget();
+    let mut following = Vec::new();
+    let room = permits.available_permits().min(FOLLOWING_MAX);
+    let read = take_arrived(receiver, room, &mut following);
+    // Only this task takes permits, so they are still there.
+    permits.forget_permits(following.len());
+    let first = Input::Request {
+        client,
+        principal: principal.clone(),
+        frame,
+    };
+    let sent = inbox.send_requests(first, following).await;
+    sent.map_err(|_| Ended::Closed).and(read)
+}
+
+/// Decodes at most `room` requests that have been read already.
+fn take_arrived<R: AsyncRead + Unpin>(
+    receiver: &mut FrameReceiver<R>,
+    room: usize,
+    requests: &mut Vec<RequestFrame>,
+) -> Result<(), Ended> {
+    while requests.len() < room
+        && let Some(frame) = receiver.try_recv().map_err(Ended::Broken)?
+    {
+        requests.push(RequestFrame::decode(&frame).map_err(Ended::Invalid)?);
+    }
+    Ok(())
+}
+
+/// Writes answers until the node ends the stream or the client cannot be reached.
+pub(super) async fn write_answers<W: AsyncWrite + Unpin>(
+    mut sender: FrameSender<W>,
+    mut answers: Answers,
+    permits: Arc<Semaphore>,
+) {
+    if let Err(error) = write_all(&mut sender, &mut answers, &permits).await {
+        tracing::debug!(%error, "client went away before its answers");
+    }
+    // No permit comes back. Without this the reader could wait for one for ever, and the
+    // node would never learn that the client has disconnected.
+    permits.close();
+}
+
+async fn write_all<W: AsyncWrite + Unpin>(
+    sender: &mut FrameSender<W>,
+    answers: &mut Answers,
+    permits: &Semaphore,
+) -> Result<(), FrameError> {
+    while let Some(first) = answers.recv().await {
+        queue(sender, first)?;
+        let mut count = 1;
+        while sender.queued_bytes() < BATCH_BYTES
+            && let Some(answer) = answers.try_recv()
+        {
+            queue(sender, answer)?;
+            count += 1;
+        }
+        sender.send_queued().await?;
+        permits.add_permits(count);
+    }
+    // The node has ended the stream. What was written must arrive before the connection closes.
+    sender.finish().await
+}
+
+/// Queues an answer, or a refusal if no frame holds it. Otherwise the connection would end, and the
+/// client would ask again for ever.
+fn queue<W: AsyncWrite + Unpin>(
+    sender: &mut FrameSender<W>,
+    answer: ResponseFrame,
+) -> Result<(), FrameError> {
+    let queued = sender.queue(|buffer| answer.encode_into(buffer));
+    let Err(FrameError::TooLarge { bytes, limit }) = queued else {
+        return queued;
+    };
+    let what = "answer".into();
+    let mut refusal = Refusal::TooLarge { what, bytes, limit };
+    if let Response::Written { .. } = answer.body {
+        let why = format!("the write was applied, but its {refusal}");
+        refusal = Refusal::OutcomeUnknown { why };
+    }
+    let (id, body) = (answer.id, Response::Refused(refusal));
+    sender.queue(|buffer| ResponseFrame { id, body }.encode_into(buffer))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use bytes::Bytes;
+    use kvd_api::auth::Role;
+    use kvd_api::protocol::Request;
+
+    use super::*;
+    use crate::node::clients::{Clients, IN_FLIGHT_MAX, NewClient};
+    use crate::node::outlet::Outlet;
+
+    const FRAME_BYTES: usize = 1 << 20;
+
+    #[tokio::test]
+    async fn client_with_a_full_window_is_let_go_when_its_answers_cannot_be_written() {
+        let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
+        let (answers, nobody) = tokio::io::duplex(64);
+        drop(nobody);
+        let (inbox, mut events) = Inbox::new(2 * IN_FLIGHT_MAX);
+        let mut clients = Clients::default();
+        let client = NewClient {
+            principal: Principal::new(Role::Client, "app"),
+            receiver: FrameReceiver::new(requests, FRAME_BYTES),
+            sender: FrameSender::new(answers, FRAME_BYTES),
+            place: None,
+        };
+        clients.serve(client, inbox);
+        let frame = |id| {
+            let body = Request::Status;
+            RequestFrame { id, body }.encode()
+        };
+        let frames: Vec<Bytes> = (0..=IN_FLIGHT_MAX as u64).map(frame).collect();
+        let mut theirs = FrameSender::new(theirs, FRAME_BYTES);
+        theirs.send_all(&frames).await.unwrap();
+        let (mut last, mut taken) = (None, 0);
+        while taken < IN_FLIGHT_MAX {
+            let queued = events.recv().await.unwrap();
+            let Input::Request { client, .. } = queued.event else {
+                panic!("{queued:?}");
+            };
+            last = Some(client);
+            taken += 1 + queued.following.len();
+        }
+        assert_eq!(taken, IN_FLIGHT_MAX);
+        let body = Response::Done;
+        clients.answer(last.unwrap(), ResponseFrame { id: 0, body });
+        let gone = tokio::time::timeout(Duration::from_secs(30), events.recv()).await;
+        let gone = gone.map(|queued| queued.map(|queued| queued.event));
+        assert!(matches!(gone, Ok(Some(Input::ClientGone(_)))), "{gone:?}");
+    }
+
+    #[tokio::test]
+    async fn answers_that_nobody_reads_are_not_encoded_ahead() {
+        let (answers, _unread) = tokio::io::duplex(64);
+        let (outlet, mut waiting) = Outlet::new();
+        let why = "x".repeat(BATCH_BYTES / 4);
+        for id in 0..100 {
+            let why = why.clone();
+            let body = Response::Refused(Refusal::BadRequest { why });
+            assert!(outlet.send(ResponseFrame { id, body }));
+        }
+        let permits = Semaphore::new(0);
+        let mut sender = FrameSender::new(answers, FRAME_BYTES);
+        let writing = write_all(&mut sender, &mut waiting, &permits);
+        let stuck = tokio::time::timeout(Duration::from_millis(50), writing).await;
+        assert!(stuck.is_err(), "{stuck:?}");
+        let left = std::iter::from_fn(|| waiting.try_recv()).count();
+        assert!(left >= 95, "{left} are left");
+        assert_eq!(permits.available_permits(), 0, "nothing was delivered");
+    }
+
+    #[tokio::test]
+    async fn requests_before_an_invalid_one_are_taken_in_order_and_later_ones_are_not() {
+        let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
+        let (inbox, mut events) = Inbox::new(8);
+        let frame = |id| {
+            let body = Request::Status;
+            RequestFrame { id, body }.encode()
+        };
+        let frames = [frame(1), frame(2), frame(3), Bytes::new(), frame(4)];
+        let mut theirs = FrameSender::new(theirs, FRAME_BYTES);
+        theirs.send_all(&frames).await.unwrap();
+        let principal = Arc::new(Principal::new(Role::Client, "app"));
+        let receiver = FrameReceiver::new(requests, FRAME_BYTES);
+        read_requests(ClientId(1), principal, receiver, &inbox, &Semaphore::new(8)).await;
+        let queued = events.try_recv().unwrap();
+        assert!(matches!(queued.event, Input::Request { frame, .. } if frame.id == 1));
+        let following: Vec<u64> = queued.following.iter().map(|frame| frame.id).collect();
+        assert_eq!(following, [2, 3]);
+        assert!(events.try_recv().is_err());
+    }
+}
