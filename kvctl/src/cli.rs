@@ -1,6 +1,7 @@
 //! Defines the command line of `kvctl` with clap; the doc comments are the help texts.
 //! [`help`] arranges them and adds the examples.
 
+mod bench;
 mod cert;
 mod check;
 mod coordination;
@@ -21,12 +22,13 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use kvd_client::bootstrap::{EtcdAddress, Extras, FurtherHost};
 
+pub(crate) use bench::{BenchArgs, Mix};
 pub(crate) use cert::{AllowArgs, CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
 pub(crate) use files::{
-    EtcdArgs, ExportArgs, FileFormat, ImportArgs, ImportFormat, ReadingArgs, TextEncoding,
-    Treatment,
+    EtcdAccessArgs, EtcdArgs, ExportArgs, FileFormat, ImportArgs, ImportFormat, ReadingArgs,
+    TextEncoding, Treatment,
 };
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
@@ -212,6 +214,8 @@ pub(crate) enum Verb {
     Health(HealthArgs),
     /// Test the cluster, with PASS or FAIL and numbers.
     Check(CheckArgs),
+    /// Measure rate and latency under load, also beside an etcd.
+    Bench(Box<BenchArgs>),
     /// Draw what each node did on one time axis, or list it.
     Timeline(TimelineArgs),
     /// Explain why the leader changed, or why writes were slow.

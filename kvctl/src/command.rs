@@ -2,7 +2,10 @@
 //! [`View`]; only `export` and other bulk commands print while they run.
 
 mod admin;
+mod bench;
 mod confirm;
+mod drawing;
+mod etcd;
 mod keys;
 mod locks;
 mod manual;
@@ -80,6 +83,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Ls(args) => keys::ls::run(args, &session()?).await,
         Verb::Edit { key } => keys::edit::run(key, &session()?).await,
         Verb::Check(args) => state::check::run(args.verb, &session()?).await,
+        Verb::Bench(args) => bench::run(&args, global, &session()?).await,
         Verb::Cas(args) => keys::cas::run(args, &session()?).await,
         Verb::Incr(args) => keys::incr::run(args, &session()?).await,
         Verb::Txn(args) if args.explain => keys::txn::explain(&args, &Printer::new(global)),

@@ -5,6 +5,7 @@
 //! be serialized.
 
 pub(crate) mod access;
+pub(crate) mod bench;
 pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod failure;

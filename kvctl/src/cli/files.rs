@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
+/// The arguments that only the import of a file has.
+const OF_FILES: [&str; 3] = ["file", "resume", "ReadingArgs"];
+
 /// `import`
 #[derive(Debug, Args)]
 #[command(
@@ -17,6 +20,7 @@ written as it arrives.
 cluster's revision above etcd's. Users and roles are not copied. It needs an
 administrator's certificate."
 )]
+#[command(mut_group("EtcdAccessArgs", |group| group.conflicts_with_all(OF_FILES)))]
 pub(crate) struct ImportArgs {
     /// The file; `-` reads standard input.
     #[arg(required_unless_present = "from_etcd", value_parser = OsStringValueParser::new().map(PathBuf::from))]
@@ -37,12 +41,14 @@ pub(crate) struct ImportArgs {
     pub(crate) reading: ReadingArgs,
     #[command(flatten)]
     pub(crate) etcd: EtcdArgs,
+    #[command(flatten)]
+    pub(crate) etcd_access: EtcdAccessArgs,
 }
 
 /// The options of an import from etcd.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Copying from etcd")]
-#[group(conflicts_with_all = ["file", "resume", "ReadingArgs"])]
+#[group(conflicts_with_all = OF_FILES)]
 pub(crate) struct EtcdArgs {
     /// Copy a running etcd: its client addresses, HOST:PORT or URLs.
     #[arg(long, value_delimiter = ',', value_name = "ADDR,...")]
@@ -56,6 +62,11 @@ pub(crate) struct EtcdArgs {
     /// Delete the keys that etcd does not have; with --prefix, only below it.
     #[arg(long)]
     pub(crate) prune: bool,
+}
+
+/// How kvctl proves itself to etcd.
+#[derive(Debug, Default, Args)]
+pub(crate) struct EtcdAccessArgs {
     /// CA certificates of etcd, PEM; turns on TLS.
     #[arg(long, value_name = "FILE")]
     pub(crate) etcd_ca: Option<PathBuf>,

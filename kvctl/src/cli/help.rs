@@ -30,7 +30,7 @@ const GROUPS: [Group; 6] = [
     Group {
         title: "State of the cluster",
         everyday: &["status", "top", "health", "check", "timeline", "why"],
-        rare: &["debug"],
+        rare: &["bench", "debug"],
     },
     Group {
         title: "Administration",

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 
 use super::failure::Failure;
 use super::{
-    FORMAT_VERSION, access, checks, cluster, files, from_etcd, keys, leases, members, records,
-    rights,
+    FORMAT_VERSION, access, bench, checks, cluster, files, from_etcd, keys, leases, members,
+    records, rights,
 };
 
 /// One kind of output of a command.
@@ -55,6 +55,7 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("auth status", &[one::<rights::AuthStatus>()]),
     ("backup inspect", &[one::<files::Backup>()]),
     ("backup save", &[one::<files::Backup>()]),
+    ("bench", &[one::<bench::Benchmark>()]),
     ("cas", &[WRITTEN]),
     (
         "cert allow",

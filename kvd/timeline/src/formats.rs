@@ -1,5 +1,6 @@
 //! Diagrams for documents and browsers.
 
+pub mod chart;
 mod html;
 mod mermaid;
 mod svg;

@@ -36,7 +36,7 @@ mod words;
 
 pub use course::outage::Accuracy;
 pub use course::{Course, Mark, Outage, Reign, Trouble};
-pub use formats::{draw_html, draw_mermaid, draw_svg};
+pub use formats::{chart, draw_html, draw_mermaid, draw_svg};
 pub use order::{Entry, Lane, Story};
 pub use parse::NodeRecords;
 pub use record::{Event, Reason, Record, Role, Stages, Unfitness};

@@ -93,6 +93,7 @@ const LINES: &[&str] = &[
     "check disk",
     "check data",
     "check perf --duration 100ms",
+    "bench --clients 2 --keys 10 --duration 100ms",
     "check linearizable --duration 100ms",
     "watch key --initial --count 1",
     "history key",

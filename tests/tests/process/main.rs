@@ -6,6 +6,7 @@
 mod authority;
 mod backup;
 mod bad_starts;
+mod bench;
 mod catch_up;
 mod certificates;
 mod contexts;

@@ -2,7 +2,6 @@
 //!
 //! Every step can be repeated, so a second run after an interruption needs no record of the first.
 
-mod access;
 mod batch;
 mod copy;
 mod follow;
@@ -20,7 +19,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kvd_client::client::{Client, ClientOptions};
 
-use self::access::Access;
 use self::copy::Copier;
 use self::follow::{Follower, Stop};
 use self::leases::Leases;
@@ -30,6 +28,7 @@ use self::report::Others;
 use self::source::Source;
 use crate::cli::{EtcdArgs, Global, ImportArgs};
 use crate::command::confirm::{confirm, name_cluster};
+use crate::command::etcd::{self, Access};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
 use crate::document::from_etcd::ImportedFromEtcd;
@@ -62,7 +61,7 @@ pub(crate) async fn run(
     } else {
         PATIENCE
     };
-    let access = Access::new(&args.etcd)?;
+    let access = access(args)?;
     let source = Source::new(access, prefix(&args.etcd)?, patience, session.printer);
     // Renewals have their own connection, so that they do not wait behind large values.
     let [client, lease_client] = [(); 2].map(|()| {
@@ -175,6 +174,12 @@ impl Import<'_> {
 }
 
 /// Empty for all keys.
+fn access(args: &ImportArgs) -> Result<Access, Fault> {
+    let tls = etcd::tls(&args.etcd_access)?;
+    let login = etcd::login(&args.etcd_access)?;
+    Access::new("--from-etcd", &args.etcd.from_etcd, tls.as_ref(), login)
+}
+
 fn prefix(args: &EtcdArgs) -> Result<Bytes, Fault> {
     match args.prefix.clone().map(argument) {
         // It may be a variable that is not set, and `--prune` would then apply to all keys.

@@ -11,13 +11,12 @@ use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::metadata::AsciiMetadataValue;
 use kvd_etcd_proto::client::tonic::{Code, Status};
 use kvd_etcd_proto::{
-    AuthUserListResponse, AuthenticateResponse, Empty, Error, KeyValue, LeaseLeasesResponse,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Method, RangeRequest, RangeResponse,
+    AuthUserListResponse, Empty, Error, KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse, Method, RangeRequest, RangeResponse,
 };
 use tokio::sync::Mutex;
 
-use super::access::{Access, root_cause};
-use crate::command::shown;
+use crate::command::etcd::{Access, is_denial, reason, root_cause};
 use crate::duration::rounded;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -230,25 +229,11 @@ impl Source {
         // A member that is cut off from its leader then ends its watches.
         let client =
             Client::new(channel).with("hasleader", AsciiMetadataValue::from_static("true"));
-        let client = self.log_in(client).await?;
+        // A token that expires fails a call, and the next connection gets a new one.
+        let client = self.access.log_in(client).await?;
         self.check_cluster(&client, turn).await?;
         *connection = Some((turn, client.clone()));
         Ok(client)
-    }
-
-    /// A token that expires fails a call, and the next connection gets a new one.
-    async fn log_in(&self, client: Client) -> Result<Client, Status> {
-        let Some(login) = self.access.login.clone() else {
-            return Ok(client);
-        };
-        match client.call(Method::Authenticate, login).await {
-            Ok(AuthenticateResponse { token, .. }) => match token.parse() {
-                Ok(token) => Ok(client.with("token", token)),
-                Err(_) => Err(Status::internal("the token is not valid in a header")),
-            },
-            Err(status) if Error::of(&status) == Some(Error::AuthNotEnabled) => Ok(client),
-            Err(status) => Err(status),
-        }
     }
 
     /// The revisions of another cluster would mean other changes.
@@ -284,19 +269,9 @@ pub(super) fn overtaken() -> Fault {
     .with_help("let etcd keep its history for longer than the import needs to catch up")
 }
 
-/// Why a call or stream has failed.
-pub(super) fn reason(status: &Status) -> String {
-    match std::error::Error::source(status) {
-        Some(cause) => root_cause(cause),
-        None => shown(status.message().as_bytes()),
-    }
-}
-
 /// The error for an answer that every member would give.
 fn refusal(status: &Status) -> Option<Fault> {
-    let message = status.message();
-    let is_login = message.contains("authentication failed") || message.contains("user name is");
-    if is_login || status.code() == Code::PermissionDenied {
+    if is_denial(status) {
         let what = format!("etcd refuses this client: {}", reason(status));
         let help = "check --etcd-user and its password, and that the user may read these keys";
         return Some(Fault::new(ExitCode::NotAuthorised, what).with_help(help));

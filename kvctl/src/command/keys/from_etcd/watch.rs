@@ -12,7 +12,8 @@ use kvd_etcd_proto::{Method, WatchCreateRequest, WatchRequest, WatchResponse};
 
 use super::batch::Batch;
 use super::revisions::{OutOfOrder, Revisions};
-use super::source::{RETRY_PAUSE, Source, UNBOUNDED, overtaken, reason};
+use super::source::{RETRY_PAUSE, Source, UNBOUNDED, overtaken};
+use crate::command::etcd::reason;
 use crate::duration::rounded;
 use crate::exit::ExitCode;
 use crate::fault::Fault;

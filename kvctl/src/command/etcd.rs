@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
-use kvd_etcd_proto::AuthenticateRequest;
+use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use kvd_etcd_proto::client::tonic::{Code, Status};
+use kvd_etcd_proto::{AuthenticateRequest, AuthenticateResponse, Error, Method};
 
-use crate::cli::EtcdArgs;
+use crate::cli::EtcdAccessArgs;
 use crate::command::shown;
 use crate::fault::Fault;
 
@@ -16,7 +18,7 @@ const DEFAULT_PORT: u16 = 2379;
 pub(super) struct Access {
     /// At least one.
     pub(super) members: Vec<Member>,
-    pub(super) login: Option<AuthenticateRequest>,
+    login: Option<AuthenticateRequest>,
 }
 
 /// One address of etcd.
@@ -27,19 +29,50 @@ pub(super) struct Member {
 }
 
 impl Access {
-    pub(super) fn new(args: &EtcdArgs) -> Result<Access, Fault> {
-        let tls = tls(args)?;
-        let members = args.from_etcd.iter();
-        let members = members.map(|address| member(address.trim(), tls.as_ref()));
+    /// `flag` is the option that gave the addresses.
+    pub(super) fn new(
+        flag: &str,
+        addresses: &[String],
+        tls: Option<&ClientTlsConfig>,
+        login: Option<AuthenticateRequest>,
+    ) -> Result<Access, Fault> {
+        let members = addresses.iter().map(|it| member(flag, it.trim(), tls));
         let members: Vec<Member> = members.collect::<Result<_, _>>()?;
         if members.is_empty() {
-            return Err(Fault::usage("these options need --from-etcd ADDR,..."));
+            return Err(Fault::usage(format!("these options need {flag} ADDR,...")));
         }
-        Ok(Access {
-            members,
-            login: login(args)?,
-        })
+        Ok(Access { members, login })
     }
+
+    /// Adds the token of the user to a client, if there is a user.
+    pub(super) async fn log_in(&self, client: Client) -> Result<Client, Status> {
+        let Some(login) = self.login.clone() else {
+            return Ok(client);
+        };
+        match client.call(Method::Authenticate, login).await {
+            Ok(AuthenticateResponse { token, .. }) => match token.parse() {
+                Ok(token) => Ok(client.with("token", token)),
+                Err(_) => Err(Status::internal("the token is not valid in a header")),
+            },
+            Err(status) if Error::of(&status) == Some(Error::AuthNotEnabled) => Ok(client),
+            Err(status) => Err(status),
+        }
+    }
+}
+
+/// Why a call or stream has failed.
+pub(super) fn reason(status: &Status) -> String {
+    match std::error::Error::source(status) {
+        Some(cause) => root_cause(cause),
+        None => shown(status.message().as_bytes()),
+    }
+}
+
+/// Whether etcd refuses the user, or the user lacks a right.
+pub(super) fn is_denial(status: &Status) -> bool {
+    let message = status.message();
+    let is_login = message.contains("authentication failed") || message.contains("user name is");
+    is_login || status.code() == Code::PermissionDenied
 }
 
 /// The message of the innermost error; those around it say only "transport error".
@@ -50,13 +83,8 @@ pub(super) fn root_cause(mut error: &dyn std::error::Error) -> String {
     shown(error.to_string().as_bytes())
 }
 
-fn member(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Member, Fault> {
-    let wrong = |why| {
-        Fault::usage(format!(
-            "--from-etcd '{}': {why}",
-            shown(address.as_bytes())
-        ))
-    };
+fn member(flag: &str, address: &str, tls: Option<&ClientTlsConfig>) -> Result<Member, Fault> {
+    let wrong = |why| Fault::usage(format!("{flag} '{}': {why}", shown(address.as_bytes())));
     let url = url(address, tls.is_some()).map_err(wrong)?;
     let endpoint = Endpoint::from_shared(url).map_err(|_| wrong("expected HOST:PORT"))?;
     let endpoint = match tls {
@@ -93,20 +121,27 @@ fn url(address: &str, has_tls: bool) -> Result<String, &'static str> {
     }
 }
 
-fn tls(args: &EtcdArgs) -> Result<Option<ClientTlsConfig>, Fault> {
-    let Some(ca) = &args.etcd_ca else {
-        return Ok(None);
-    };
-    let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read_pem(ca)?));
-    Ok(Some(match (&args.etcd_cert, &args.etcd_key) {
-        (Some(cert), Some(key)) => {
-            tls.identity(Identity::from_pem(read_pem(cert)?, read_pem(key)?))
-        }
-        _ => tls,
-    }))
+/// The settings of TLS, if the options turn it on.
+pub(super) fn tls(args: &EtcdAccessArgs) -> Result<Option<ClientTlsConfig>, Fault> {
+    let identity = args.etcd_cert.as_deref().zip(args.etcd_key.as_deref());
+    let ca = args.etcd_ca.as_deref();
+    ca.map(|ca| tls_of_files(ca, identity)).transpose()
 }
 
-fn login(args: &EtcdArgs) -> Result<Option<AuthenticateRequest>, Fault> {
+/// `identity` is a certificate and its key.
+pub(super) fn tls_of_files(
+    ca: &Path,
+    identity: Option<(&Path, &Path)>,
+) -> Result<ClientTlsConfig, Fault> {
+    let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read_pem(ca)?));
+    Ok(match identity {
+        Some((cert, key)) => tls.identity(Identity::from_pem(read_pem(cert)?, read_pem(key)?)),
+        None => tls,
+    })
+}
+
+/// The user and the password, if the options name a user.
+pub(super) fn login(args: &EtcdAccessArgs) -> Result<Option<AuthenticateRequest>, Fault> {
     let Some(user) = &args.etcd_user else {
         return Ok(None);
     };
