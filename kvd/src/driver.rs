@@ -26,6 +26,7 @@ mod checkpoints;
 mod clock;
 mod conflict;
 mod durations;
+mod heavy;
 mod history;
 mod input;
 mod leases;
@@ -74,6 +75,7 @@ use crate::storage::snapshots::Divergence;
 pub use self::applying::TURN_APPLY_BYTES;
 pub use self::backups::BackupOrder;
 pub(crate) use self::durations::Durations;
+pub use self::heavy::{ApplyOrder, ApplyOutcome, TURN_APPLY_KEYS};
 pub use self::input::{Input, Note};
 pub use self::output::Output;
 pub(crate) use self::paced::answer_bytes;
@@ -200,6 +202,7 @@ impl Driver {
     /// there is no such value.
     #[doc(hidden)]
     pub fn rot(&mut self, key: &[u8]) -> bool {
+        self.replica.helper.note_other_store();
         self.replica.store.rot(key)
     }
 
@@ -275,6 +278,7 @@ impl Driver {
             Input::SnapshotWritten(written) => self.snapshots.handle_written(written, replica),
             Input::SnapshotStaged(staged) => self.handle_snapshot_staged(*staged),
             Input::SnapshotSent { to, outcome } => replica.node.on_snapshot_sent(to, outcome),
+            Input::Applied(outcome) => self.handle_applied(*outcome),
             Input::Facts(facts) => self.facts = facts,
             Input::Removed { by } => self.handle_removed(by),
             Input::Shutdown => replica.begin_shutdown(),
@@ -293,6 +297,9 @@ impl Driver {
         self.applying.begin_turn();
         if !self.halted {
             self.report_applied();
+            self.apply_waiting();
+        }
+        if !self.halted {
             if self.writes.has_waiting() || !self.replica.store.leases().is_empty() {
                 self.clock.state_time(&mut self.replica);
             }
@@ -324,6 +331,8 @@ impl Driver {
         for (member, address) in self.members.take_suggested() {
             outputs.push(Output::Dial { member, address });
         }
+        // Last, because a view in an earlier output must not outlive the store that it shares.
+        outputs.extend(self.replica.helper.take_discarded());
     }
 
     /// Whether the log should use the reserved disk space.
@@ -660,11 +669,11 @@ impl Driver {
         let ticket = staged.ticket;
         self.snapshots.offer(staged, &mut self.replica);
         self.run_core();
-        let declined = self.snapshots.take_declined();
-        let pending = declined.and_then(|it| self.quarantine.rebuild(it, &mut self.replica));
-        if let Some(entries) = pending {
+        if let Some(declined) = self.snapshots.take_declined()
+            && self.quarantine.rebuild(declined, &mut self.replica)
+        {
             self.snapshots.restart();
-            self.apply(entries);
+            self.apply_waiting();
         }
         let taken = Output::SnapshotTaken { ticket };
         self.replica.effects.push(taken);
@@ -701,8 +710,8 @@ impl Driver {
     }
 
     fn handle_core_events(&mut self, events: Vec<raft_core::Event>) {
-        self.snapshots.handle_events(&events);
         let replica = &mut self.replica;
+        self.snapshots.handle_events(&events, replica);
         replica
             .effects
             .extend(events.into_iter().map(Output::Observe));

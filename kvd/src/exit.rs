@@ -22,7 +22,7 @@ pub enum ExitCode {
     DataDamaged = 65,
     /// Data was written by a newer program.
     FormatNewer = 66,
-    /// A state machine of the user panicked.
+    /// A state machine of the user panicked, or the thread that applies a large command.
     MachineFailed = 70,
     /// The program could not bind an address or start.
     CannotStart = 71,

@@ -173,6 +173,7 @@ impl State {
             return;
         }
         let from = seen.map_or(0, |seen| seen.revision() + 1);
+        let seen_keys = seen.map_or(0, Store::key_count);
         if seen.is_some_and(|seen| seen.rights().changed_at() != view.store.rights().changed_at()) {
             self.wake_all(from);
         } else if from <= view.store.revision() && !self.watchers.is_empty() {
@@ -181,7 +182,12 @@ impl State {
                 None => self.wake_all(from),
             }
         }
-        self.latest = Some(Arc::new(view));
+        let removed = seen_keys.saturating_sub(view.store.key_count());
+        let before = self.latest.replace(Arc::new(view));
+        if removed > LOOKUPS_MAX {
+            // The view may be the last owner of all that a large deletion has replaced.
+            tokio::task::spawn_blocking(move || drop(before));
+        }
     }
 
     /// The watchers find no view, and end with an error.

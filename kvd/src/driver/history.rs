@@ -6,6 +6,7 @@ use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
 use raft_core::{EntryId, LogIndex};
 
+use super::TURN_APPLY_KEYS;
 use super::replica::{INTERNAL_ENTRY_BYTES, Replica};
 use crate::tick::TICK_MS;
 
@@ -87,6 +88,14 @@ impl History {
 
     /// Frees some of the dropped records.
     pub(super) fn free(replica: &mut Replica) {
+        // The outcome of a heavy entry replaces the store.
+        if replica.helper.is_busy() {
+            return;
+        }
+        // The clone is the last owner of the keys of a large revision.
+        if replica.store.keys_of_next_freed() > TURN_APPLY_KEYS {
+            replica.helper.discard(replica.store.clone());
+        }
         replica.store.free_history(FREED_PER_TURN);
     }
 }

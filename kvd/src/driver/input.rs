@@ -8,9 +8,9 @@ use kvd_api::protocol::{RequestFrame, ResponseFrame};
 use kvd_store::view::Freshness;
 use raft_core::{Entry, EntryId, Fetch, LogIndex, NodeId};
 
+use super::{ApplyOutcome, ClientId, Facts, StagedSnapshot, WrittenSnapshot};
 #[cfg(doc)]
-use super::{BackupOrder, Output, TICK_MS};
-use super::{ClientId, Facts, StagedSnapshot, WrittenSnapshot};
+use super::{BackupOrder, Output, TICK_MS, TURN_APPLY_KEYS};
 use crate::peers::lineage::{Line, Outsiders};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogReport;
@@ -107,6 +107,8 @@ pub enum Input {
     Shutdown,
     /// A setting, or a fact about the surroundings.
     Note(Note),
+    /// An answer to [`Output::Apply`].
+    Applied(Box<ApplyOutcome>),
 }
 
 /// A setting, or a fact about the surroundings. Unlike other inputs, a note may also be given while
@@ -154,6 +156,12 @@ pub enum Note {
     /// The log can take space from a reserve. Without this note the driver returns no
     /// [`Output::UseReserve`].
     HasReserve,
+    /// The shell has threads for [`Output::Apply`] and [`Output::Discard`]. Without this note the
+    /// driver returns neither, and a turn takes as long as its entries need.
+    HasHelper {
+        /// Keys that the entries of one turn may change or compare, see [`TURN_APPLY_KEYS`].
+        turn_keys: u64,
+    },
     /// The longest command that this node takes. It must fit into a segment of the log.
     RequestBytesMax(u64),
     /// The bounds for watchers and leases.

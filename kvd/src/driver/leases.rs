@@ -192,10 +192,8 @@ impl Leases {
             return;
         }
         for Renewal { origin, lease, .. } in renewed {
-            let response = match replica.store.leases().info(lease, 0) {
-                Some(info) => Response::LeaseKept {
-                    ttl_ms: info.ttl_ms,
-                },
+            let response = match replica.store.leases().times(lease, 0) {
+                Some((ttl_ms, _)) => Response::LeaseKept { ttl_ms },
                 None => Response::Refused(Refusal::NoSuchLease { id: lease }),
             };
             origin.answer(response, replica);

@@ -22,6 +22,7 @@ impl Driver {
             Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
             Note::BackupFailure(why) => self.backup_failure = why,
             Note::HasReserve => replica.reserve.exists = true,
+            Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,
             Note::Coordination { watchers, leases } => {
                 replica.watchers_max = watchers;

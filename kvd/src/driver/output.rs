@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use kvd_api::protocol::{MemberAddress, ResponseFrame};
-use kvd_store::store::ApplyRefusal;
+use kvd_store::store::{ApplyRefusal, Store};
 use kvd_store::view::View;
 use raft_core::{EntryId, Envelope, Fetch, LogIndex, NodeId};
 
 #[cfg(doc)]
 use super::Input;
-use super::{BackupOrder, ClientId, SnapshotOrder};
+use super::{ApplyOrder, BackupOrder, ClientId, SnapshotOrder};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogJob;
 use crate::storage::snapshots::Divergence;
@@ -101,4 +101,8 @@ pub enum Output {
         /// The suggested address.
         address: String,
     },
+    /// Carry out the order outside the event loop, and report with [`Input::Applied`].
+    Apply(Box<ApplyOrder>),
+    /// Drop these stores outside the event loop.
+    Discard(Vec<Store>),
 }

@@ -15,7 +15,7 @@
 use kvd_api::command::{HashAt, STATE_HASH_VERSION};
 use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;
-use raft_core::{Entry, EntryId, LogIndex, Message, NodeId, Term};
+use raft_core::{EntryId, LogIndex, Message, NodeId, Term};
 
 use super::replica::Replica;
 use super::{Output, StagedSnapshot};
@@ -40,8 +40,6 @@ pub(super) struct Quarantine(Option<Rebuild>);
 struct Rebuild {
     suspect: Divergence,
     stage: Stage,
-    /// Committed entries that wait for a state. The core hands out a bounded number of bytes.
-    pending: Vec<Entry>,
 }
 
 #[derive(Debug)]
@@ -67,6 +65,10 @@ impl Stage {
             at: now,
         }
     }
+
+    fn has_asked(&self, peer: NodeId) -> bool {
+        matches!(self, Stage::Asking { asked, .. } if *asked == Some(peer))
+    }
 }
 
 impl Quarantine {
@@ -87,11 +89,7 @@ impl Quarantine {
             "the state at entry {index} is {:016x}, a majority has {hash:016x}: out of service until it is rebuilt",
             suspect.own
         );
-        self.0 = Some(Rebuild {
-            suspect,
-            stage,
-            pending: Vec::new(),
-        });
+        self.0 = Some(Rebuild { suspect, stage });
         replica.is_quarantined = true;
         replica.report_fit();
         replica.node.storage_mut().forget_snapshot();
@@ -102,13 +100,6 @@ impl Quarantine {
         match self.0.as_ref().map(|rebuild| &rebuild.stage) {
             Some(Stage::Marking { .. } | Stage::Asking { .. }) => true,
             Some(Stage::Settling { .. }) | None => false,
-        }
-    }
-
-    /// Keeps committed entries until there is a state again.
-    pub(super) fn keep(&mut self, entries: impl Iterator<Item = Entry>) {
-        if let Some(rebuild) = &mut self.0 {
-            rebuild.pending.extend(entries);
         }
     }
 
@@ -125,7 +116,7 @@ impl Quarantine {
 
     /// The problem and the progress of the rebuild, for people; `None` outside of a quarantine.
     pub(super) fn text(&self, replica: &Replica) -> Option<String> {
-        let Rebuild { suspect, stage, .. } = self.0.as_ref()?;
+        let Rebuild { suspect, stage } = self.0.as_ref()?;
         let from = match stage {
             Stage::Marking { .. } | Stage::Asking { asked: None, .. } => String::new(),
             Stage::Asking {
@@ -156,7 +147,7 @@ impl Quarantine {
     /// Takes the next step. It asks for no snapshot while this node writes one, which could get the
     /// same name.
     pub(super) fn advance(&mut self, is_writing_snapshot: bool, replica: &mut Replica) {
-        let Some(Rebuild { suspect, stage, .. }) = &mut self.0 else {
+        let Some(Rebuild { suspect, stage }) = &mut self.0 else {
             return;
         };
         if let Stage::Marking { again } = stage {
@@ -175,20 +166,16 @@ impl Quarantine {
     }
 
     /// Adopts the state of a snapshot that the core declined, if it is the requested one. Returns
-    /// the entries that waited for it.
-    pub(super) fn rebuild(
-        &mut self,
-        staged: StagedSnapshot,
-        replica: &mut Replica,
-    ) -> Option<Vec<Entry>> {
+    /// whether it did.
+    pub(super) fn rebuild(&mut self, staged: StagedSnapshot, replica: &mut Replica) -> bool {
         let from = staged.envelope.from;
-        let rebuild = self.0.as_mut()?;
         let is_answer = matches!(staged.envelope.message, Message::RepairSnapshot(_));
-        let was_asked =
-            matches!(rebuild.stage, Stage::Asking { asked: Some(asked), .. } if asked == from);
-        if !is_answer || !was_asked || staged.header.index < replica.store.applied_index() {
-            return None;
-        }
+        let is_usable = is_answer && staged.header.index >= replica.store.applied_index();
+        let has_asked = |it: &&mut Rebuild| it.stage.has_asked(from);
+        let Some(rebuild) = self.0.as_mut().filter(has_asked).filter(|_| is_usable) else {
+            replica.helper.discard(staged.store);
+            return false;
+        };
         let id = EntryId {
             index: LogIndex(staged.header.index),
             term: Term(staged.header.term),
@@ -197,7 +184,7 @@ impl Quarantine {
         rebuild.stage = Stage::Settling { from };
         replica.replace_store(staged.store, id.term);
         replica.effects.push(Output::EndQuarantine(id));
-        Some(std::mem::take(&mut rebuild.pending))
+        true
     }
 
     /// The older snapshots and the mark are removed, or the snapshot is damaged and another one

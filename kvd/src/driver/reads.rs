@@ -404,7 +404,7 @@ impl Reads {
 
     /// Refuses the reads that have timed out, and repeats the rounds whose messages were lost.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        self.views.expire(replica.now);
+        self.views.expire(replica);
         if self.count == 0 {
             return;
         }

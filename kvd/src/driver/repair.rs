@@ -40,10 +40,10 @@ impl Snapshots {
     }
 
     /// Carries out the repairs that the core requests.
-    pub(super) fn handle_events(&mut self, events: &[raft_core::Event]) {
+    pub(super) fn handle_events(&mut self, events: &[raft_core::Event], replica: &mut Replica) {
         for event in events {
             if let raft_core::Event::SnapshotAccepted { meta } = event {
-                self.accept(meta.id);
+                self.accept(meta.id, replica);
             } else if let raft_core::Event::SnapshotWanted { index } = event {
                 self.want_instead_of(*index);
             } else if let raft_core::Event::SnapshotUnavailable { .. } = event {

@@ -15,6 +15,7 @@ use raft_core::{
     EntryId, LogIndex, Node, NodeId, Proposal, ProposeError, Role, Storage as _, Term, quorum_size,
 };
 
+use super::heavy::Helper;
 use super::leases::STAMP_MS;
 use super::reserve::Reserve;
 use super::shutdown::Stopping;
@@ -100,6 +101,7 @@ pub(super) struct Replica {
     /// The newest revision, if a client has compacted up to it while a disk was full. Its own
     /// changes are to be dropped too.
     pub(super) compacted_for_room: Option<u64>,
+    pub(super) helper: Helper,
     pub(super) syncs: Syncs,
     pub(super) laggards: Laggards,
     pub(super) stopping: Option<Stopping>,
@@ -142,6 +144,7 @@ impl Replica {
             space: LogSpace::new(log),
             reserve: Reserve::default(),
             compacted_for_room: None,
+            helper: Helper::default(),
             syncs: Syncs::default(),
             laggards: Laggards::default(),
             stopping: None,
@@ -176,12 +179,13 @@ impl Replica {
         self.clock_ms.max(self.store.log_time_ms())
     }
 
-    /// Lets a tick of log time pass, if this node could accept the renewal of a lease.
+    /// Lets a tick of log time pass, if this node could accept the renewal of a lease and answer
+    /// it soon.
     ///
     /// An entry of the previous leader may be applied after the election, with a time far ahead of
     /// the entries before it. The clock goes on from there.
     pub(super) fn advance_clock(&mut self) {
-        if self.can_renew() {
+        if self.can_renew() && !self.helper.is_slow(self.now) {
             self.clock_ms = self.log_time_ms() + TICK_MS;
         }
         if self.stamp.0 != self.store.log_time_ms() {
@@ -253,7 +257,10 @@ impl Replica {
 
     /// Replaces the state by that of a snapshot.
     pub(super) fn replace_store(&mut self, store: Store, term: Term) {
-        self.store = store.with_machines(self.store.programs().clone());
+        let store = store.with_machines(self.store.programs().clone());
+        let before = std::mem::replace(&mut self.store, store);
+        self.helper.discard(before);
+        self.helper.note_other_store();
         self.applied_term = term;
     }
 }
@@ -282,6 +289,11 @@ impl Replica {
         }
         if let Some(detail) = self.bootstrap_text() {
             return Refusal::NoLeader { detail };
+        }
+        if self.leader.is_some() && self.helper.is_slow(self.now) {
+            return Refusal::NoLeader {
+                detail: "this node is applying a large command".into(),
+            };
         }
         let voters = &self.node.configuration().voters;
         let linked = voters.iter().filter(|id| self.reaches(**id)).count();

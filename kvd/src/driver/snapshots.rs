@@ -98,7 +98,7 @@ impl Snapshots {
 
     /// The core has accepted the snapshot that ends with `id`. It replaces any that was accepted
     /// before.
-    pub(super) fn accept(&mut self, id: EntryId) {
+    pub(super) fn accept(&mut self, id: EntryId, replica: &mut Replica) {
         let offered = self.offered.take();
         assert!(
             offered
@@ -106,7 +106,9 @@ impl Snapshots {
                 .is_some_and(|it| it.header.index == id.index.0),
             "the core accepted snapshot {id}, and was offered another"
         );
-        self.accepted = offered;
+        if let Some(replaced) = std::mem::replace(&mut self.accepted, offered) {
+            replica.helper.discard(replaced.store);
+        }
     }
 
     /// The log has become full.

@@ -20,6 +20,8 @@ impl Standstill {
     /// log yet.
     pub(super) fn tick(&mut self, has_writes: bool, replica: &Replica) {
         let commit = replica.node.commit_index();
+        // Behind a heavy entry, writes wait although they are committed.
+        let has_writes = has_writes && !replica.helper.is_busy();
         let is_waiting = has_writes || replica.node.storage().last_index() > commit;
         let has_stood = std::mem::replace(&mut self.commit, commit) == commit;
         self.ticks = match is_waiting && has_stood && replica.leader.is_some() {

@@ -22,7 +22,11 @@ const IDLE_TICKS: u64 = 60_000 / TICK_MS;
 
 /// All views that are kept.
 #[derive(Debug, Default)]
-pub(super) struct Views(BTreeMap<ClientId, View>);
+pub(super) struct Views {
+    kept: BTreeMap<ClientId, View>,
+    /// The states of the views that have ended since the last tick.
+    ended: Vec<Store>,
+}
 
 #[derive(Debug)]
 struct View {
@@ -33,11 +37,20 @@ struct View {
 
 impl Views {
     pub(super) fn forget(&mut self, client: ClientId) {
-        self.0.remove(&client);
+        let view = self.kept.remove(&client);
+        self.ended.extend(view.map(|view| view.store));
     }
 
-    pub(super) fn expire(&mut self, now: u64) {
-        self.0.retain(|_, view| view.used_at + IDLE_TICKS > now);
+    pub(super) fn expire(&mut self, replica: &mut Replica) {
+        let now = replica.now;
+        self.kept.retain(|_, view| {
+            let stays = view.used_at + IDLE_TICKS > now;
+            self.ended.extend((!stays).then(|| view.store.clone()));
+            stays
+        });
+        for store in self.ended.drain(..) {
+            replica.helper.discard(store);
+        }
     }
 }
 
@@ -51,7 +64,7 @@ impl Views {
         replica: &mut Replica,
     ) -> Response {
         self.forget(client);
-        if self.0.len() >= VIEWS_MAX {
+        if self.kept.len() >= VIEWS_MAX {
             return Response::Refused(Refusal::Overloaded {
                 what: "readers of many pages".into(),
                 limit: VIEWS_MAX as u64,
@@ -62,8 +75,12 @@ impl Views {
             local,
             used_at: replica.now,
         };
-        self.0.insert(client, view);
-        self.next_page(client, query, replica)
+        self.kept.insert(client, view);
+        let ended = self.ended.len();
+        let page = self.next_page(client, query, replica);
+        // The view of a single page shares everything with the store.
+        self.ended.truncate(ended);
+        page
     }
 
     /// Reads a page from the view of this stream.
@@ -76,7 +93,7 @@ impl Views {
         if let Err(error) = limits::check_query(&replica.options.limits, query) {
             return Response::Refused(error.into());
         }
-        let Some(view) = self.0.get_mut(&client) else {
+        let Some(view) = self.kept.get_mut(&client) else {
             let why = "the state that was read is kept for a minute without a question: read again from the beginning";
             return Response::Refused(Refusal::BadRequest { why: why.into() });
         };

@@ -7,6 +7,7 @@
 //! requests read the history, from the first revision of the turn on, and [a portion at a
 //! time](super::paced).
 
+mod changed;
 mod progress;
 mod views;
 
@@ -20,6 +21,7 @@ use kvd_api::protocol::{Refusal, Response};
 use kvd_store::history::WatchIndex;
 use raft_core::{ReadId, ReadState};
 
+pub(super) use self::changed::ChangedKeys;
 use self::progress::Progress;
 use self::views::AwaitedViews;
 use super::ClientId;
@@ -30,8 +32,8 @@ use super::requester::Requester;
 /// The work of comparing a changed key with a range, as bytes of an answer.
 const VISIT_BYTES: usize = 8;
 
-/// With more new revisions than this, all requests are checked instead of looking up each key.
-const REVISIONS_MAX: u64 = 10_000;
+/// With more changed keys than this, all requests are checked instead of looking up each key.
+const LOOKUPS_MAX: usize = 65_536;
 
 /// Election timeouts without a leader after which watchers are sent to other nodes: this one may be
 /// cut off.
@@ -231,24 +233,36 @@ impl Watches {
     }
 
     /// Queues the requests that match the new revisions of the store.
-    fn wake(&mut self, replica: &Replica) {
+    pub(super) fn wake(&mut self, replica: &Replica) {
         let newest = replica.store.revision();
         let seen = std::mem::replace(&mut self.seen, newest);
         if seen == newest || self.waiting.is_empty() {
             return;
         }
         let is_kept = replica.store.oldest_change() <= seen + 1;
-        let woken = match newest.checked_sub(seen) {
-            Some(1..=REVISIONS_MAX) if is_kept => {
-                let mut keys = Vec::new();
-                replica
-                    .store
-                    .for_changed_keys(seen + 1, |key| keys.push(key));
-                self.index.concerned(keys)
-            }
+        let keys = replica.store.changed_keys(seen + 1);
+        let keys: Vec<&[u8]> = keys.take(LOOKUPS_MAX + 1).collect();
+        let woken = match seen < newest && is_kept && keys.len() <= LOOKUPS_MAX {
+            true => self.index.concerned(keys),
             // The store was replaced, or has advanced a lot.
-            _ => self.waiting.keys().copied().collect(),
+            false => self.waiting.keys().copied().collect(),
         };
+        self.queue(woken, seen);
+    }
+
+    /// As [`Watches::wake`], if a heavy entry has made the only new revision.
+    pub(super) fn wake_by(&mut self, changed: &ChangedKeys, replica: &Replica) {
+        if replica.store.oldest_change() > self.seen + 1 {
+            return self.wake(replica);
+        }
+        let seen = std::mem::replace(&mut self.seen, replica.store.revision());
+        let waiting = self.waiting.iter();
+        let woken = waiting.filter(|(_, it)| changed.touch(&it.query.range));
+        self.queue(woken.map(|(wait, _)| *wait).collect(), seen);
+    }
+
+    /// Lets waiting requests read the history after the revision `seen`.
+    fn queue(&mut self, woken: BTreeSet<WaitId>, seen: u64) {
         for wait in woken {
             let mut request = self.remove(wait);
             // Earlier revisions had nothing for this request, and may have been dropped since.

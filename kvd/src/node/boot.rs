@@ -110,6 +110,8 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
     driver.step(Note::Coordination { watchers, leases }.into());
     driver.step(Note::RequestBytesMax(config.limits.request_bytes).into());
     driver.step(Note::HasReserve.into());
+    let turn_keys = crate::driver::TURN_APPLY_KEYS;
+    driver.step(Note::HasHelper { turn_keys }.into());
     Ok(Booted {
         cluster,
         hello: Hello {

@@ -1,9 +1,11 @@
-//! The threads and tasks that wait for the disk, so that the event loop never does.
+//! The threads and tasks that wait for the disk or work for long, so that the event loop never
+//! does.
 
 mod disk_delay;
 mod facts;
 mod fetch;
 mod freshness;
+mod helper;
 pub(crate) mod log_thread;
 pub(crate) mod room;
 mod scrub_thread;
@@ -24,7 +26,7 @@ use self::log_thread::LogThread;
 use self::scrub_thread::ScrubThread;
 pub(crate) use self::snapshot_tasks::SnapshotTasks;
 use super::outlet::Answers;
-use crate::driver::{ClientId, Driver};
+use crate::driver::{ApplyOrder, ClientId, Driver};
 use crate::exit::Failure;
 use crate::storage::log_worker::LogWorker;
 
@@ -67,6 +69,12 @@ impl Disk {
     pub(super) fn fetch(&self, fetch: raft_core::Fetch) {
         let (inbox, problems) = (&self.snapshots.inbox, &self.snapshots.problems);
         fetch::start(fetch, self.reader.clone(), inbox.clone(), problems.clone());
+    }
+
+    /// Applies a heavy entry.
+    pub(super) fn apply(&self, order: ApplyOrder) {
+        let (inbox, failures) = (&self.snapshots.inbox, &self.snapshots.failures);
+        helper::apply(order, inbox.clone(), failures.clone());
     }
 
     /// Checks the whole log, and answers this request.

@@ -53,8 +53,16 @@ impl LeaseTable {
     /// A lease as it is at this log time.
     pub fn info(&self, id: u64, log_time_ms: u64) -> Option<LeaseInfo> {
         let (ttl_ms, left) = self.times(id, log_time_ms)?;
-        let keys = self.keys_of(id).count() as u64;
-        Some(LeaseInfo::new(id, ttl_ms, left, keys))
+        Some(LeaseInfo::new(id, ttl_ms, left, self.key_count(id)))
+    }
+
+    /// The number of keys of a lease. It does not visit them.
+    pub(crate) fn key_count(&self, id: u64) -> u64 {
+        let before = |id| {
+            let start = (id, Key::from(&b""[..]));
+            self.keys.count_before(Bound::Included(&start))
+        };
+        (id.checked_add(1).map_or(self.keys.len(), before) - before(id)) as u64
     }
 
     /// The ids after this one, in order.

@@ -73,6 +73,7 @@ mod key;
 mod nested;
 mod recovered_state;
 mod transaction;
+mod work;
 
 pub use hash::HASH_ALGORITHM;
 /// Commands, answers and limits.

@@ -7,6 +7,7 @@
 //! kvd-sim --coordinated --seeds 0..10000  # with watchers, leases and locks
 //! kvd-sim --leased --seeds 0..10000       # with idle times, and programs that meddle with locks
 //! kvd-sim --etcd --seeds 0..10000         # with the commands and views of etcd's API
+//! kvd-sim --heavy --seeds 0..10000        # with entries that a helper thread applies
 //! kvd-sim --scenario FILE                 # a scenario from a file
 //! ```
 
@@ -21,7 +22,7 @@ use clap::Parser;
 
 use kvd_sim::sim::campaign::{self, Campaign};
 use kvd_sim::sim::{
-    Failure, Scenario, Timeline, coordinated, etcd, leased, operators, run, shrink, swarm,
+    Failure, Scenario, Timeline, coordinated, etcd, heavy, leased, operators, run, shrink, swarm,
 };
 
 /// Simulated clusters of kvd: the real driver, store and log over simulated disks, network and
@@ -51,6 +52,9 @@ struct Arguments {
     /// Replaces the clients by programs that use the commands and views of etcd's API.
     #[arg(long, conflicts_with_all = ["operators", "coordinated", "leased"])]
     etcd: bool,
+    /// Lets a helper thread apply most transactions, in scenarios of several kinds.
+    #[arg(long, conflicts_with_all = ["operators", "coordinated", "leased", "etcd"])]
+    heavy: bool,
     /// Stops after this number of minutes, even if seeds are left.
     #[arg(long, default_value_t = f64::INFINITY)]
     minutes: f64,
@@ -80,6 +84,7 @@ impl Arguments {
             } => coordinated,
             Arguments { leased: true, .. } => leased,
             Arguments { etcd: true, .. } => etcd::scenario,
+            Arguments { heavy: true, .. } => heavy,
             _ => swarm,
         }
     }

@@ -6,7 +6,7 @@ mod campaigns;
 use std::io::Write as _;
 use std::time::Duration;
 
-use kvd_sim::sim::{Scenario, coordinated, etcd, leased, operators, swarm};
+use kvd_sim::sim::{Scenario, coordinated, etcd, heavy, leased, operators, swarm};
 
 use self::campaigns::{assert_repeatable, cut_power, play};
 
@@ -35,16 +35,17 @@ fn play_from(draw: fn(u64) -> Scenario, first: u64, limit: Duration) {
     assert!(totals.runs > 10, "only {} runs", totals.runs);
 }
 
-/// Runs scenarios without operators first, then with operators, then with watchers and locks.
-/// `KVD_SIM_FIRST=n` sets the first seed.
+/// Runs scenarios without operators first, then with operators, then with watchers and locks, then
+/// with heavy entries. `KVD_SIM_FIRST=n` sets the first seed.
 #[test]
 fn fresh_seeds_keep_every_promise() {
     let first = number("KVD_SIM_FIRST", new_seed());
-    let third = Duration::from_secs(number("KVD_SIM_SECONDS", SEEDS_SECONDS)) / 3;
+    let quarter = Duration::from_secs(number("KVD_SIM_SECONDS", SEEDS_SECONDS)) / 4;
     show(&format!("KVD_SIM_FIRST={first}"));
-    play_from(swarm, first, third);
-    play_from(operators, first, third);
-    play_from(coordinated, first, third);
+    play_from(swarm, first, quarter);
+    play_from(operators, first, quarter);
+    play_from(coordinated, first, quarter);
+    play_from(heavy, first, quarter);
 }
 
 /// Runs scenarios with idle times and programs that meddle with locks.

@@ -21,7 +21,7 @@ const STALLED_TIMEOUTS: u64 = 6;
 pub(super) struct Progress {
     /// The applied index at the last tick.
     applied: u64,
-    /// Ticks since an entry was applied, or a probe showed that none is missing.
+    /// Ticks since an entry was last being applied, or a probe showed that none is missing.
     quiet_ticks: u64,
     /// The core has not answered the last probe yet.
     is_probing: bool,
@@ -31,7 +31,7 @@ impl Progress {
     /// Counts a tick, and probes once per election timeout while nothing is applied.
     pub(super) fn tick(&mut self, has_watchers: bool, replica: &mut Replica) {
         let applied = replica.store.applied_index();
-        if std::mem::replace(&mut self.applied, applied) != applied {
+        if std::mem::replace(&mut self.applied, applied) != applied || replica.helper.is_busy() {
             self.quiet_ticks = 0;
             return;
         }

@@ -117,10 +117,8 @@ impl Writes {
 /// only absent, this keeps the client from sending the older form, which would truncate the reads
 /// and run.
 fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
-    // A clone shares its contents with the store.
-    let mut trial = replica.store.clone();
     let payload = ticket.payload(replica.log_time_ms());
-    let Applied::Done { result, .. } = trial.apply(trial.applied_index() + 1, &payload) else {
+    let Applied::Done { result, .. } = replica.try_strict(&payload)? else {
         return None;
     };
     let is_cut = matches!(result.results[..], [OpResult::AnswerTooLarge { .. }]);

@@ -50,6 +50,8 @@ impl EventLoop {
                 Output::Dial { member, address } => {
                     self.links.dial(&mut self.shared, member, &address)
                 }
+                Output::Apply(order) => self.disk.apply(*order),
+                Output::Discard(stores) => _ = tokio::task::spawn_blocking(move || drop(stores)),
                 Output::Stopped => stopped = true,
                 Output::Halt { index, refusal } => return Err(not_applicable(index, &refusal)),
             }

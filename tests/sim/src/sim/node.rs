@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use kvd::driver::{Driver, DriverOptions};
+use kvd::driver::{Driver, DriverOptions, Note};
 use kvd::identity::{NewIdentity, NodeIdentity};
 use kvd::kv::limits::CommandLimits;
 use kvd::log_worker::{LogReport, LogWorker};
@@ -243,7 +243,10 @@ impl SimNode {
         config.heartbeat_ticks = HEARTBEAT_TICKS;
         let core = raft_core::Node::new(config, cache).map_err(text)?;
         let options = self.driver_options(boot_counter, scenario);
-        let driver = Driver::start(options, core, store, &space, suspect);
+        let mut driver = Driver::start(options, core, store, &space, suspect);
+        if let turn_keys @ 1.. = scenario.turn_keys {
+            driver.step(Note::HasHelper { turn_keys }.into());
+        }
         Ok(Process {
             driver,
             worker,
@@ -305,6 +308,7 @@ impl SimNode {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Starting {
     pub(super) snapshot_bytes: u64,
+    pub(super) turn_keys: u64,
 }
 
 /// The disk of a machine that has just joined: an empty log, and a copy of the identity file.

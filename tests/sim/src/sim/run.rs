@@ -81,6 +81,7 @@ impl fmt::Display for Figures {
             twins,
             twins_turned_away,
             twins_admitted,
+            heavy,
         } = self.counts;
         write!(
             f,
@@ -89,6 +90,9 @@ impl fmt::Display for Figures {
              {configurations} configurations committed",
             self.entries
         )?;
+        if heavy > 0 {
+            write!(f, ", {heavy} heavy entries")?;
+        }
         if self.leases != LeaseCounts::default() {
             write!(f, "\n{}", self.leases)?;
         }

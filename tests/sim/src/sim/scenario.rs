@@ -71,6 +71,11 @@ pub struct Scenario {
     pub etcd_clients: u64,
     /// Programs that watch through views.
     pub etcd_watchers: u64,
+    /// Keys that the entries of one turn may touch. An entry with more goes to a helper thread.
+    /// With 0 there is no such thread.
+    pub turn_keys: u64,
+    /// Longest time that the helper thread needs for an entry, in milliseconds.
+    pub helper_ms: u64,
     /// The faults, each with its time in milliseconds; ascending.
     pub faults: Vec<(u64, Fault)>,
 }
@@ -103,6 +108,8 @@ impl Scenario {
             meddlers: 0,
             etcd_clients: 0,
             etcd_watchers: 0,
+            turn_keys: 0,
+            helper_ms: 50,
             faults: Vec::new(),
         }
     }
@@ -142,7 +149,7 @@ impl fmt::Display for Scenario {
 
 impl Scenario {
     /// The numeric settings with their names, without the seed.
-    fn numbers(&self) -> [(&'static str, u64); 22] {
+    fn numbers(&self) -> [(&'static str, u64); 24] {
         [
             ("nodes", self.nodes as u64),
             ("spares", self.spares as u64),
@@ -166,6 +173,8 @@ impl Scenario {
             ("meddlers", self.meddlers),
             ("etcd-clients", self.etcd_clients),
             ("etcd-watchers", self.etcd_watchers),
+            ("turn-keys", self.turn_keys),
+            ("helper-ms", self.helper_ms),
         ]
     }
 
@@ -194,6 +203,8 @@ impl Scenario {
             "meddlers" => self.meddlers = value,
             "etcd-clients" => self.etcd_clients = value,
             "etcd-watchers" => self.etcd_watchers = value,
+            "turn-keys" => self.turn_keys = value,
+            "helper-ms" => self.helper_ms = value,
             _ => return None,
         }
         Some(())
@@ -247,7 +258,7 @@ fn take_line(mut scenario: Scenario, line: &str) -> Option<Scenario> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::{coordinated, etcd, leased, operators, swarm};
+    use crate::sim::{coordinated, etcd, heavy, leased, operators, swarm};
 
     #[test]
     fn scenario_is_parsed_from_its_text() {
@@ -257,6 +268,7 @@ mod tests {
                 operators(seed),
                 coordinated(seed),
                 leased(seed),
+                heavy(seed),
                 etcd::scenario(seed),
             ] {
                 scenario.story = "first line\nsecond line".into();

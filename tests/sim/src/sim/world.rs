@@ -121,6 +121,8 @@ pub struct Counts {
     pub twins_turned_away: u64,
     /// Those that a member has admitted.
     pub twins_admitted: u64,
+    /// Entries that were given to a helper thread.
+    pub heavy: u64,
 }
 
 impl Counts {
@@ -141,6 +143,7 @@ impl Counts {
         self.twins += other.twins;
         self.twins_turned_away += other.twins_turned_away;
         self.twins_admitted += other.twins_admitted;
+        self.heavy += other.heavy;
     }
 }
 
@@ -334,6 +337,7 @@ impl World {
             Due::LogIdle { place, works, .. } => self.idle_log(place, works),
             Due::Prepared { place, .. } => self.prepare(place),
             Due::Snapshot { place, order, .. } => self.write_snapshot(place, &order),
+            Due::Turn { place, .. } => self.turn(place),
             Due::Event { place, event, .. } => self.handle(place, *event),
             Due::Transfer { number } => self.step_transfer(number),
             Due::TwinOff { place, .. } => self.end_twin(place, "switched off"),
@@ -451,6 +455,7 @@ impl World {
         };
         let starting = Starting {
             snapshot_bytes: self.scenario.snapshot_bytes,
+            turn_keys: self.scenario.turn_keys,
         };
         match node.start(seed, &starting) {
             Ok(true) => {}

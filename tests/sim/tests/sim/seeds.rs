@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_sim::sim::{Scenario, coordinated, etcd, leased, operators, swarm};
+use kvd_sim::sim::{Scenario, coordinated, etcd, heavy, leased, operators, swarm};
 
 use crate::campaigns::{assert_repeatable, cut_power, play};
 
@@ -48,6 +48,13 @@ fn scenarios_with_clients_of_etcd_keep_every_promise() {
     assert!(counts.writes > 500 && counts.views > 500, "{counts}");
     let rare = [counts.progress, counts.not_kept, counts.cancelled];
     assert!(!rare.contains(&0), "{counts}");
+}
+
+#[test]
+fn scenarios_with_heavy_entries_keep_every_promise() {
+    let totals = play(heavy, 0..SEEDS, Duration::MAX);
+    assert_eq!(totals.runs, SEEDS);
+    assert!(totals.sums.counts.heavy > 100, "{totals}");
 }
 
 #[test]

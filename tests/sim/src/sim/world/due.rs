@@ -17,6 +17,8 @@ use crate::sim::past::Past;
 pub(super) enum Due {
     /// A tick of a process.
     Tick { place: Place, process: u64 },
+    /// A driver goes on with the work that its last turn has left.
+    Turn { place: Place, process: u64 },
     /// A packet arrives, if its connection is still open.
     Packet {
         from: Place,
@@ -101,6 +103,7 @@ impl Due {
     pub(super) fn place(&self) -> Option<Place> {
         match self {
             Due::Tick { place, .. }
+            | Due::Turn { place, .. }
             | Due::Log { place, .. }
             | Due::LogIdle { place, .. }
             | Due::Prepared { place, .. }
@@ -127,6 +130,7 @@ impl Due {
     pub(super) fn process(&self) -> Option<u64> {
         match self {
             Due::Tick { process, .. }
+            | Due::Turn { process, .. }
             | Due::Log { process, .. }
             | Due::LogIdle { process, .. }
             | Due::Prepared { process, .. }

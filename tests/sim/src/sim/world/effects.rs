@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use kvd::driver::{Input, Output, SnapshotOrder};
+use kvd::driver::{ApplyOrder, Input, Output, SnapshotOrder};
 use kvd::log_worker::LogJob;
 use kvd::wire::client::ResponseFrame;
 use kvd::wire::peer::{self, PeerMessage};
@@ -16,6 +16,9 @@ use crate::sim::node::{self, CLUSTER, LOG};
 use crate::sim::{Place, Us};
 use crate::watch::{NodeEvent, Violation};
 
+/// The time from a turn that has left work to the next one.
+const TURN_US: Us = 50;
+
 impl World {
     /// One turn of a node.
     pub(super) fn turn(&mut self, place: Place) -> Result<(), Violation> {
@@ -23,7 +26,12 @@ impl World {
             return Ok(());
         };
         let effects = process.driver.run_turn();
+        let has_more = self.scenario.turn_keys > 0 && process.driver.has_more();
         let process_number = self.nodes[place].process_number;
+        if has_more {
+            let process = process_number;
+            self.plan_in(TURN_US, Due::Turn { place, process });
+        }
         for effect in effects {
             if !self.nodes[place].is_live() || self.nodes[place].process_number != process_number {
                 return Ok(()); // The effect before ended the process.
@@ -109,10 +117,26 @@ impl World {
                 rule: "understands its log",
                 text: format!("{} halts at {index}: {refusal}", node::id(place)),
             }),
+            Output::Apply(order) => {
+                self.apply_heavy(place, *order);
+                Ok(())
+            }
+            Output::Discard(_) => Ok(()),
             Output::Stopped => self.stopped(place),
             // The simulated log has no reserve, and no client asks for backups or gives addresses.
             other => unreachable!("the simulator gives no cause for {other:?}"),
         }
+    }
+
+    /// Lets the helper thread apply an entry. Few take long, so that the node keeps up.
+    fn apply_heavy(&mut self, place: Place, order: ApplyOrder) {
+        let longest_us = match self.rng.random_ratio(1, 50) {
+            true => self.scenario.helper_ms * 1_000,
+            false => 1_000,
+        };
+        let at = self.now + self.rng.random_range(0..=longest_us);
+        self.counts.heavy += 1;
+        self.tell_at(at, place, Input::Applied(Box::new(order.carry_out())));
     }
 
     fn count(&mut self, event: &raft_core::Event) {

@@ -94,6 +94,7 @@ impl World {
         twin.process_number = before.map_or(0, |before| before.process_number);
         let starting = Starting {
             snapshot_bytes: self.scenario.snapshot_bytes,
+            turn_keys: self.scenario.turn_keys,
         };
         let started = twin.start(self.chance.random(), &starting);
         started.map_err(|why| Violation {

@@ -1,0 +1,166 @@
+//! Heavy entries: those that change or compare more keys than a turn may.
+//!
+//! ```text
+//!   loop     store --clone--> Output::Apply   heartbeats, local reads ...   Input::Applied --> swap
+//!   helper                      +---- Store::apply on the clone ----------------+      drops the old store
+//! ```
+//!
+//! The store of the driver stays at the entry before, so nobody sees half of a heavy entry. One is
+//! applied at a time, and later entries wait. See `docs/design/020`.
+
+use bytes::Bytes;
+use kvd_api::command::{Command, KeyRange, Op, command_crc};
+use kvd_api::envelope::CommandEnvelope;
+use kvd_api::transaction::Step;
+use kvd_store::store::{Applied, Store};
+use raft_core::{Entry, LogIndex};
+
+use super::Output;
+use super::replica::Replica;
+use super::watches::ChangedKeys;
+use crate::tick::TICK_MS;
+
+/// Keys that the entries of one turn may change or compare: about 10 ms of work.
+pub const TURN_APPLY_KEYS: u64 = 4096;
+
+/// Ticks after which an entry on the helper thread counts as slow.
+const SLOW_TICKS: u64 = 100 / TICK_MS;
+
+/// An entry that is to be applied outside the event loop.
+#[derive(Debug)]
+pub struct ApplyOrder {
+    store: Store,
+    index: LogIndex,
+    payload: Bytes,
+}
+
+/// What has become of an [`ApplyOrder`].
+#[derive(Debug)]
+pub struct ApplyOutcome {
+    pub(super) store: Store,
+    pub(super) applied: Applied,
+    pub(super) changed: ChangedKeys,
+}
+
+/// The driver's knowledge of the thread that applies heavy entries and drops stores.
+#[derive(Debug, Default)]
+pub(super) struct Helper {
+    /// The keys of one turn; `None` if the shell has no such thread.
+    pub(super) turn_keys: Option<u64>,
+    job: Option<Job>,
+    /// Stores that the shell is to drop.
+    discarded: Vec<Store>,
+}
+
+#[derive(Debug)]
+struct Job {
+    /// The tick of the order.
+    since: u64,
+    /// The store was changed since it was cloned.
+    is_stale: bool,
+}
+
+impl ApplyOrder {
+    /// Applies the entry. This may take seconds.
+    pub fn carry_out(self) -> ApplyOutcome {
+        let mut store = self.store;
+        let revision = store.revision();
+        let applied = store.apply(self.index.0, &self.payload);
+        // The next call frees as much as the entry has added, so it must not be one of the loop.
+        store.free_history(0);
+        let changed = ChangedKeys::since(revision + 1, &store);
+        ApplyOutcome {
+            store,
+            applied,
+            changed,
+        }
+    }
+}
+
+impl Helper {
+    /// Whether a heavy entry is being applied.
+    pub(super) fn is_busy(&self) -> bool {
+        self.job.is_some()
+    }
+
+    /// Whether a heavy entry has been holding up the others for a noticeable time.
+    pub(super) fn is_slow(&self, now: u64) -> bool {
+        let job = self.job.as_ref();
+        job.is_some_and(|job| job.since + SLOW_TICKS < now)
+    }
+
+    /// Must be called when the state changes other than by an entry.
+    pub(super) fn note_other_store(&mut self) {
+        if let Some(job) = &mut self.job {
+            job.is_stale = true;
+        }
+    }
+
+    /// The outcome has arrived. Returns whether it follows from the present store.
+    pub(super) fn end_job(&mut self) -> bool {
+        self.job.take().is_some_and(|job| !job.is_stale)
+    }
+
+    /// Drops a store outside the loop. It may be the last owner of any number of records.
+    pub(super) fn discard(&mut self, store: Store) {
+        if self.turn_keys.is_some() {
+            self.discarded.push(store);
+        }
+    }
+
+    pub(super) fn take_discarded(&mut self) -> Option<Output> {
+        let stores = std::mem::take(&mut self.discarded);
+        (!stores.is_empty()).then_some(Output::Discard(stores))
+    }
+}
+
+impl Replica {
+    /// Hands the next entry to the helper thread.
+    pub(super) fn order_apply(&mut self, entry: &Entry) {
+        self.helper.job = Some(Job {
+            since: self.now,
+            is_stale: false,
+        });
+        self.effects.push(Output::Apply(Box::new(ApplyOrder {
+            store: self.store.clone(),
+            index: entry.index,
+            payload: entry.payload.clone(),
+        })));
+    }
+
+    /// What a strict transaction would answer at this moment; `None` for other commands.
+    ///
+    /// A heavy one is tried without its deletions of ranges, so its reads may find more keys.
+    pub(super) fn try_strict(&self, payload: &Bytes) -> Option<Applied> {
+        let envelope = CommandEnvelope::decode(payload).ok()?;
+        let Ok(Command::StrictTransaction(mut transaction)) = Command::decode(envelope.command)
+        else {
+            return None;
+        };
+        if self.store.work_of(payload, TURN_APPLY_KEYS) > TURN_APPLY_KEYS {
+            transaction.then.retain(is_bounded);
+            transaction.otherwise.retain(is_bounded);
+        }
+        let command = Command::StrictTransaction(transaction).encode();
+        let envelope = CommandEnvelope {
+            command_crc: command_crc(&command),
+            command: &command,
+            ..envelope
+        };
+        // A clone shares its contents with the store.
+        let mut trial = self.store.clone();
+        Some(trial.apply(trial.applied_index() + 1, &envelope.encode()))
+    }
+}
+
+/// Whether a step touches no more keys than fit into an answer.
+fn is_bounded(step: &Step) -> bool {
+    let Step::Op(Op::Delete {
+        range,
+        want_previous,
+    }) = step
+    else {
+        return true;
+    };
+    *want_previous || matches!(range, KeyRange::Key(_))
+}
