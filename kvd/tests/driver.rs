@@ -14,6 +14,7 @@ mod etcd;
 mod freeing;
 mod full_disk;
 mod hashes;
+mod heavy;
 mod histories;
 mod history;
 mod keyed;

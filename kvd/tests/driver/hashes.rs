@@ -2,7 +2,7 @@
 //! gets a new state.
 
 use kvd::driver::Input;
-use kvd::kv::command::{Command, HashAt};
+use kvd::kv::command::{Command, HashAt, Txn};
 use kvd::kv::envelope::CommandEnvelope;
 use kvd::snapshots::Divergence;
 use kvd::wire::client::{Consistency, Refusal};
@@ -13,6 +13,7 @@ use raft_core::{
     EntryKind, InstallSnapshot, LogIndex, Message, NodeId, SnapshotOutcome, Storage as _,
 };
 
+use crate::driver::heavy::{delete, give_helper, help};
 use crate::driver::world::{ET, Packet, World, Write, peer_up, put};
 
 /// Entries between two checkpoints in these tests.
@@ -541,4 +542,25 @@ fn rebuilt_state_may_be_ahead_of_the_log() {
     );
     let order = world.node(3).orders.last().unwrap();
     assert!(order.meta.id.index >= LogIndex(EVERY + 6));
+}
+
+#[test]
+fn heavy_entry_that_was_applied_to_a_diverged_state_is_not_adopted() {
+    let mut world = filled(3);
+    give_helper(&mut world, 1, 1);
+    rot(&mut world, 1);
+    // The leader learns of its divergence from reports, which may arrive at any time.
+    let txn = Txn {
+        then: vec![delete("colder"), put("x", "y")],
+        ..Txn::default()
+    };
+    world.write(1, Write::bare(put("k", "checkpoint")));
+    world.write(1, Write::bare(txn));
+    world.run(ET);
+    assert!(world.node(1).heavy.is_some());
+    assert_eq!(world.node(1).quarantines.len(), 1);
+    rebuild(&mut world, 1);
+    help(&mut world, 1);
+    assert_eq!(world.value(1, "cold").unwrap(), "as it was");
+    assert_eq!(world.value(1, "colder"), None);
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use kvd::driver::{
-    ClientId, Driver, DriverOptions, Input, Output, SnapshotOrder, StagedSnapshot, TICK_MS,
-    WrittenSnapshot,
+    ApplyOrder, ClientId, Driver, DriverOptions, Input, Output, SnapshotOrder, StagedSnapshot,
+    TICK_MS, WrittenSnapshot,
 };
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{CommandResult, RangeQuery};
@@ -59,6 +59,9 @@ pub struct Member {
     pub uses_reserve: bool,
     /// The addresses that it wanted to have dialled.
     pub dialled: Vec<(NodeId, String)>,
+    /// The heavy entry that it waits for, and the number of stores that it has handed over.
+    pub heavy: Option<ApplyOrder>,
+    pub discarded: usize,
 }
 
 /// The whole simulated cluster.
@@ -97,6 +100,8 @@ impl Member {
             told: Vec::new(),
             uses_reserve: false,
             dialled: Vec::new(),
+            heavy: None,
+            discarded: 0,
         }
     }
 }
@@ -249,6 +254,8 @@ impl World {
                 member: id,
                 address,
             } => member.dialled.push((id, address)),
+            Output::Apply(order) => assert!(member.heavy.replace(*order).is_none()),
+            Output::Discard(stores) => member.discarded += stores.len(),
             other => panic!("no test asks for {other:?}"),
         }
     }

@@ -37,6 +37,7 @@ mod https;
 mod key_files;
 mod kill;
 mod kvctl_commands;
+mod large_deletes;
 mod learner_bundles;
 mod limits;
 mod lineage;

@@ -76,12 +76,15 @@ impl World {
         else {
             return Service::Down;
         };
+        let core = leader.driver.node();
         let is_prompt = records.is_prompt(leader, self.now);
         // Any full log may be one that the quorum needs.
         let mut running = self.nodes.iter().filter_map(|it| it.process.as_ref());
         let has_room = leader.room_bytes >= ROOM_AMPLE_BYTES
             && running.all(|it| it.room_bytes >= ROOM_MIN_BYTES);
-        match is_prompt && has_room {
+        // A heavy entry holds up the ends of leases, and may stop their clock.
+        let has_applied = leader.driver.store().applied_index() >= core.commit_index().0;
+        match is_prompt && has_room && has_applied {
             true => Service::Up,
             false => Service::Impaired,
         }

@@ -1,0 +1,121 @@
+//! Deletes many keys with one command. The long form has a million, and prints the longest turn of
+//! each node.
+
+use std::time::Duration;
+
+use kvd::client::Client;
+use kvd::kv::command::Command;
+use kvd::kv::lease::LeaseChange;
+use kvd::kv::transaction::{Step, Transaction};
+use kvd_tests::{Cluster, client_options, open_runtime, wait_for};
+
+const PATIENCE: Duration = Duration::from_secs(300);
+const KEYS_PER_WRITE: u64 = 100;
+const LANES: u64 = 8;
+const LEASE: u64 = 0x77;
+/// Longer than the period for which a node reports its longest turn.
+const TURNS_FORGOTTEN: Duration = Duration::from_secs(12);
+
+fn key_count() -> u64 {
+    match test_tier::long() {
+        true => 1_000_000,
+        false => 5_000,
+    }
+}
+
+fn batch(number: u64) -> Transaction {
+    let keys = number * KEYS_PER_WRITE..(number + 1) * KEYS_PER_WRITE;
+    let steps = keys.map(|key| Step::PutLeased {
+        key: format!("d/{key:078}").into(),
+        value: "value".into(),
+        lease: LEASE,
+        want_previous: false,
+    });
+    Transaction::new(Vec::new(), steps.collect(), Vec::new())
+}
+
+/// A cluster with many keys below `d/`, which have the lease [`LEASE`].
+fn filled() -> Cluster {
+    let cluster = match test_tier::long() {
+        true => Cluster::builder().as_shipped().build(),
+        false => Cluster::start(),
+    };
+    open_runtime().block_on(async {
+        let client = Client::new(client_options(&cluster, PATIENCE));
+        let (id, ttl_ms) = (LEASE, 3_600_000);
+        let grant = Command::Lease(LeaseChange::Grant { id, ttl_ms });
+        client.write(grant).await.expect("a lease");
+        let lanes = (0..LANES).map(|lane| tokio::spawn(fill_lane(client.clone(), lane)));
+        for lane in lanes.collect::<Vec<_>>() {
+            lane.await.expect("no client panics");
+        }
+    });
+    cluster.wait_converged();
+    cluster
+}
+
+async fn fill_lane(client: Client, lane: u64) {
+    let batches = 0..key_count() / KEYS_PER_WRITE;
+    for number in batches.filter(|number| number % LANES == lane) {
+        let written = client.write(Command::from(batch(number))).await;
+        assert!(written.expect("the cluster takes writes").succeeded);
+    }
+}
+
+/// A field of the status of each node.
+fn numbers(cluster: &Cluster, field: &str) -> Vec<u64> {
+    let nodes = cluster.nodes.iter();
+    let answers = nodes.map(|node| wait_for("a status", PATIENCE, || node.get("/status")));
+    let number = |status: serde_json::Value| status[field].as_u64().expect("a number");
+    answers.map(|answer| number(answer.json())).collect()
+}
+
+fn wait_until_empty(cluster: &Cluster) {
+    wait_for("the deletion on all nodes", PATIENCE, || {
+        let counts = numbers(cluster, "keys");
+        counts.iter().all(|count| *count == 0).then_some(())
+    });
+}
+
+/// Runs a step of the long form, which must not cause an election.
+fn measured(cluster: &Cluster, what: &str, step: impl FnOnce()) {
+    if !test_tier::long() {
+        return step();
+    }
+    std::thread::sleep(TURNS_FORGOTTEN);
+    let terms = numbers(cluster, "term");
+    step();
+    // The old store is dropped, and the turns are reported once a second.
+    std::thread::sleep(Duration::from_secs(3));
+    let turns = numbers(cluster, "longest_turn_us");
+    println!("{what}: longest turns {turns:?} us");
+    assert_eq!(numbers(cluster, "term"), terms, "{what}");
+}
+
+fn delete_all(cluster: &Cluster, line: &str) {
+    let before = numbers(cluster, "revision")[0];
+    measured(cluster, line, || {
+        cluster.kvctl_line(&format!("{line} --timeout 300s")).ok();
+        wait_until_empty(cluster);
+    });
+    assert_eq!(numbers(cluster, "revision"), [before + 1; 3]);
+    cluster.wait_converged();
+}
+
+#[test]
+fn prefix_is_deleted_in_one_revision_and_again_after_a_restart() {
+    let mut cluster = filled();
+    delete_all(&cluster, "del d/ --prefix");
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
+    cluster.start_all();
+    cluster.kvctl_line("del absent --timeout 300s");
+    cluster.wait_converged();
+    wait_until_empty(&cluster);
+}
+
+#[test]
+fn keys_of_a_lease_are_deleted_in_one_revision() {
+    delete_all(&filled(), &format!("lease revoke {LEASE:016x}"));
+}
