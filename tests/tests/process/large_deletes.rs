@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kvd::client::Client;
-use kvd::kv::command::Command;
+use kvd::kv::command::{Command, CommandResult, KeyRange, Op, OpResult};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
 use kvd_tests::{Cluster, client_options, open_runtime, wait_for};
@@ -40,11 +40,10 @@ fn filled() -> Cluster {
         true => Cluster::builder().as_shipped().build(),
         false => Cluster::start(),
     };
+    let (id, ttl_ms) = (LEASE, 3_600_000);
+    write(&cluster, Command::Lease(LeaseChange::Grant { id, ttl_ms }));
     open_runtime().block_on(async {
         let client = Client::new(client_options(&cluster, PATIENCE));
-        let (id, ttl_ms) = (LEASE, 3_600_000);
-        let grant = Command::Lease(LeaseChange::Grant { id, ttl_ms });
-        client.write(grant).await.expect("a lease");
         let lanes = (0..LANES).map(|lane| tokio::spawn(fill_lane(client.clone(), lane)));
         for lane in lanes.collect::<Vec<_>>() {
             lane.await.expect("no client panics");
@@ -70,11 +69,11 @@ fn numbers(cluster: &Cluster, field: &str) -> Vec<u64> {
     answers.map(|answer| number(answer.json())).collect()
 }
 
-fn wait_until_empty(cluster: &Cluster) {
-    wait_for("the deletion on all nodes", PATIENCE, || {
-        let counts = numbers(cluster, "keys");
-        counts.iter().all(|count| *count == 0).then_some(())
-    });
+fn write(cluster: &Cluster, command: Command) -> CommandResult {
+    open_runtime().block_on(async {
+        let client = Client::new(client_options(cluster, PATIENCE));
+        client.write(command).await.expect("the cluster answers")
+    })
 }
 
 /// Runs a step of the long form, which must not cause an election.
@@ -92,30 +91,40 @@ fn measured(cluster: &Cluster, what: &str, step: impl FnOnce()) {
     assert_eq!(numbers(cluster, "term"), terms, "{what}");
 }
 
-fn delete_all(cluster: &Cluster, line: &str) {
-    let before = numbers(cluster, "revision")[0];
-    measured(cluster, line, || {
-        cluster.kvctl_line(&format!("{line} --timeout 300s")).ok();
-        wait_until_empty(cluster);
-    });
-    assert_eq!(numbers(cluster, "revision"), [before + 1; 3]);
+fn delete_prefix() -> Command {
+    Command::Op(Op::Delete {
+        range: KeyRange::Prefix("d/".into()),
+        want_previous: false,
+    })
+}
+
+/// Checks that the command deletes this many keys, and that the last batch is the revision before.
+fn assert_deletes(cluster: &Cluster, command: Command, count: u64) {
+    let result = write(cluster, command);
+    let previous = Vec::new();
+    assert_eq!(result.results, [OpResult::Deleted { count, previous }]);
+    assert_eq!(result.revision, key_count() / KEYS_PER_WRITE + 1);
     cluster.wait_converged();
 }
 
 #[test]
 fn prefix_is_deleted_in_one_revision_and_again_after_a_restart() {
     let mut cluster = filled();
-    delete_all(&cluster, "del d/ --prefix");
+    measured(&cluster, "by prefix", || {
+        assert_deletes(&cluster, delete_prefix(), key_count());
+    });
     for node in &mut cluster.nodes {
         node.kill();
     }
     cluster.start_all();
-    cluster.kvctl_line("del absent --timeout 300s");
-    cluster.wait_converged();
-    wait_until_empty(&cluster);
+    assert_deletes(&cluster, delete_prefix(), 0);
 }
 
 #[test]
 fn keys_of_a_lease_are_deleted_in_one_revision() {
-    delete_all(&filled(), &format!("lease revoke {LEASE:016x}"));
+    let cluster = filled();
+    let revoke = Command::Lease(LeaseChange::Revoke { id: LEASE });
+    measured(&cluster, "with the lease", || {
+        assert_deletes(&cluster, revoke, key_count());
+    });
 }
