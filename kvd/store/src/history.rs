@@ -40,7 +40,7 @@ pub use past::PastPage;
 pub use visits::{Event, Item, Visits};
 
 /// Memory of a changed key beside its name and the past value, approximately.
-const CHANGE_BYTES: u64 = 200;
+pub(crate) const CHANGE_BYTES: u64 = 200;
 
 /// The revisions that are kept.
 #[derive(Debug, Clone)]
@@ -259,7 +259,7 @@ impl History {
     }
 
     /// The first kept revision whose change passes, by binary search: later ones must pass too.
-    fn first_where(&self, passes: impl Fn(Dated) -> bool) -> u64 {
+    pub(crate) fn first_where(&self, passes: impl Fn(Dated) -> bool) -> u64 {
         let (mut low, mut high) = (self.first, self.end());
         while low < high {
             let middle = low + (high - low) / 2;

@@ -28,6 +28,7 @@ use crate::machine::{Context, Machines};
 
 mod follow;
 mod leases;
+mod memory;
 mod refusals;
 mod size;
 #[cfg(test)]

@@ -1,0 +1,119 @@
+//! Estimates the memory of a store, and what a command adds to it.
+//!
+//! The figures follow from the replicated state alone, so a leader knows them for every member.
+
+use kvd_api::command::{Command, Op};
+use kvd_api::lease::LeaseChange;
+use kvd_api::nested::Action;
+use kvd_api::transaction::Step;
+
+use super::Store;
+use super::size::sampled_bytes;
+use crate::history::CHANGE_BYTES;
+
+/// The memory of a key beside its name and value.
+const KEY_BYTES: u64 = 70;
+/// The memory of a lease, or of a session without its results.
+const LEASE_BYTES: u64 = 160;
+const SESSION_BYTES: u64 = 320;
+/// What a budget sets aside for each key, because a delete needs memory before it frees any.
+const DELETE_BYTES: u64 = 64;
+/// The longest decimal 64-bit integer.
+const NUMBER_BYTES: usize = 20;
+
+impl Store {
+    /// The approximate memory of this state, past revisions included. It takes the same time for
+    /// any number of keys.
+    pub fn memory_bytes(&self) -> u64 {
+        let keys = self.data_bytes + self.data.len() as u64 * KEY_BYTES;
+        let leases = self.leases.len() as u64 * LEASE_BYTES;
+        let sessions = self.sessions.len() as u64 * SESSION_BYTES + self.sessions.kept_bytes();
+        let machines = self.machines.iter();
+        let machines =
+            machines.map(|(_, it)| sampled_bytes(&it.data) + it.data.len() as u64 * KEY_BYTES);
+        keys + leases + sessions + machines.sum::<u64>() + self.history_bytes()
+    }
+
+    /// The part of [`Store::memory_bytes`] that a compaction can free.
+    pub fn history_bytes(&self) -> u64 {
+        self.history.as_ref().map_or(0, |it| it.kept_bytes())
+    }
+
+    /// What this state takes of a memory budget: [`Store::memory_bytes`], and room to delete its
+    /// keys.
+    pub fn budgeted_bytes(&self) -> u64 {
+        self.memory_bytes() + self.data.len() as u64 * DELETE_BYTES
+    }
+
+    /// The most that a command adds to [`Store::budgeted_bytes`]; 0 if it only reads or removes.
+    pub fn memory_cost(&self, command: &Command) -> u64 {
+        self.sum_of_puts(command, |key, value_bytes| {
+            new_key_bytes(key, value_bytes) + CHANGE_BYTES + key.len() as u64
+        })
+    }
+
+    /// The part of [`Store::memory_cost`] that no compaction frees; 0 if the command only replaces
+    /// values by others that are not longer. This looks the keys up.
+    pub fn memory_growth(&self, command: &Command) -> u64 {
+        self.sum_of_puts(command, |key, value_bytes| match self.value_bytes(key) {
+            Some(old) => value_bytes.saturating_sub(old) as u64,
+            None => new_key_bytes(key, value_bytes),
+        })
+    }
+
+    /// Adds up `put` for each key that the command may set, with the length of the new value.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "an estimate, on which no state depends"
+    )]
+    fn sum_of_puts(&self, command: &Command, put: impl Fn(&[u8], usize) -> u64) -> u64 {
+        let of_op = |op: &Op| match op {
+            Op::Put { key, value, .. } => put(key, value.len()),
+            Op::Increment { key, .. } => put(key, self.value_bytes(key).unwrap_or(NUMBER_BYTES)),
+            Op::Delete { .. } | Op::Range(_) => 0,
+        };
+        let of_step = |step: &Step| match step {
+            Step::Op(op) => of_op(op),
+            Step::PutLeased { key, value, .. } => put(key, value.len()),
+            _ => 0,
+        };
+        let of_action = |action: &Action| match action {
+            Action::Put { key, value, .. } => {
+                let given = value.as_ref().map(|value| value.len());
+                put(key, given.or_else(|| self.value_bytes(key)).unwrap_or(0))
+            }
+            _ => 0,
+        };
+        match command {
+            Command::Op(op) => of_op(op),
+            Command::Txn(txn) => txn.then.iter().chain(&txn.otherwise).map(of_op).sum(),
+            Command::Transaction(txn) | Command::StrictTransaction(txn) => {
+                txn.then.iter().chain(&txn.otherwise).map(of_step).sum()
+            }
+            Command::Nested(txn) => txn.actions().map(of_action).sum(),
+            Command::Lease(LeaseChange::Grant { .. }) => LEASE_BYTES,
+            // Only the state machine knows what it will store.
+            Command::Custom(custom) => KEY_BYTES + custom.command.len() as u64,
+            _ => 0,
+        }
+    }
+
+    fn value_bytes(&self, key: &[u8]) -> Option<usize> {
+        self.data.get(key).map(|record| record.value.len())
+    }
+
+    /// The first revision of the longest history that takes at most `bytes`. It is above the newest
+    /// revision if that alone takes more.
+    pub fn first_revision_within(&self, bytes: u64) -> u64 {
+        match &self.history {
+            Some(history) if history.kept_bytes() > bytes => {
+                history.first_where(|dated| history.added_bytes - dated.added_bytes <= bytes) + 1
+            }
+            _ => self.oldest_change(),
+        }
+    }
+}
+
+fn new_key_bytes(key: &[u8], value_bytes: usize) -> u64 {
+    (key.len() + value_bytes) as u64 + KEY_BYTES + DELETE_BYTES
+}
