@@ -175,7 +175,7 @@ impl Call {
     pub(crate) async fn propose(&self, command: &Command) -> Result<CommandResult, Status> {
         match self.user.writer.write(command, self.timeout_ms()).await {
             Ok(result) => Ok(result),
-            Err(status) => Err(self.explain(status).await),
+            Err(status) => Err(Box::pin(self.explain(status)).await),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::wire::{Answer, Incoming, Sink};
 
 /// Runs a call that has one answer.
 ///
-/// Rare calls are boxed, so that their state does not make the task of every call large.
+/// Other calls than puts are boxed, so that their state does not make every call large.
 pub(crate) async fn unary(
     method: Method,
     call: &Call,
@@ -27,7 +27,7 @@ pub(crate) async fn unary(
         Box::pin(rule.check(call)).await?;
     }
     match method {
-        Method::Range => kv::range(call, request.only().await?).await,
+        Method::Range => Box::pin(kv::range(call, request.only().await?)).await,
         Method::Put => kv::put(call, request.only().await?).await,
         _ => Box::pin(rare(method, call, request)).await,
     }

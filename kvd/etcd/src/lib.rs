@@ -27,6 +27,7 @@ mod rules;
 mod server;
 mod service;
 mod shared;
+mod to_the_end;
 mod upkeep;
 mod views;
 mod wire;

@@ -1,11 +1,12 @@
 //! Sorts the requests of a connection into gRPC, the JSON gateway and probes.
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::uri::Authority;
-use http::{HeaderMap, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming as RequestBody;
 use kvd_etcd_proto::{Error, Method};
@@ -22,6 +23,12 @@ use crate::{dispatch, probes};
 
 /// The refused calls of one connection whose requests are still read.
 const SLOW_REFUSALS_MAX: usize = 16;
+
+// A lookup by text would parse the name in each call.
+const TOKEN: HeaderName = HeaderName::from_static("token");
+const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
+const JSON_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasleader");
 
 /// What the requests of one connection share.
 pub(crate) struct Routes {
@@ -50,7 +57,7 @@ impl Routes {
         if headers.contains_key(header::ORIGIN) {
             return wire::text(StatusCode::FORBIDDEN, "requests of web pages are refused\n");
         }
-        let is_grpc = text_of(headers, "content-type").starts_with("application/grpc");
+        let is_grpc = text_of(headers, header::CONTENT_TYPE).starts_with("application/grpc");
         let (encoding, method) = match is_grpc {
             true => (Encoding::Protobuf, Method::of_path(path)),
             false => (Encoding::Json, Method::of_route(path)),
@@ -58,7 +65,9 @@ impl Routes {
         let Some(method) = method else {
             return match is_grpc {
                 true => wire::refusal(encoding, &unknown_call(path)),
-                false => probes::respond(&self.shared, &head, self.is_known(headers)).await,
+                false => {
+                    Box::pin(probes::respond(&self.shared, &head, self.is_known(headers))).await
+                }
             };
         };
         if head.method != http::Method::POST {
@@ -75,6 +84,8 @@ impl Routes {
             Ok(user) => {
                 let incoming = Incoming::new(body, encoding, self.bounds.clone());
                 let call = self.call(user, encoding, headers);
+                // The next call can use its memory while that is in the processor's cache.
+                drop(head);
                 self.run(method, call, incoming).await
             }
             Err(status) => Box::pin(self.refuse(method, encoding, body, status)).await,
@@ -126,7 +137,7 @@ impl Routes {
     /// Whether the caller has rights. A web page can point its own name at loopback, and then read
     /// without an `Origin`.
     fn is_known(&self, headers: &HeaderMap) -> bool {
-        let host = text_of(headers, "host").parse::<Authority>();
+        let host = text_of(headers, header::HOST).parse::<Authority>();
         let is_local = |host: &str| {
             host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         };
@@ -135,10 +146,10 @@ impl Routes {
 
     fn call(&self, user: Arc<User>, encoding: Encoding, headers: &HeaderMap) -> Call {
         let leader = match encoding {
-            Encoding::Protobuf => "hasleader",
-            Encoding::Json => "grpc-metadata-hasleader",
+            Encoding::Protobuf => HAS_LEADER,
+            Encoding::Json => JSON_HAS_LEADER,
         };
-        let timeout = parse_timeout(text_of(headers, "grpc-timeout"));
+        let timeout = parse_timeout(text_of(headers, TIMEOUT));
         Call {
             shared: self.shared.clone(),
             user,
@@ -161,7 +172,9 @@ impl Routes {
             });
         }
         let response = async {
-            let answer = call.guard(dispatch::unary(method, &call, incoming)).await?;
+            // Passed by value, the work would be twice in the state of the call.
+            let work = pin!(dispatch::unary(method, &call, incoming));
+            let answer = call.guard(work).await?;
             wire::unary(answer, &self.bounds).await
         };
         let response = response.await;
@@ -208,7 +221,7 @@ async fn skip(mut body: RequestBody) {
 /// The token of a call. The gateway of etcd passes headers on as metadata.
 fn token(encoding: Encoding, headers: &HeaderMap) -> Option<&str> {
     let given = match encoding {
-        Encoding::Protobuf => headers.get("token"),
+        Encoding::Protobuf => headers.get(TOKEN),
         Encoding::Json => [
             "grpc-metadata-token",
             "token",
@@ -229,7 +242,7 @@ fn token(encoding: Encoding, headers: &HeaderMap) -> Option<&str> {
     Some(token).filter(|token| !token.is_empty())
 }
 
-fn text_of<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+fn text_of(headers: &HeaderMap, name: HeaderName) -> &str {
     let value = headers.get(name).and_then(|value| value.to_str().ok());
     value.unwrap_or_default()
 }

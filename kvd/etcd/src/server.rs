@@ -79,7 +79,8 @@ impl Server {
         let (peer, is_refused) = (routes.peer.clone(), routes.peer.is_refused());
         let service = service_fn(move |request| {
             let routes = routes.clone();
-            async move { Ok::<_, Infallible>(routes.respond(request).await) }
+            // Boxed, because the state of a call is copied many times on its way into a task.
+            Box::pin(async move { Ok::<_, Infallible>(routes.respond(request).await) })
         });
         let builder = builder(is_refused);
         tokio::select! {

@@ -11,12 +11,12 @@ use kvd_api::auth::Principal;
 use kvd_api::command::{Command, CommandResult, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::{Request, Response};
-use kvd_etcd_proto::Error;
 use tonic::Status;
 
 use crate::node::{Connection, Node};
 use crate::refusals;
 use crate::shared::lock;
+use crate::to_the_end::ToTheEnd;
 
 /// A session that was idle for longer is not used again. The cluster keeps every session for a
 /// minute, so one that is used cannot expire before its write has ended.
@@ -33,7 +33,8 @@ pub(crate) struct Writer {
 
 #[derive(Debug)]
 struct Session {
-    name: u128,
+    /// Its name at first, and then its id, which the replicas find faster.
+    reference: SessionRef,
     /// The number of writes that it has run.
     done: u64,
     used_at: Instant,
@@ -56,8 +57,7 @@ impl Writer {
         timeout_ms: u32,
     ) -> Result<CommandResult, Status> {
         let (writer, command) = (self.clone(), command.encode());
-        let running = tokio::spawn(async move { writer.run(command, timeout_ms).await });
-        let result = running.await.map_err(|_| Error::Stopped)??;
+        let result = ToTheEnd::new(async move { writer.run(command, timeout_ms).await }).await?;
         match result.results.iter().find(|result| result.is_undone()) {
             Some(undone) => Err(refusals::of_result(undone)),
             None => Ok(result),
@@ -67,7 +67,7 @@ impl Writer {
     async fn run(&self, command: Bytes, timeout_ms: u32) -> Result<CommandResult, Status> {
         let mut session = self.borrow_session();
         let request = Request::Write {
-            session: SessionRef::Named(session.name),
+            session: session.reference,
             sequence: session.done + 1,
             done_below: session.done + 1,
             crc: command_crc(&command),
@@ -76,9 +76,14 @@ impl Writer {
         };
         // After a refusal the next sequence number is not certain, so the session is dropped.
         let response = self.connection.ask(request).await;
-        let Response::Written { result, .. } = response else {
+        let Response::Written {
+            session: id,
+            result,
+        } = response
+        else {
             return Err(refusals::of_response(response));
         };
+        session.reference = SessionRef::Id(id);
         session.done += 1;
         lock(&self.idle).push(session);
         Ok(result)
@@ -89,7 +94,7 @@ impl Writer {
         match idle.filter(|session| used_at - session.used_at < IDLE_MAX) {
             Some(session) => Session { used_at, ..session },
             None => Session {
-                name: rand::random(),
+                reference: SessionRef::Named(rand::random()),
                 done: 0,
                 used_at,
             },

@@ -23,6 +23,7 @@ use tonic::Status;
 
 use self::report::{Outcome, Report};
 use crate::call::Call;
+use crate::to_the_end::ToTheEnd;
 use crate::wire::{Answer, take_place};
 use crate::{pace, refusals};
 
@@ -108,11 +109,11 @@ async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Sta
 /// The write keeps its place even if its client leaves.
 async fn propose_wide(call: &Call, txn: NestedTxn) -> Result<CommandResult, Status> {
     let (place, call) = (take_place(&call.shared.wide_writes).await?, call.clone());
-    let running = tokio::spawn(async move {
+    let running = ToTheEnd::new(async move {
         let _place = place;
         call.propose(&txn.into()).await
     });
-    running.await.map_err(|_| Error::Stopped)?
+    running.await
 }
 
 /// Whether the comparisons may take milliseconds.

@@ -88,9 +88,10 @@ impl Answer {
             Encoding::Json if is_streamed => (br#"{"result":"#, b"}\n"),
             Encoding::Json => (b"", b""),
         };
-        framed
-            .tail
-            .reserve(before.len() + self.tail.len() + 1 + after.len());
+        // Without spare room, the vector becomes `Bytes` without another allocation.
+        let brace = usize::from(self.encoding == Encoding::Json);
+        let room = before.len() + self.tail.len() + brace + after.len();
+        framed.tail.reserve_exact(room);
         framed.tail.extend_from_slice(before);
         framed.append(self);
         framed.tail.extend_from_slice(after);
