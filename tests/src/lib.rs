@@ -26,6 +26,7 @@ mod node;
 mod page;
 mod ports;
 mod pulse;
+mod puts;
 mod quic;
 mod raw;
 mod real_etcd;
@@ -50,6 +51,7 @@ pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime
 pub use node::NodeProcess;
 pub use page::{Typed, code_blocks, commands_of_chapter, commands_of_examples, commands_of_page};
 pub use ports::free_port;
+pub use puts::put_new_keys;
 pub use quic::{Dialled, Dialler};
 pub use raw::RawClient;
 pub use real_etcd::{RealEtcd, etcdctl_command};

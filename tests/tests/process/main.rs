@@ -3,6 +3,7 @@
 //! These tests need no root and no other software, and wait for no long fixed time; the others are
 //! in `system`. `KVD_TEST_LONG=1` selects the long forms.
 
+mod allocations;
 mod authority;
 mod backup;
 mod bad_starts;

@@ -33,6 +33,7 @@ mod restart_loop;
 mod rights_upgrade;
 mod site;
 mod stress;
+mod syncs;
 mod tab;
 mod timeline;
 mod unit;

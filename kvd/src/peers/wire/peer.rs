@@ -10,7 +10,7 @@
 //! of every record, and returns slices of the frame. The tail of a forwarded write is the client's
 //! command.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::vec_at_most;
 use kvd_api::command::{HISTORY_VERSION, HashAt, STATE_HASH_VERSION, STRICT_VERSION};
@@ -76,6 +76,9 @@ const RECORDS_VERSION: u8 = 5;
 
 /// From this protocol version on, nodes send their recent records when they are asked.
 pub(crate) const RECORDS_PROTOCOL: u16 = RECORDS_VERSION as u16;
+
+/// A shorter payload is cheaper to copy than to send as a part of its own.
+const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 
 /// The newest command version that a node knows, according to its protocol version in the
 /// handshake.
@@ -402,22 +405,22 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
     }
 }
 
-/// The head and all record headers share one allocation. The payloads are not copied.
+/// The record headers and the short payloads share one allocation. Long payloads are not copied.
 fn encode_entries(cluster: u32, head: &Head<'_>, entries: &[Entry]) -> Vec<Bytes> {
-    let mut heads = codec::encode(head.version(), head);
-    let first = heads.len();
+    let is_short = |entry: &&Entry| entry.payload.len() < SHARED_PAYLOAD_BYTES_MIN;
+    let short = entries.iter().filter(is_short).map(|it| it.payload.len());
+    let bytes = entries.len() * record::HEADER_BYTES + short.sum::<usize>();
+    let mut records = BytesMut::with_capacity(bytes);
+    let mut parts = vec![codec::encode(head.version(), head).into()];
     for entry in entries {
-        heads.extend_from_slice(&record::encode_header(cluster, &record_header(entry)));
-    }
-    let heads = Bytes::from(heads);
-    let mut parts = Vec::with_capacity(1 + 2 * entries.len());
-    parts.push(heads.slice(..first));
-    for (position, entry) in entries.iter().enumerate() {
-        let at = first + position * record::HEADER_BYTES;
-        parts.push(heads.slice(at..at + record::HEADER_BYTES));
-        if !entry.payload.is_empty() {
-            parts.push(entry.payload.clone());
+        records.extend_from_slice(&record::encode_header(cluster, &record_header(entry)));
+        match is_short(&entry) {
+            true => records.extend_from_slice(&entry.payload),
+            false => parts.extend([records.split().freeze(), entry.payload.clone()]),
         }
+    }
+    if !records.is_empty() {
+        parts.push(records.freeze());
     }
     parts
 }
@@ -545,14 +548,14 @@ fn no_tail(tail: &[u8]) -> Result<(), DecodeError> {
     }
 }
 
-/// The memory that this allocates depends on the records in the frame, not on `count`.
+/// The memory that this allocates is bounded by the size of the frame, whatever `count` says.
 fn decode_entries(
     cluster: u32,
     frame: &Bytes,
     mut tail: &[u8],
     count: u32,
 ) -> Result<Vec<Entry>, WireError> {
-    let mut entries = Vec::new();
+    let mut entries = Vec::with_capacity((count as usize).min(tail.len() / record::HEADER_BYTES));
     for position in 0..count {
         let (header, payload, used) =
             record::decode(cluster, tail).map_err(|error| WireError::Record {

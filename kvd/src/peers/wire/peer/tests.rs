@@ -285,10 +285,13 @@ fn golden_bytes() {
 }
 
 #[test]
-fn payloads_are_shared_when_encoded_and_are_slices_of_the_frame_when_decoded() {
+fn long_payloads_are_shared_when_encoded_and_all_are_slices_of_the_frame_when_decoded() {
+    let mut entries = entries();
+    entries[2] = entry(7, EntryKind::Command, &[7; SHARED_PAYLOAD_BYTES_MIN]);
+    entries.push(entry(8, EntryKind::Command, b"short again"));
     let append = raft(Message::Append(Append {
         prev: at(4, 6),
-        entries: entries(),
+        entries,
         commit: LogIndex(4),
     }));
     let PeerMessage::Raft(Envelope {
