@@ -362,11 +362,7 @@ impl NodeProcess {
     /// It does not run.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.pid().expect("it runs"));
-        let status = std::fs::read_to_string(path).expect("it runs");
-        let line = status.lines().find_map(|it| it.strip_prefix("RssAnon:"));
-        let kib = line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
-        kib.expect("a number") << 10
+        anonymous_bytes(self.pid().expect("it runs"))
     }
 
     /// Size of all files in its data directory.
@@ -377,6 +373,14 @@ impl NodeProcess {
     pub fn data_bytes(&self) -> u64 {
         tree_bytes(&self.data_dir())
     }
+}
+
+/// The memory of a running process that is not backed by files.
+pub(super) fn anonymous_bytes(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
+    let line = status.lines().find_map(|it| it.strip_prefix("RssAnon:"));
+    let kib = line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
+    kib.expect("a number") << 10
 }
 
 fn tree_bytes(dir: &Path) -> u64 {

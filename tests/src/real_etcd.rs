@@ -8,14 +8,21 @@ use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 use test_tier::{Missing, need_programs};
 
-use super::{Ran, eventually, free_port, http_request, run_command, scratch_root, target_dir};
+use super::node::anonymous_bytes;
+use super::{
+    EtcdFiles, Ran, eventually, free_port, http_request, run_command, scratch_root, target_dir,
+};
 
-/// One etcd 3.5.1 on loopback, which does not sync its files. It is killed when this is dropped.
+/// One etcd 3.5.1 on loopback. It is killed when this is dropped.
+///
+/// It has no TLS and does not sync its files, unless it runs [as shipped](RealEtcd::start_as_shipped).
 pub struct RealEtcd {
-    /// Where it serves clients, without TLS.
+    /// Where it serves clients.
     pub address: SocketAddr,
     name: String,
-    peer_url: String,
+    peer_port: u16,
+    /// Only for measurements, which also need syncs.
+    tls: Option<EtcdFiles>,
     flags: Vec<String>,
     child: Option<Child>,
     dir: TempDir,
@@ -46,7 +53,7 @@ impl RealEtcd {
     /// It is not [installed](RealEtcd::installed), or does not start.
     #[must_use]
     pub fn start_with(flags: &[&str]) -> RealEtcd {
-        let mut etcd = RealEtcd::new("etcd");
+        let mut etcd = RealEtcd::new("etcd", None);
         etcd.flags
             .push(initial_cluster(std::slice::from_ref(&etcd)));
         etcd.flags
@@ -61,7 +68,21 @@ impl RealEtcd {
     /// It is not [installed](RealEtcd::installed), or does not start.
     #[must_use]
     pub fn start_cluster(names: &[&str]) -> Vec<RealEtcd> {
-        let mut members = Vec::from_iter(names.iter().copied().map(RealEtcd::new));
+        RealEtcd::start_members(names, None)
+    }
+
+    /// Like [`start_cluster`](RealEtcd::start_cluster), for measurements: the members sync their
+    /// files, and use mutual TLS with this certificate among themselves and with clients.
+    ///
+    /// # Panics
+    /// It is not [installed](RealEtcd::installed), or does not start.
+    #[must_use]
+    pub fn start_as_shipped(names: &[&str], tls: &EtcdFiles) -> Vec<RealEtcd> {
+        RealEtcd::start_members(names, Some(tls))
+    }
+
+    fn start_members(names: &[&str], tls: Option<&EtcdFiles>) -> Vec<RealEtcd> {
+        let mut members = Vec::from_iter(names.iter().map(|name| RealEtcd::new(name, tls)));
         let flag = initial_cluster(&members);
         for member in &mut members {
             member.flags.push(flag.clone());
@@ -93,20 +114,38 @@ impl RealEtcd {
     /// Its address for clients, as a URL.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("http://{}", self.address)
+        self.url_of(self.address.port())
+    }
+
+    /// The memory of its process that is not backed by files, in bytes.
+    ///
+    /// # Panics
+    /// It does not run.
+    #[must_use]
+    pub fn memory_bytes(&self) -> u64 {
+        anonymous_bytes(self.child.as_ref().expect("it runs").id())
     }
 
     /// Runs `etcdctl` against it.
     #[must_use]
     pub fn etcdctl(&self, words: &[&str]) -> Ran {
-        run_command(etcdctl_command(&self.url(), words), b"")
+        let mut command = etcdctl_command(&self.url(), words);
+        if let Some(EtcdFiles { ca, cert, key }) = &self.tls {
+            command.envs([
+                ("ETCDCTL_CACERT", ca),
+                ("ETCDCTL_CERT", cert),
+                ("ETCDCTL_KEY", key),
+            ]);
+        }
+        run_command(command, b"")
     }
 
-    fn new(name: &str) -> RealEtcd {
+    fn new(name: &str, tls: Option<&EtcdFiles>) -> RealEtcd {
         RealEtcd {
             address: (Ipv4Addr::LOCALHOST, free_port()).into(),
             name: name.to_owned(),
-            peer_url: format!("http://127.0.0.1:{}", free_port()),
+            peer_port: free_port(),
+            tls: tls.cloned(),
             flags: Vec::new(),
             child: None,
             dir: tempfile::tempdir_in(scratch_root()).expect("a temporary directory"),
@@ -120,27 +159,45 @@ impl RealEtcd {
     }
 
     fn wait_serving(&mut self) {
-        let child = self.child.as_mut().expect("etcd was started");
         eventually("etcd to serve", || {
+            let child = self.child.as_mut().expect("etcd was started");
             assert_eq!(child.try_wait().expect("our child"), None, "etcd has ended");
-            let health = http_request(self.address, "GET", "/health", &[], b"");
-            health.is_ok_and(|answer| answer.code == 200)
+            self.serves()
         });
     }
 
+    fn serves(&self) -> bool {
+        if self.tls.is_some() {
+            return self.etcdctl(&["endpoint", "health"]).code == 0;
+        }
+        let health = http_request(self.address, "GET", "/health", &[], b"");
+        health.is_ok_and(|answer| answer.code == 200)
+    }
+
+    fn url_of(&self, port: u16) -> String {
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}:{port}", self.address.ip())
+    }
+
     fn command(&self) -> Command {
-        let (clients, peers) = (self.url(), &self.peer_url);
+        let (clients, peers) = (self.url(), self.url_of(self.peer_port));
         let mut command = Command::new(program("etcd"));
         command
             .env_clear()
             .current_dir(self.dir.path())
-            .args(["--unsafe-no-fsync", "--log-level=error"])
+            .arg("--log-level=error")
             .arg(format!("--listen-client-urls={clients}"))
             .arg(format!("--advertise-client-urls={clients}"))
             .arg(format!("--listen-peer-urls={peers}"))
             .arg(format!("--initial-advertise-peer-urls={peers}"))
             .arg(format!("--name={}", self.name))
             .args(&self.flags);
+        match &self.tls {
+            Some(files) => command
+                .args(tls_flags(files, ""))
+                .args(tls_flags(files, "peer-")),
+            None => command.arg("--unsafe-no-fsync"),
+        };
         command
     }
 
@@ -172,10 +229,20 @@ pub fn etcdctl_command(endpoints: &str, words: &[&str]) -> Command {
     command
 }
 
+/// `side` is empty for the listener of clients.
+fn tls_flags(files: &EtcdFiles, side: &str) -> [String; 4] {
+    [
+        format!("--{side}cert-file={}", files.cert.display()),
+        format!("--{side}key-file={}", files.key.display()),
+        format!("--{side}trusted-ca-file={}", files.ca.display()),
+        format!("--{side}client-cert-auth"),
+    ]
+}
+
 fn initial_cluster(members: &[RealEtcd]) -> String {
     let members = members
         .iter()
-        .map(|it| format!("{}={}", it.name, it.peer_url));
+        .map(|it| format!("{}={}", it.name, it.url_of(it.peer_port)));
     format!("--initial-cluster={}", Vec::from_iter(members).join(","))
 }
 

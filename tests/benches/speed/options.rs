@@ -1,0 +1,99 @@
+//! The command line.
+
+use std::path::{Path, PathBuf, absolute};
+
+use kvd_tests::{Binaries, Cluster, ClusterBuilder, binaries};
+
+const COMPARE: [&str; 7] = [
+    "put-1",
+    "put-64",
+    "put-1000",
+    "put-etcd-api",
+    "get-1000",
+    "memory",
+    "per-key",
+];
+const SCALING: [&str; 2] = ["keys", "nodes"];
+
+pub(crate) struct Options {
+    parts: Vec<&'static str>,
+    pub(crate) programs: Binaries,
+    pub(crate) plots: Option<PathBuf>,
+    /// Of a round, as `kvctl` reads it.
+    duration: String,
+    rounds: Option<u64>,
+    shrink: u64,
+}
+
+impl Options {
+    pub(crate) fn parse(words: &[String]) -> Result<Options, String> {
+        let (mut parts, mut programs, mut plots) = (Vec::new(), None, None);
+        let (mut duration, mut rounds, mut shrink) = ("3s", None, 1);
+        for word in words {
+            match word.split_once('=') {
+                None => parts.extend(parts_named(word)?),
+                Some(("programs", dir)) => programs = Some(Binaries::of_dir(&directory(dir)?)),
+                Some(("plots", dir)) => plots = Some(directory(dir)?),
+                Some(("duration", text)) => duration = text,
+                Some(("rounds", text)) => rounds = Some(positive(text)?),
+                Some(("shrink", text)) => shrink = positive(text)?,
+                Some((name, _)) => return Err(format!("there is no option {name}")),
+            }
+        }
+        Ok(Options {
+            parts: if parts.is_empty() {
+                COMPARE.into()
+            } else {
+                parts
+            },
+            programs: programs.unwrap_or_else(|| binaries().clone()),
+            plots,
+            duration: duration.to_owned(),
+            rounds,
+            shrink,
+        })
+    }
+
+    pub(crate) fn has(&self, part: &str) -> bool {
+        self.parts.contains(&part)
+    }
+
+    /// How many keys stand for this many.
+    pub(crate) fn keys(&self, keys: u64) -> u64 {
+        keys.div_ceil(self.shrink)
+    }
+
+    /// The flags of `kvctl bench` for the rounds.
+    pub(crate) fn rounds(&self, default: u64) -> String {
+        let rounds = self.rounds.unwrap_or(default);
+        format!("--duration {} --rounds {rounds}", self.duration)
+    }
+
+    pub(crate) fn cluster(&self, nodes: usize) -> ClusterBuilder {
+        let builder = Cluster::builder().as_shipped().nodes(nodes);
+        builder.programs(&self.programs)
+    }
+}
+
+fn parts_named(name: &str) -> Result<Vec<&'static str>, String> {
+    let all = [&COMPARE[..], &SCALING].concat();
+    match (name, all.iter().find(|part| **part == name)) {
+        ("compare", _) => Ok(COMPARE.into()),
+        ("scaling", _) => Ok(SCALING.into()),
+        (_, Some(part)) => Ok(vec![part]),
+        (_, None) => Err(format!(
+            "{name} is not compare, scaling, {}",
+            all.join(", ")
+        )),
+    }
+}
+
+fn directory(text: &str) -> Result<PathBuf, String> {
+    let dir = absolute(Path::new(text)).ok().filter(|dir| dir.is_dir());
+    dir.ok_or_else(|| format!("{text} is not a directory"))
+}
+
+fn positive(text: &str) -> Result<u64, String> {
+    let number = text.parse().ok().filter(|number| *number > 0);
+    number.ok_or_else(|| format!("{text} is not a positive number"))
+}
