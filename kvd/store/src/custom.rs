@@ -7,11 +7,13 @@ use bytes::Bytes;
 use kvd_api::command::{CommandResult, Custom, KeyRange, OpResult};
 use kvd_api::limits::{CommandLimits, StoreLimits};
 
+use super::data::Data;
 use super::hash::Hasher;
 use super::key::Key;
 use super::map::CowMap;
+use super::record::Record;
 use super::store::ApplyRefusal;
-use super::transaction::{self, Changes, Data};
+use super::transaction::{self, Changes};
 use crate::machine::{
     Context, Erased, Items, MachineError, Machines, Outcome, Read, State, View, Write,
 };
@@ -55,7 +57,8 @@ pub(crate) struct MachineState {
     /// The highest version of the commands that it has applied. A program with a lower version may
     /// not understand the state.
     pub(crate) version: u32,
-    /// The keys and values of the state machine.
+    /// The keys and values of the state machine. Each record has a [`Record::shared_value`], because
+    /// the code of a state machine borrows values as [`Bytes`].
     pub(crate) data: Data,
 }
 
@@ -223,18 +226,23 @@ fn malformed(machine: &str, what: &str, error: &MachineError) -> MachineRefusal 
     MachineRefusal::Malformed { why }
 }
 
+fn value_of(record: &Record) -> &Bytes {
+    let value = record.shared_value();
+    value.expect("the records of state machines are made by Record::sharing")
+}
+
 /// Read-only access for a query.
 struct StateReader<'a>(&'a Data);
 
 impl Read for StateReader<'_> {
     fn get(&self, key: &[u8]) -> Option<&Bytes> {
-        self.0.get(key).map(|record| &record.value)
+        self.0.get(key).map(value_of)
     }
 
     fn range(&self, range: &KeyRange) -> Items<'_> {
         Box::new(
             transaction::elements(self.0, range, None)
-                .map(|(key, record)| (key.borrow(), &record.value)),
+                .map(|(key, record)| (key.borrow(), value_of(record))),
         )
     }
 
@@ -252,13 +260,13 @@ struct StateWriter<'a> {
 
 impl Read for StateWriter<'_> {
     fn get(&self, key: &[u8]) -> Option<&Bytes> {
-        self.changes.data.get(key).map(|record| &record.value)
+        self.changes.data.get(key).map(value_of)
     }
 
     fn range(&self, range: &KeyRange) -> Items<'_> {
         Box::new(
             transaction::elements(self.changes.data, range, None)
-                .map(|(key, record)| (key.borrow(), &record.value)),
+                .map(|(key, record)| (key.borrow(), value_of(record))),
         )
     }
 
@@ -272,13 +280,16 @@ impl Write for StateWriter<'_> {
         // The ceilings apply here, not the configured limits, because only the ceilings are the
         // same in every program.
         match CommandLimits::CEILING.check_write(&key, &value) {
-            Ok(()) => drop(self.changes.write(key, value, 0)),
+            Ok(()) => {
+                let make = |numbers| Record::sharing(&key, value, numbers);
+                self.changes.write_with(&key, 0, make);
+            }
             Err(error) => drop(self.refused.get_or_insert_with(|| error.to_string())),
         }
     }
 
     fn delete(&mut self, key: &[u8]) -> bool {
-        self.changes.remove(Bytes::copy_from_slice(key).into())
+        self.changes.remove(key)
     }
 }
 
@@ -327,13 +338,13 @@ impl StateWriter<'_> {
 /// Replicas that reach the same state in another order have the same digest. A state machine that
 /// is not deterministic gives different digests at once.
 fn digest(changes: &Changes<'_>) -> u64 {
-    let touched: BTreeSet<&Key> = changes.undo.iter().map(|(key, _)| key).collect();
+    let touched: BTreeSet<&Key> = changes.undo.iter().map(|it| &it.key).collect();
     let mut hasher = Hasher::new(touched.len() as u64);
     for key in touched {
         let key: &[u8] = key.borrow();
         hasher.bytes(key);
         match changes.data.get(key) {
-            Some(record) => hasher.bytes(&record.value),
+            Some(record) => hasher.bytes(record.value()),
             None => hasher.word(u64::MAX),
         }
     }

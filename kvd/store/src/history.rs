@@ -11,6 +11,9 @@
 //! one append. A random sixteenth of them is in `past` instead, like everything that was deleted, so
 //! that a search by key begins close to any revision, and finds keys that do not exist any more.
 //!
+//! The history copies no key and no value: it shares records with the data. The change that created
+//! a key refers to the new record, which the data or a later change holds anyway.
+//!
 //! Nothing is copied when a view of the store is taken, and nothing is scanned when old revisions
 //! are dropped: the changes of a revision name the past records that it ended.
 //!
@@ -25,7 +28,8 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 use super::map::CowMap;
-use super::transaction::Record;
+use super::record::Record;
+use super::transaction::Changed;
 
 mod authors;
 mod changes;
@@ -39,7 +43,8 @@ pub use index::WatchIndex;
 pub use past::PastPage;
 pub use visits::{Event, Item, Visits};
 
-/// Memory of a changed key beside its name and the past value, approximately.
+/// What a changed key counts beside its name and the past value. Snapshots and hashes depend on
+/// this number. The memory that it takes is less.
 pub(crate) const CHANGE_BYTES: u64 = 200;
 
 /// The revisions that are kept.
@@ -49,7 +54,8 @@ pub(crate) struct History {
     /// The oldest revision that can be read and whose changes are kept. One above the newest
     /// revision while there is no history.
     pub(crate) first: u64,
-    pub(crate) past: CowMap<(Key, u64), Record>,
+    /// Each key has the record that ended at the revision.
+    pub(crate) past: CowMap<(Key, u64), ()>,
     /// Without a gap from [`History::first`] to the newest revision.
     pub(crate) changes: CowMap<u64, Change>,
     /// Bytes of all changes that were ever added, with their past records.
@@ -84,15 +90,17 @@ pub(crate) struct Dated {
 /// The changed keys, each one once.
 #[derive(Debug, Clone)]
 pub(crate) enum Touched {
-    /// The key, and what it held before unless that is in [`History::past`] or nothing.
-    One(Key, Option<Record>),
+    /// The key with the record that it held before.
+    Overwritten(Key),
+    /// What the key held before is in [`History::past`], or nothing.
+    One(Key),
     Many(Arc<[Key]>),
 }
 
 impl Touched {
     pub(crate) fn as_slice(&self) -> &[Key] {
         match self {
-            Touched::One(key, _) => std::slice::from_ref(key),
+            Touched::Overwritten(key) | Touched::One(key) => std::slice::from_ref(key),
             Touched::Many(keys) => keys,
         }
     }
@@ -107,8 +115,13 @@ fn is_in_map(revision: u64) -> bool {
 
 /// The size of one changed key. A new key has no past record, but its change is kept too.
 fn change_bytes(key: &Key, old: Option<&Record>) -> u64 {
-    let value_bytes = old.map_or(0, |old| old.value.len());
+    let value_bytes = old.map_or(0, |old| old.value().len());
     CHANGE_BYTES + (key.len() + value_bytes) as u64
+}
+
+/// The separator for a place in [`History::past`].
+pub(crate) fn past_separator((key, ended): &(Key, u64)) -> (Key, u64) {
+    (key.to_bare(), *ended)
 }
 
 impl History {
@@ -127,46 +140,40 @@ impl History {
         }
     }
 
-    /// Adds the newest revision, which overwrote one key.
-    pub(crate) fn add_overwrite(&mut self, revision: u64, log_time_ms: u64, key: Key, old: Record) {
-        self.count(&key, Some(&old));
-        let old = match is_in_map(revision) {
-            true => {
-                self.past.insert((key.clone(), revision), old);
-                None
-            }
-            false => Some(old),
+    /// Adds the newest revision, which wrote one key.
+    pub(crate) fn add_write(&mut self, revision: u64, log_time_ms: u64, changed: Changed) {
+        self.count(&changed);
+        let keys = match changed.existed && !is_in_map(revision) {
+            true => Touched::Overwritten(changed.key),
+            false => Touched::One(self.keep_past(revision, changed)),
         };
-        self.add(revision, log_time_ms, Touched::One(key, old));
+        self.add(revision, log_time_ms, keys);
     }
 
     /// Adds the newest revision, with what each key held before.
-    pub(crate) fn add_all(
-        &mut self,
-        revision: u64,
-        log_time_ms: u64,
-        changed: Vec<(Key, Option<Record>)>,
-    ) {
-        let keep = |(key, old): (Key, Option<Record>)| {
-            self.count(&key, old.as_ref());
-            if let Some(old) = old {
-                self.past.insert((key.clone(), revision), old);
-            }
-            key
-        };
-        let mut keys: Vec<Key> = changed.into_iter().map(keep).collect();
-        let keys = match (keys.len(), keys.pop()) {
-            (1, Some(key)) => Touched::One(key, None),
-            (_, last) => {
-                keys.extend(last);
-                Touched::Many(keys.into())
+    pub(crate) fn add_all(&mut self, revision: u64, log_time_ms: u64, changed: Vec<Changed>) {
+        changed.iter().for_each(|it| self.count(it));
+        let keys = match <[Changed; 1]>::try_from(changed) {
+            Ok([only]) => Touched::One(self.keep_past(revision, only)),
+            Err(many) => {
+                let keep = |changed| self.keep_past(revision, changed);
+                Touched::Many(many.into_iter().map(keep).collect())
             }
         };
         self.add(revision, log_time_ms, keys);
     }
 
-    fn count(&mut self, key: &Key, old: Option<&Record>) {
-        self.added_bytes += change_bytes(key, old);
+    /// Puts the previous record of a key into [`History::past`], and returns the key.
+    fn keep_past(&mut self, revision: u64, changed: Changed) -> Key {
+        if let Some(old) = changed.old() {
+            self.past
+                .insert_with((old.clone(), revision), (), past_separator);
+        }
+        changed.key
+    }
+
+    fn count(&mut self, changed: &Changed) {
+        self.added_bytes += change_bytes(&changed.key, changed.old().map(Key::record));
     }
 
     /// The size of the changes that are kept.
@@ -212,10 +219,12 @@ impl History {
 
     /// What a key held until this revision changed it.
     pub(crate) fn before(&self, key: &Key, revision: u64) -> Option<&Record> {
-        match &self.changes.get(&revision)?.keys {
-            Touched::One(_, Some(old)) => Some(old),
-            Touched::One(_, None) | Touched::Many(_) => self.past.get(&(key.clone(), revision)),
+        if let Touched::Overwritten(old) = &self.changes.get(&revision)?.keys {
+            return Some(old.record());
         }
+        let compare = |(held, ended): &(Key, u64)| (held, *ended).cmp(&(key, revision));
+        let ((old, _), ()) = self.past.get_by(compare)?;
+        Some(old.record())
     }
 
     /// The next revisions after this one that changed a key, in order. There is at least one unless
@@ -225,11 +234,11 @@ impl History {
         let found = self.past.iter_from(Bound::Excluded(&start)).next();
         let ended = found.and_then(|((found, ended), _)| (found == key).then_some(*ended));
         // Without a past record the key was not deleted since.
-        let last = ended.or(live.map(|live| live.mod_revision));
+        let last = ended.or(live.map(|live| live.numbers().mod_revision));
         let is_later = |revision: &u64| *revision > after;
         let earlier = |revision: &u64| {
             let before = self.before(key, *revision)?;
-            Some(before.mod_revision).filter(is_later)
+            Some(before.numbers().mod_revision).filter(is_later)
         };
         let mut changes: Vec<u64> = std::iter::successors(last.filter(is_later), earlier).collect();
         changes.reverse();
@@ -292,7 +301,7 @@ impl History {
             }
             let touched = change.keys.as_slice();
             let slice = &touched[self.freed..touched.len().min(self.freed + left)];
-            if !matches!(change.keys, Touched::One(_, Some(_))) {
+            if !matches!(change.keys, Touched::Overwritten(_)) {
                 for key in slice {
                     self.past.remove(&(key.clone(), *revision));
                 }

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 use super::map::CowMap;
-use super::transaction::Record;
 
 /// One lease. Snapshots contain it: never change this type, but add a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +24,7 @@ pub struct LeaseTable {
     by_id: CowMap<u64, Lease>,
     /// End and id.
     by_due: CowMap<(u64, u64), ()>,
-    /// The keys of each lease.
+    /// The keys of each lease, with their present records.
     keys: CowMap<(u64, Key), ()>,
     /// The same keys by the revision at which they were created, which is the fencing number of a
     /// lock.
@@ -59,7 +58,7 @@ impl LeaseTable {
     /// The number of keys of a lease. It does not visit them.
     pub(crate) fn key_count(&self, id: u64) -> u64 {
         let before = |id| {
-            let start = (id, Key::from(&b""[..]));
+            let start = (id, Key::bare(b""));
             self.keys.count_before(Bound::Included(&start))
         };
         (id.checked_add(1).map_or(self.keys.len(), before) - before(id)) as u64
@@ -110,7 +109,7 @@ impl LeaseTable {
     }
 
     pub(crate) fn keys_of(&self, id: u64) -> impl Iterator<Item = &Key> {
-        let start = (id, Key::from(&b""[..]));
+        let start = (id, Key::bare(b""));
         let keys = self.keys.iter_from(Bound::Included(&start));
         keys.map(|(key, ())| key)
             .take_while(move |(owner, _)| *owner == id)
@@ -146,27 +145,32 @@ impl LeaseTable {
         }
     }
 
-    /// Adds a key with a lease.
-    pub(crate) fn attach(&mut self, key: &Key, record: &Record) {
-        if record.lease != 0 {
-            self.keys.insert((record.lease, key.clone()), ());
-            self.created
-                .insert((record.create_revision, key.clone()), ());
+    /// Adds the new record of a key, if it has a lease.
+    pub(crate) fn attach(&mut self, key: &Key) {
+        let numbers = key.record().numbers();
+        if numbers.lease != 0 {
+            let separator = |(number, key): &(u64, Key)| (*number, key.to_bare());
+            let [leased, created] =
+                [numbers.lease, numbers.create_revision].map(|number| (number, key.clone()));
+            self.keys.insert_with(leased, (), separator);
+            self.created.insert_with(created, (), separator);
         }
     }
 
     /// Removes the previous record of a key.
-    pub(crate) fn detach(&mut self, key: &Key, record: &Record) {
-        if record.lease != 0 {
-            self.keys.remove(&(record.lease, key.clone()));
-            self.created.remove(&(record.create_revision, key.clone()));
+    pub(crate) fn detach(&mut self, key: &Key) {
+        let numbers = key.record().numbers();
+        if numbers.lease != 0 {
+            self.keys.remove_entry(&(numbers.lease, key.clone()));
+            self.created
+                .remove_entry(&(numbers.create_revision, key.clone()));
         }
     }
 }
 
 /// The first key with this number that does not come before `start`.
 fn first_of<'a>(map: &'a CowMap<(u64, Key), ()>, number: u64, start: &[u8]) -> Option<&'a Key> {
-    let start = (number, Key::from(start));
+    let start = (number, Key::bare(start));
     let ((found, key), ()) = map.iter_from(Bound::Included(&start)).next()?;
     (*found == number).then_some(key)
 }

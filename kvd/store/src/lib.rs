@@ -67,10 +67,13 @@ pub mod store;
 pub mod view;
 
 mod custom;
+mod data;
 mod first_state;
 mod hash;
 mod key;
 mod nested;
+mod outcome;
+mod record;
 mod recovered_state;
 mod transaction;
 mod work;

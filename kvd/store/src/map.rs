@@ -13,18 +13,22 @@
 //! A separator, such as `g`, is the least key that the child on its right may hold.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::ops::Bound;
 use std::sync::Arc;
 
 mod iter;
+mod leaf;
 #[cfg(test)]
 mod tests;
 
 pub use iter::Iter;
+pub(crate) use leaf::Leaf;
 
 /// The most elements of a leaf and the most children of an inner node. A higher number makes the
-/// tree lower but insertions slower.
-const NODE_MAX: usize = 64;
+/// tree lower but insertions slower. A node has one more just before it splits, and 64 elements
+/// fill a block of the allocator.
+const NODE_MAX: usize = 63;
 /// A node with fewer elements or children is merged with a neighbour if both fit into one node.
 const NODE_MIN: usize = NODE_MAX / 4;
 
@@ -41,15 +45,6 @@ enum Node<K, V> {
     Inner(Inner<K, V>),
 }
 
-/// Keys and values are stored separately, so that a search touches only keys.
-///
-/// Invariant: both have the same length, and the keys ascend strictly. Only the root may be empty.
-#[derive(Debug, Clone)]
-struct Leaf<K, V> {
-    keys: Vec<K>,
-    values: Vec<V>,
-}
-
 /// Invariant: `separators.len() + 1 == children.len()`; all keys below `children[i]` are `>=
 /// separators[i - 1]` and `< separators[i]`; all children have the same height.
 #[derive(Debug, Clone)]
@@ -63,13 +58,13 @@ struct Inner<K, V> {
 /// The right half of a node that was split, and the least key that it may hold.
 type Split<K, V> = Option<(K, Arc<Node<K, V>>)>;
 
+/// Makes a separator from the first key of a leaf. It stays in the tree when that key is removed.
+type Separator<K> = fn(&K) -> K;
+
 impl<K, V> Default for CowMap<K, V> {
     fn default() -> CowMap<K, V> {
         CowMap {
-            root: Arc::new(Node::Leaf(Leaf {
-                keys: Vec::new(),
-                values: Vec::new(),
-            })),
+            root: Arc::new(Node::Leaf(Leaf::with_capacity(0))),
             len: 0,
         }
     }
@@ -96,11 +91,35 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        let found = self.get_by(|held| held.borrow().cmp(key));
+        found.map(|(_, value)| value)
+    }
+
+    /// Finds an element without an owned key. `compare` orders a key of the map against the wanted
+    /// one.
+    pub(crate) fn get_by(&self, compare: impl Fn(&K) -> Ordering) -> Option<(&K, &V)> {
+        let leaf = self.leaf_by(&compare);
+        let at = leaf.keys.binary_search_by(compare).ok()?;
+        Some((&leaf.keys[at], &leaf.values[at]))
+    }
+
+    /// The leaf that would hold this key.
+    pub(crate) fn leaf_of<Q: Ord + ?Sized>(&self, key: &Q) -> &Leaf<K, V>
+    where
+        K: Borrow<Q>,
+    {
+        self.leaf_by(|held| held.borrow().cmp(key))
+    }
+
+    fn leaf_by(&self, compare: impl Fn(&K) -> Ordering) -> &Leaf<K, V> {
         let mut node = &*self.root;
         loop {
             match node {
-                Node::Inner(inner) => node = &inner.children[inner.child_of(key)],
-                Node::Leaf(leaf) => return leaf.find(key).ok().map(|at| &leaf.values[at]),
+                Node::Inner(inner) => {
+                    let child = inner.separators.partition_point(|it| compare(it).is_le());
+                    node = &inner.children[child];
+                }
+                Node::Leaf(leaf) => return leaf,
             }
         }
     }
@@ -124,10 +143,35 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
 
     /// Sets a key and returns its previous value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let (previous, split) = Node::insert(&mut self.root, key, value, true);
+        self.insert_with(key, value, K::clone)
+    }
+
+    /// As [`CowMap::insert`], for keys whose clones would keep much memory alive.
+    pub(crate) fn insert_with(&mut self, key: K, value: V, separator: Separator<K>) -> Option<V> {
+        self.edit_leaf::<K, _, _>(key, separator, |leaf, key| match leaf.find(&key) {
+            Ok(at) => (None, Some(std::mem::replace(&mut leaf.values[at], value))),
+            Err(at) => {
+                leaf.insert(at, key, value);
+                (Some(at), None)
+            }
+        })
+    }
+
+    /// Lets `edit` replace or insert the element with this key in its leaf. `edit` returns the
+    /// position if it has inserted the element, and a result for the caller.
+    pub(crate) fn edit_leaf<Q: Ord + ?Sized, T: Borrow<Q>, R>(
+        &mut self,
+        key: T,
+        separator: Separator<K>,
+        edit: impl FnOnce(&mut Leaf<K, V>, T) -> (Option<usize>, R),
+    ) -> R
+    where
+        K: Borrow<Q>,
+    {
+        let (has_grown, split, result) = Node::edit(&mut self.root, key, separator, edit, true);
         self.grow(split);
-        self.len += usize::from(previous.is_none());
-        previous
+        self.len += usize::from(has_grown);
+        result
     }
 
     /// Adds a new root above the two halves of the old one.
@@ -147,10 +191,15 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
     /// Appends a key without a search. Returns false and changes nothing if the key is not greater
     /// than all others.
     pub fn push_last(&mut self, key: K, value: V) -> bool {
+        self.push_last_with(key, value, K::clone)
+    }
+
+    /// As [`CowMap::push_last`], for keys whose clones would keep much memory alive.
+    pub(crate) fn push_last_with(&mut self, key: K, value: V, separator: Separator<K>) -> bool {
         if self.root.last_key().is_some_and(|last| *last >= key) {
             return false;
         }
-        let split = Node::push_last(&mut self.root, key, value);
+        let split = Node::push_last(&mut self.root, key, value, separator);
         self.grow(split);
         self.len += 1;
         true
@@ -163,10 +212,29 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
     {
         // Checked first, because removing an absent key must not copy shared nodes.
         self.get(key)?;
-        let removed = Node::remove(&mut self.root, key);
+        self.remove_entry(key).map(|(_, value)| value)
+    }
+
+    /// Removes an element that probably exists, and returns it.
+    pub(crate) fn remove_entry<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<(K, V)>
+    where
+        K: Borrow<Q>,
+    {
+        let removed = Node::remove(&mut self.root, key)?;
         self.len -= 1;
         self.lower_root();
-        removed
+        Some(removed)
+    }
+
+    /// Gives an element a new key, which must be greater than all keys. This moves it to the end,
+    /// as in a queue by last use.
+    pub(crate) fn renew(&mut self, key: &K, greatest: K) {
+        // A short queue is one leaf, which needs no change of its size.
+        if let Node::Leaf(leaf) = Arc::make_mut(&mut self.root) {
+            leaf.move_to_end(key, greatest);
+        } else if let Some((_, value)) = self.remove_entry(key) {
+            self.insert(greatest, value);
+        }
     }
 
     /// Removes all keys before this one.
@@ -213,7 +281,8 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
 
     /// The first element.
     pub fn first(&self) -> Option<(&K, &V)> {
-        self.iter().next()
+        let leaf = self.leaf_by(|_| Ordering::Greater);
+        leaf.keys.first().zip(leaf.values.first())
     }
 
     /// The number of keys before this bound, which is taken as the start of a range. It costs one
@@ -248,15 +317,6 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
                 }
             }
         }
-    }
-}
-
-impl<K, V> Leaf<K, V> {
-    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<usize, usize>
-    where
-        K: Borrow<Q>,
-    {
-        self.keys.binary_search_by(|held| held.borrow().cmp(key))
     }
 }
 
@@ -301,53 +361,62 @@ impl<K, V> Node<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> Node<K, V> {
-    /// `rightmost`: this node is the last one of its level.
-    fn insert(this: &mut Arc<Self>, key: K, value: V, rightmost: bool) -> (Option<V>, Split<K, V>) {
+    /// See [`CowMap::edit_leaf`]. `rightmost`: this node is the last one of its level. Also returns
+    /// whether an element was inserted.
+    fn edit<Q: Ord + ?Sized, T: Borrow<Q>, R>(
+        this: &mut Arc<Self>,
+        key: T,
+        separator: Separator<K>,
+        edit: impl FnOnce(&mut Leaf<K, V>, T) -> (Option<usize>, R),
+        rightmost: bool,
+    ) -> (bool, Split<K, V>, R)
+    where
+        K: Borrow<Q>,
+    {
         match Arc::make_mut(this) {
-            Node::Leaf(leaf) => leaf.insert(key, value, rightmost),
+            Node::Leaf(leaf) => {
+                let end = leaf.keys.len();
+                let (inserted, result) = edit(leaf, key);
+                let split = leaf.split(rightmost && inserted == Some(end), separator);
+                (inserted.is_some(), split, result)
+            }
             Node::Inner(inner) => {
-                let at = inner.child_of(&key);
-                let last = at + 1 == inner.children.len();
-                let (previous, split) =
-                    Node::insert(&mut inner.children[at], key, value, rightmost && last);
-                inner.len += usize::from(previous.is_none());
-                (
-                    previous,
-                    split.and_then(|(separator, right)| {
-                        inner.adopt(at, separator, right, rightmost && last)
-                    }),
-                )
+                let at = inner.child_of(key.borrow());
+                let last = rightmost && at + 1 == inner.children.len();
+                let (has_grown, split, result) =
+                    Node::edit(&mut inner.children[at], key, separator, edit, last);
+                inner.len += usize::from(has_grown);
+                let split = split.and_then(|(least, right)| inner.adopt(at, least, right, last));
+                (has_grown, split, result)
             }
         }
     }
 
     /// Appends a key that is greater than all keys below this node. The node is the last one of its
     /// level.
-    fn push_last(this: &mut Arc<Self>, key: K, value: V) -> Split<K, V> {
+    fn push_last(this: &mut Arc<Self>, key: K, value: V, separator: Separator<K>) -> Split<K, V> {
         match Arc::make_mut(this) {
             Node::Leaf(leaf) => {
-                leaf.keys.push(key);
-                leaf.values.push(value);
-                leaf.split(true)
+                leaf.insert(leaf.keys.len(), key, value);
+                leaf.split(true, separator)
             }
             Node::Inner(inner) => {
                 let at = inner.children.len() - 1;
-                let split = Node::push_last(&mut inner.children[at], key, value);
+                let split = Node::push_last(&mut inner.children[at], key, value, separator);
                 inner.len += 1;
-                split.and_then(|(separator, right)| inner.adopt(at, separator, right, true))
+                split.and_then(|(least, right)| inner.adopt(at, least, right, true))
             }
         }
     }
 
-    fn remove<Q: Ord + ?Sized>(this: &mut Arc<Self>, key: &Q) -> Option<V>
+    fn remove<Q: Ord + ?Sized>(this: &mut Arc<Self>, key: &Q) -> Option<(K, V)>
     where
         K: Borrow<Q>,
     {
         match Arc::make_mut(this) {
             Node::Leaf(leaf) => {
                 let at = leaf.find(key).ok()?;
-                leaf.keys.remove(at);
-                Some(leaf.values.remove(at))
+                Some(leaf.remove(at))
             }
             Node::Inner(inner) => {
                 let at = inner.child_of(key);
@@ -389,10 +458,7 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
     /// Appends the elements of the right neighbour.
     fn absorb(&mut self, separator: K, right: Self) {
         match (self, right) {
-            (Node::Leaf(left), Node::Leaf(right)) => {
-                left.keys.extend(right.keys);
-                left.values.extend(right.values);
-            }
+            (Node::Leaf(left), Node::Leaf(right)) => left.absorb(right),
             (Node::Inner(left), Node::Inner(right)) => {
                 left.separators.push(separator);
                 left.separators.extend(right.separators);
@@ -410,32 +476,6 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
 /// split near its end, so that the left half stays full.
 fn cut_point(width: usize, grows_at_end: bool) -> usize {
     if grows_at_end { width - 1 } else { width / 2 }
-}
-
-impl<K: Ord + Clone, V: Clone> Leaf<K, V> {
-    fn insert(&mut self, key: K, value: V, rightmost: bool) -> (Option<V>, Split<K, V>) {
-        match self.find(&key) {
-            Ok(at) => (Some(std::mem::replace(&mut self.values[at], value)), None),
-            Err(at) => {
-                let grows_at_end = rightmost && at == self.keys.len();
-                self.keys.insert(at, key);
-                self.values.insert(at, value);
-                (None, self.split(grows_at_end))
-            }
-        }
-    }
-
-    fn split(&mut self, grows_at_end: bool) -> Split<K, V> {
-        if self.keys.len() <= NODE_MAX {
-            return None;
-        }
-        let cut = cut_point(self.keys.len(), grows_at_end);
-        let right = Leaf {
-            keys: self.keys.split_off(cut),
-            values: self.values.split_off(cut),
-        };
-        Some((right.keys[0].clone(), Arc::new(Node::Leaf(right))))
-    }
 }
 
 impl<K: Ord + Clone, V: Clone> Inner<K, V> {

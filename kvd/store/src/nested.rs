@@ -1,13 +1,15 @@
 //! Runs nested transactions. All checks come before the first write, so nothing is ever undone.
 
+use std::ops::Bound;
+
 use bytes::Bytes;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
 use kvd_api::span::Span;
 
-use crate::key::Key;
+use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{Changes, Record, Undo, elements_of};
+use crate::transaction::{Changes, Undo, elements_of};
 
 /// What a transaction does in one state.
 #[derive(Debug, Default)]
@@ -136,37 +138,37 @@ impl Store {
 /// The work of one comparison, in keys. A long value counts as one more key for each KiB.
 fn cost(record: &Record, field: &Field) -> u64 {
     let Field::Value(given) = field else { return 1 };
-    1 + given.len().min(record.value.len()) as u64 / 1024
+    1 + given.len().min(record.value().len()) as u64 / 1024
 }
 
 fn passes(record: Option<&Record>, Comparison { op, field, .. }: &Comparison) -> bool {
-    let number = |field: fn(&Record) -> u64| record.map_or(0, field).cast_signed();
+    let numbers = record.map(Record::numbers).unwrap_or_default();
+    let holds = |number: u64, given| op.holds(&number.cast_signed(), given);
     match field {
-        Field::Version(given) => op.holds(&number(|it| it.version), given),
-        Field::CreateRevision(given) => op.holds(&number(|it| it.create_revision), given),
-        Field::ModRevision(given) => op.holds(&number(|it| it.mod_revision), given),
-        Field::Lease(given) => op.holds(&number(|it| it.lease), given),
-        Field::Value(given) => record.is_some_and(|it| op.holds(&it.value, given)),
+        Field::Version(given) => holds(numbers.version, given),
+        Field::CreateRevision(given) => holds(numbers.create_revision, given),
+        Field::ModRevision(given) => holds(numbers.mod_revision, given),
+        Field::Lease(given) => holds(numbers.lease, given),
+        Field::Value(given) => record.is_some_and(|it| op.holds(it.value(), given)),
     }
 }
 
-fn put(changes: &mut Changes<'_>, key: &Bytes, value: Option<&Bytes>, lease: Option<u64>) {
+fn put(changes: &mut Changes<'_>, key: &[u8], value: Option<&Bytes>, lease: Option<u64>) {
     let present = || {
-        let record = changes.data.get(&key[..]);
+        let record = changes.data.get(key);
         record.expect("the plan has found the key, and no other action writes it")
     };
-    let value = value.unwrap_or_else(|| &present().value).clone();
-    let lease = lease.unwrap_or_else(|| present().lease);
-    changes.write(key.clone(), value, lease);
+    let lease = lease.unwrap_or_else(|| present().numbers().lease);
+    match value {
+        Some(value) => changes.write(key, value, lease),
+        None => {
+            let present = present().clone();
+            changes.write(key, present.value(), lease)
+        }
+    };
 }
 
 /// Returns the number of removed keys.
 fn delete(changes: &mut Changes<'_>, span: &Span) -> u64 {
-    let keys = elements_of(changes.data, span).map(|(key, _)| key.clone());
-    let keys: Vec<Key> = keys.collect();
-    let count = keys.len() as u64;
-    for key in keys {
-        changes.remove(key);
-    }
-    count
+    changes.remove_between(Bound::Included(span.start()), span.end())
 }

@@ -27,16 +27,17 @@ use std::sync::Arc;
 
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::deque_at_most;
-use kvd_api::command::{CommandResult, OpResult};
+use kvd_api::command::OpResult;
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::limits::{SESSION_RESULTS_CEILING, SessionLimits};
 use serde::{Deserialize, Serialize};
 
 use super::map::CowMap;
+use super::outcome::Outcome;
 use super::store::ApplyRefusal;
 
 /// One session. Snapshots contain it: never change this type, but add a new one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Session {
     /// The owner. Session ids are easy to guess, so no other principal may use the session.
     pub(crate) principal: Principal,
@@ -61,13 +62,13 @@ pub(crate) struct Session {
 }
 
 /// The result of one command.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Kept {
     /// Hash of the command. A different command with the same sequence number is an error of the
     /// client.
     pub(crate) content: u64,
     /// The result of the command.
-    pub(crate) result: CommandResult,
+    pub(crate) result: Outcome,
 }
 
 const _: () = assert!(SESSION_RESULTS_CEILING * size_of::<Kept>() <= 64 << 10);
@@ -78,14 +79,15 @@ impl Kept {
     fn bytes(&self) -> u64 {
         const BASE_BYTES: u64 = 64;
         const STEP_BYTES: u64 = 128;
-        let results = &self.result.results;
-        let answers: u64 = results.iter().map(OpResult::text_bytes).sum();
-        let items: u64 = results
-            .iter()
-            .flat_map(OpResult::items)
-            .map(|item| STEP_BYTES + (item.key.len() + item.value.len()) as u64)
-            .sum();
-        BASE_BYTES + results.len() as u64 * STEP_BYTES + items + answers
+        self.result.with_fields(|_, _, results| {
+            let answers: u64 = results.iter().map(OpResult::text_bytes).sum();
+            let items: u64 = results
+                .iter()
+                .flat_map(OpResult::items)
+                .map(|item| STEP_BYTES + (item.key.len() + item.value.len()) as u64)
+                .sum();
+            BASE_BYTES + results.len() as u64 * STEP_BYTES + items + answers
+        })
     }
 }
 
@@ -109,7 +111,7 @@ pub(crate) enum Decision {
     /// The request is the next one: run it, then store its result with [`SessionTable::keep`].
     Run,
     /// The request ran before.
-    Repeated(CommandResult),
+    Repeated(Outcome),
 }
 
 /// All sessions. It is part of the replicated state.
@@ -259,15 +261,20 @@ impl SessionTable {
         let id = match envelope.session {
             SessionRef::None => return Ok(None),
             SessionRef::Id(id) => id,
-            SessionRef::Named(name) => {
-                match self.by_name.get(&(name, envelope.principal.to_owned())) {
-                    Some(&id) => id,
-                    None => self.register(index, now_ms, name, envelope.principal, limits)?,
-                }
-            }
+            SessionRef::Named(name) => match self.id_of(name, envelope.principal) {
+                Some(id) => id,
+                None => self.register(index, now_ms, name, envelope.principal, limits)?,
+            },
         };
         self.touch(id, index, now_ms, envelope)?;
         Ok(Some(id))
+    }
+
+    /// The session to which a principal has given this name.
+    fn id_of(&self, name: u128, owner: PrincipalRef<'_>) -> Option<u64> {
+        let wanted = (name, owner.role, owner.name);
+        let compare = |(name, it): &(u128, Principal)| (*name, it.role, &it.name[..]).cmp(&wanted);
+        self.by_name.get_by(compare).map(|(_, id)| *id)
     }
 
     fn register(
@@ -312,16 +319,10 @@ impl SessionTable {
     ) -> Result<(), ApplyRefusal> {
         // The session of another principal is reported like an unknown one, so that guessing an id
         // reveals nothing.
-        let known = self.by_id.get(&id).is_some_and(|session| {
-            session.principal.role == envelope.principal.role
-                && session.principal.name == envelope.principal.name
-        });
-        if !known {
-            return Err(ApplyRefusal::SessionExpired);
-        }
-        let session = Arc::make_mut(self.by_id.get_mut(&id).expect("looked up above"));
-        self.by_use.remove(&session.used_at_index);
-        self.by_use.insert(index, id);
+        let session = self.by_id.get_mut(&id);
+        let owned = session.filter(|it| it.principal.borrowed() == envelope.principal);
+        let session = Arc::make_mut(owned.ok_or(ApplyRefusal::SessionExpired)?);
+        self.by_use.renew(&session.used_at_index, index);
         (session.used_at_index, session.used_at_ms) = (index, now_ms);
         self.kept_bytes -= session.forget_below(envelope.done_below);
         Ok(())
@@ -373,20 +374,23 @@ impl SessionTable {
         &self,
         envelope: &CommandEnvelope<'_>,
         content: u64,
-    ) -> Option<(u64, &CommandResult)> {
-        let principal = envelope.principal.to_owned();
+    ) -> Option<(u64, &Outcome)> {
+        let owner = envelope.principal;
         let id = match envelope.session {
             SessionRef::None => return None,
             SessionRef::Id(id) => id,
-            SessionRef::Named(name) => *self.by_name.get(&(name, principal.clone()))?,
+            SessionRef::Named(name) => self.id_of(name, owner)?,
         };
-        let session = self.by_id.get(&id).filter(|it| it.principal == principal)?;
+        let session = self
+            .by_id
+            .get(&id)
+            .filter(|it| it.principal.borrowed() == owner)?;
         let result = session.find(envelope.sequence, content).ok()??;
         Some((id, result))
     }
 
     /// Stores the result of a request that [`SessionTable::decide`] allowed to run.
-    pub(crate) fn keep(&mut self, id: u64, content: u64, result: CommandResult) {
+    pub(crate) fn keep(&mut self, id: u64, content: u64, result: Outcome) {
         let session = Arc::make_mut(
             self.by_id
                 .get_mut(&id)
@@ -430,7 +434,7 @@ impl Session {
     }
 
     /// Finds the result of a sequence number that was already applied.
-    fn find(&self, sequence: u64, content: u64) -> Result<Option<&CommandResult>, ApplyRefusal> {
+    fn find(&self, sequence: u64, content: u64) -> Result<Option<&Outcome>, ApplyRefusal> {
         let Some(place) = sequence.checked_sub(self.done_below) else {
             return Err(ApplyRefusal::SequenceDone {
                 done_below: self.done_below,

@@ -23,8 +23,6 @@
 //! in pieces of any size and builds a store. [`SnapshotScan`] only checks and counts. None of them
 //! accesses files.
 
-use std::borrow::Borrow;
-
 use bytes::Bytes;
 use kvd_api::bounded::vec_at_most;
 use kvd_api::command::KeyValue;
@@ -32,12 +30,11 @@ use kvd_api::history::HistoryLimits;
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
 use kvd_api::wording::counted;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use self::blocks::Block;
 use crate::history::{Dated, Signature};
-use crate::key::Key;
-use crate::transaction::Record;
+use crate::record::{Numbers, Record};
 
 mod blocks;
 mod reader;
@@ -222,11 +219,18 @@ pub struct SnapshotHeader {
 /// A [`KeyValue`] that borrows from the block, so that large snapshots are not copied twice.
 #[derive(Serialize, Deserialize)]
 struct StoredItem<'a> {
+    #[serde(serialize_with = "as_bytes")]
     key: &'a [u8],
+    #[serde(serialize_with = "as_bytes")]
     value: &'a [u8],
     create_revision: u64,
     mod_revision: u64,
     version: u64,
+}
+
+/// Serde would encode a slice byte by byte, with the same result.
+fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 /// A key of a block with leases.
@@ -261,7 +265,7 @@ enum ChangeElement<'a> {
     /// The next revision.
     Revision(u64, Dated),
     /// The next key of the last revision.
-    Key(&'a [u8]),
+    Key(#[serde(serialize_with = "as_bytes")] &'a [u8]),
     /// The only key of the last revision, with what it held before.
     Overwritten(#[serde(borrow)] LeasedItem<'a>),
     /// The signature of the following revisions. Since version 5.
@@ -291,27 +295,28 @@ struct End {
 }
 
 impl<'a> LeasedItem<'a> {
-    fn new(key: &'a Key, record: &'a Record) -> LeasedItem<'a> {
+    fn new(record: &'a Record) -> LeasedItem<'a> {
+        let numbers = record.numbers();
         LeasedItem {
             item: StoredItem {
-                key: key.borrow(),
-                value: &record.value,
-                create_revision: record.create_revision,
-                mod_revision: record.mod_revision,
-                version: record.version,
+                key: record.key(),
+                value: record.value(),
+                create_revision: numbers.create_revision,
+                mod_revision: numbers.mod_revision,
+                version: numbers.version,
             },
-            lease: record.lease,
+            lease: numbers.lease,
         }
     }
 
     fn record(&self) -> Record {
-        Record {
-            value: Bytes::copy_from_slice(self.item.value),
+        let numbers = Numbers {
             create_revision: self.item.create_revision,
             mod_revision: self.item.mod_revision,
             version: self.item.version,
             lease: self.lease,
-        }
+        };
+        Record::new(self.item.key, self.item.value, numbers)
     }
 }
 

@@ -15,12 +15,13 @@ use std::ops::Bound;
 
 use kvd_api::codec;
 
+use super::data::Data;
 use super::hash::Hasher;
 use super::history::History;
 use super::map::CowMap;
+use super::record::Record;
 use super::session::Session;
 use super::store::Store;
-use super::transaction::{Data, Record};
 
 /// Identifies the algorithm. Hashes of different algorithms are never compared. It includes
 /// [`HASH_ALGORITHM`](super::HASH_ALGORITHM) but has its own numbers: when that one changes, this
@@ -121,7 +122,7 @@ fn note_history(hasher: &mut Hasher, history: &History, chosen: u64) {
         }
         for key in change.keys.as_slice() {
             bytes += match history.before(key, *revision) {
-                Some(record) => note_record(hasher, key.borrow(), record),
+                Some(record) => note_record(hasher, record),
                 None => {
                     hasher.bytes(key.borrow());
                     ELEMENT_BYTES + key.len()
@@ -137,8 +138,8 @@ fn note_history(hasher: &mut Hasher, history: &History, chosen: u64) {
 
 fn note_data(hasher: &mut Hasher, data: &Data, chosen: u64) {
     hasher.word(data.len() as u64);
-    slice(data, chosen, SLICE_KEYS, |key, record| {
-        note_record(hasher, key.borrow(), record)
+    slice(data.keys(), chosen, SLICE_KEYS, |key, _| {
+        note_record(hasher, key.record())
     });
 }
 
@@ -164,16 +165,21 @@ fn slice<K: Ord + Clone, V: Clone>(
     }
 }
 
-fn note_record(hasher: &mut Hasher, key: &[u8], record: &Record) -> usize {
-    hasher.bytes(key);
-    hasher.bytes(&record.value);
-    for word in [record.create_revision, record.mod_revision, record.version] {
+fn note_record(hasher: &mut Hasher, record: &Record) -> usize {
+    let numbers = record.numbers();
+    hasher.bytes(record.key());
+    hasher.bytes(record.value());
+    for word in [
+        numbers.create_revision,
+        numbers.mod_revision,
+        numbers.version,
+    ] {
         hasher.word(word);
     }
-    if record.lease != 0 {
-        hasher.word(record.lease);
+    if numbers.lease != 0 {
+        hasher.word(numbers.lease);
     }
-    ELEMENT_BYTES + key.len() + record.value.len()
+    ELEMENT_BYTES + record.bytes()
 }
 
 /// The results of a session are left out if they are larger than a slice.
@@ -280,7 +286,10 @@ mod tests {
         for id in 1..=SLICE_SESSIONS as u64 {
             let mut rotten = whole.clone();
             let session = rotten.sessions.get_mut(id).unwrap();
-            Arc::make_mut(session).kept[0].result.revision ^= 1;
+            let kept = &mut Arc::make_mut(session).kept[0];
+            let mut result = kept.result.clone().into_result();
+            result.revision ^= 1;
+            kept.result = result.into();
             assert_ne!(rotten.state_hash(), whole.state_hash(), "session {id}");
         }
     }

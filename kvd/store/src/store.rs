@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvd_api::access::Access;
 use kvd_api::auth::{self, PrincipalRef};
 use kvd_api::codec::DecodeError;
 use kvd_api::command::{
@@ -16,25 +17,27 @@ use kvd_api::protocol::Refusal;
 
 pub use super::custom::MachineRefusal;
 use super::custom::{self, MachineStates};
+use super::data::Data;
 use super::etcd::EtcdTable;
 use super::hash::{Hasher, content_hash};
 use super::history::History;
 use super::lease::LeaseTable;
 use super::members::MemberTable;
+use super::outcome::Outcome;
+use super::record::Record;
 use super::rights::Rights;
 use super::session::{Decision, SessionTable};
-use super::transaction::{self, Data, Undo};
+use super::transaction::{self, Undo};
 use crate::machine::{Context, Machines};
 
 mod follow;
 mod leases;
 mod memory;
+mod put;
 mod refusals;
 mod size;
 #[cfg(test)]
 mod tests;
-
-pub(crate) use follow::record_bytes;
 
 /// Why a committed command had no effect. Every replica refuses it, and it will never take effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -181,6 +184,9 @@ pub enum Applied {
     Refused(ApplyRefusal),
 }
 
+/// The session and the result of an entry, as in [`Applied`].
+type Ran = Result<(u64, Outcome), ApplyRefusal>;
+
 /// The replicated state: data, sessions, members and state machines at one position of the log.
 ///
 /// A clone is an immutable view and costs a few reference counts.
@@ -257,14 +263,32 @@ impl Store {
     /// # Panics
     /// `index` does not follow [`Store::applied_index`].
     pub fn apply(&mut self, index: u64, payload: &Bytes) -> Applied {
+        match self.apply_entry(index, payload) {
+            Ok((session, outcome)) => Applied::Done {
+                session,
+                result: outcome.into_result(),
+            },
+            Err(refusal) => Applied::Refused(refusal),
+        }
+    }
+
+    /// As [`Store::apply`], for a replica that answers nobody. It saves an allocation for a put.
+    ///
+    /// # Errors
+    /// The command had no effect. See [`ApplyRefusal::must_stop`].
+    ///
+    /// # Panics
+    /// `index` does not follow [`Store::applied_index`].
+    pub fn apply_unanswered(&mut self, index: u64, payload: &[u8]) -> Result<(), ApplyRefusal> {
+        self.apply_entry(index, payload).map(drop)
+    }
+
+    fn apply_entry(&mut self, index: u64, payload: &[u8]) -> Ran {
         self.advance(index);
         self.machine_digest = 0;
-        let applied = match self.apply_payload(index, payload) {
-            Ok((session, result)) => Applied::Done { session, result },
-            Err(refusal) => Applied::Refused(refusal),
-        };
-        self.note(index, payload, &applied);
-        applied
+        let ran = self.apply_payload(index, payload);
+        self.note(index, payload, &ran);
+        ran
     }
 
     /// What [`Store::apply`] returned for the same request of the same session, if that is still
@@ -275,7 +299,7 @@ impl Store {
         let content = content_of(&command, envelope);
         let envelope = without_credential(envelope);
         let (session, result) = self.sessions.kept_result(&envelope, content)?;
-        let result = result.clone();
+        let result = result.clone().into_result();
         Some(Applied::Done { session, result })
     }
 
@@ -299,11 +323,19 @@ impl Store {
         self.applied = index;
     }
 
-    fn apply_payload(
+    fn apply_payload(&mut self, index: u64, payload: &[u8]) -> Ran {
+        let envelope = self.open_envelope(payload)?;
+        match Command::peek_put(envelope.command) {
+            Some(put) if !put.want_previous => self.apply_put(index, &envelope, put),
+            _ => self.apply_command(index, &envelope),
+        }
+    }
+
+    /// Decodes an envelope, advances log time to it, and compares the checksum of its command.
+    fn open_envelope<'a>(
         &mut self,
-        index: u64,
-        payload: &[u8],
-    ) -> Result<(u64, CommandResult), ApplyRefusal> {
+        payload: &'a [u8],
+    ) -> Result<CommandEnvelope<'a>, ApplyRefusal> {
         let envelope = CommandEnvelope::decode(payload)?;
         // Leaders guarantee that log time does not decrease. If one fails to, sessions must not
         // become younger.
@@ -318,10 +350,20 @@ impl Store {
                 found,
             });
         }
+        Ok(envelope)
+    }
+
+    fn apply_command(&mut self, index: u64, envelope: &CommandEnvelope<'_>) -> Ran {
         let command = Command::decode(envelope.command)?;
         limits::check(&self.limits.command, &command).map_err(ApplyRefusal::Limit)?;
-        check_sequence(&envelope, &command)?;
-        self.authorize_entry(&envelope, &command)?;
+        check_sequence(envelope, &command)?;
+        // The leader releases results in the name of their owner, who may have lost all rights.
+        if !matches!(
+            (envelope.session, &command),
+            (SessionRef::Id(_), Command::KeepAlive)
+        ) {
+            self.authorize_entry(envelope.principal, command.access())?;
+        }
         if let Command::Members(update) = &command {
             self.members.apply(index, update)?;
         }
@@ -329,31 +371,28 @@ impl Store {
             self.agreed = Some(*agreed);
         }
 
-        let now_ms = self.log_time_ms;
-        let of_owner = without_credential(&envelope);
-        let session = self
-            .sessions
-            .resolve(index, now_ms, &of_owner, &self.limits.sessions)?;
-        match session {
-            None => Ok((0, self.run(envelope.principal, command)?)),
-            Some(id) if command == Command::KeepAlive => Ok((id, self.without_results())),
-            Some(id) => Ok((id, self.apply_in_session(id, &envelope, command)?)),
+        let who = envelope.principal;
+        let Some(id) = self.resolve_session(index, envelope)? else {
+            return Ok((0, self.run(who, command)?.into()));
+        };
+        if command == Command::KeepAlive {
+            return Ok((id, self.without_results().into()));
         }
+        let content = content_of(&command, envelope);
+        let closes = command == Command::CloseSession;
+        self.run_once(id, envelope.sequence, content, |store| {
+            if closes {
+                store.sessions.close(id);
+            }
+            store.run(who, command).map(Outcome::from)
+        })
     }
 
     fn authorize_entry(
         &self,
-        envelope: &CommandEnvelope<'_>,
-        command: &Command,
+        who: PrincipalRef<'_>,
+        access: Access<'_>,
     ) -> Result<(), ApplyRefusal> {
-        // The leader releases results in the name of their owner, who may have lost all rights.
-        if matches!(
-            (envelope.session, command),
-            (SessionRef::Id(_), Command::KeepAlive)
-        ) {
-            return Ok(());
-        }
-        let (who, access) = (envelope.principal, command.access());
         self.decide(who, access).map_err(|why| {
             match self.rights.table().is_enabled || auth::may(who, access.operation) {
                 true => ApplyRefusal::Forbidden { why },
@@ -362,29 +401,35 @@ impl Store {
         })
     }
 
-    fn apply_in_session(
+    /// Finds or registers the session of an entry, if it has one.
+    fn resolve_session(
+        &mut self,
+        index: u64,
+        envelope: &CommandEnvelope<'_>,
+    ) -> Result<Option<u64>, ApplyRefusal> {
+        let of_owner = without_credential(envelope);
+        self.sessions
+            .resolve(index, self.log_time_ms, &of_owner, &self.limits.sessions)
+    }
+
+    /// Runs a command in its session, unless it ran before. `content` is the hash of the command.
+    fn run_once(
         &mut self,
         id: u64,
-        envelope: &CommandEnvelope<'_>,
-        command: Command,
-    ) -> Result<CommandResult, ApplyRefusal> {
-        let content = content_of(&command, envelope);
-        match self.sessions.decide(
-            id,
-            self.log_time_ms,
-            envelope.sequence,
-            content,
-            &self.limits.sessions,
-        )? {
-            Decision::Repeated(result) => Ok(result),
+        sequence: u64,
+        content: u64,
+        run: impl FnOnce(&mut Store) -> Result<Outcome, ApplyRefusal>,
+    ) -> Ran {
+        let (now_ms, limits) = (self.log_time_ms, &self.limits.sessions);
+        match self
+            .sessions
+            .decide(id, now_ms, sequence, content, limits)?
+        {
+            Decision::Repeated(outcome) => Ok((id, outcome)),
             Decision::Run => {
-                let closes = command == Command::CloseSession;
-                let result = self.run(envelope.principal, command)?;
-                self.sessions.keep(id, content, result.clone());
-                if closes {
-                    self.sessions.close(id);
-                }
-                Ok(result)
+                let outcome = run(self)?;
+                self.sessions.keep(id, content, outcome.clone());
+                Ok((id, outcome))
             }
         }
     }
@@ -451,7 +496,7 @@ impl Store {
 
     /// Adds the entry and its outcome to the hash. With the outcome, the hash also reveals that two
     /// replicas understood the same entry differently.
-    fn note(&mut self, index: u64, payload: &[u8], applied: &Applied) {
+    fn note(&mut self, index: u64, payload: &[u8], ran: &Ran) {
         let mut hasher = Hasher::new(self.hash);
         hasher.word(index);
         hasher.bytes(payload);
@@ -464,12 +509,14 @@ impl Store {
         if self.machine_digest != 0 {
             hasher.word(self.machine_digest);
         }
-        match applied {
-            Applied::Refused(_) => hasher.word(u64::MAX),
-            Applied::Done { session, result } => {
-                hasher.word(*session);
-                note_result(&mut hasher, result);
-            }
+        match ran {
+            Err(_) => hasher.word(u64::MAX),
+            Ok((session, outcome)) => outcome.with_fields(|revision, succeeded, results| {
+                for word in [*session, revision, u64::from(succeeded)] {
+                    hasher.word(word);
+                }
+                note_results(&mut hasher, results);
+            }),
         }
         self.hash = hasher.finish();
     }
@@ -555,15 +602,16 @@ impl Store {
     /// no value.
     #[doc(hidden)]
     pub fn rot(&mut self, key: &[u8]) -> bool {
-        let Some(record) = self.data.get_mut(key) else {
+        let Some(record) = self.data.get(key) else {
             return false;
         };
-        let mut value = record.value.to_vec();
+        let mut value = record.value().to_vec();
         let Some(last) = value.last_mut() else {
             return false;
         };
         *last ^= 1;
-        record.value = value.into();
+        self.data
+            .insert(&Record::new(key, &value, record.numbers()));
         true
     }
 
@@ -607,6 +655,16 @@ fn content_of(command: &Command, envelope: &CommandEnvelope<'_>) -> u64 {
 
 /// Only a command in a session has a sequence number. The highest number is invalid, because no
 /// other could follow it.
+fn has_valid_sequence(envelope: &CommandEnvelope<'_>) -> bool {
+    match envelope.session {
+        SessionRef::None => envelope.sequence == 0 && envelope.done_below == 0,
+        SessionRef::Id(_) | SessionRef::Named(_) => {
+            (1..u64::MAX).contains(&envelope.sequence) && envelope.done_below <= envelope.sequence
+        }
+    }
+}
+
+/// Checks the sequence number, and that the command may have its session or none.
 fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(), ApplyRefusal> {
     let valid = match (envelope.session, command) {
         (
@@ -624,7 +682,7 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::Rights(_)
             | Command::Lease(_)
             | Command::History(_),
-        ) => envelope.sequence == 0 && envelope.done_below == 0,
+        ) => has_valid_sequence(envelope),
         (SessionRef::None, Command::CloseSession | Command::KeepAlive) => false,
         (
             SessionRef::Id(_) | SessionRef::Named(_),
@@ -647,7 +705,7 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
             | Command::Rights(_)
             | Command::Lease(_)
             | Command::History(_),
-        ) => (1..u64::MAX).contains(&envelope.sequence) && envelope.done_below <= envelope.sequence,
+        ) => has_valid_sequence(envelope),
         _ => false,
     };
     if valid {
@@ -657,11 +715,9 @@ fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(
     }
 }
 
-/// Adds the parts of a result that distinguish it from others.
-fn note_result(hasher: &mut Hasher, result: &CommandResult) {
-    hasher.word(result.revision);
-    hasher.word(u64::from(result.succeeded));
-    for step in &result.results {
+/// Adds the parts of each result that distinguish it from others.
+fn note_results(hasher: &mut Hasher, results: &[OpResult]) {
+    for step in results {
         let (kind, a, b) = match step {
             OpResult::Put { version, previous } => (
                 1,

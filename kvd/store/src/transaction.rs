@@ -12,36 +12,10 @@ use kvd_api::limits::StoreLimits;
 use kvd_api::span::Span;
 use kvd_api::transaction::{Condition, Step, Transaction};
 
+use super::data::Data;
 use super::key::Key;
 use super::lease::LeaseTable;
-use super::map::CowMap;
-
-/// The value and versions of a key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Record {
-    pub(crate) value: Bytes,
-    pub(crate) create_revision: u64,
-    pub(crate) mod_revision: u64,
-    pub(crate) version: u64,
-    /// The lease that deletes the key when it ends; 0 for none.
-    pub(crate) lease: u64,
-}
-
-/// The keys and their records.
-pub(crate) type Data = CowMap<Key, Record>;
-
-impl Record {
-    /// The record as clients receive it.
-    pub(crate) fn with_key(&self, key: Bytes) -> KeyValue {
-        KeyValue {
-            key,
-            value: self.value.clone(),
-            create_revision: self.create_revision,
-            mod_revision: self.mod_revision,
-            version: self.version,
-        }
-    }
-}
+use super::record::{Numbers, Record};
 
 /// The remaining room in an answer.
 pub(crate) struct Room {
@@ -73,6 +47,22 @@ impl Room {
         self.items = self.items.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes);
         true
+    }
+}
+
+/// The size of a record in the answer to a query.
+pub(crate) fn answer_bytes(record: &Record, query: &RangeQuery) -> usize {
+    match query.keys_only {
+        true => record.key().len(),
+        false => record.bytes(),
+    }
+}
+
+/// A record as a query returns it.
+pub(crate) fn answer_item(record: &Record, query: &RangeQuery) -> KeyValue {
+    match query.keys_only {
+        true => record.to_item_without_value(),
+        false => record.to_item(),
     }
 }
 
@@ -142,24 +132,16 @@ fn read(data: &Data, query: &RangeQuery, revision: u64, room: &mut Room) -> Rang
         query.limit as usize
     };
     let mut items = Vec::new();
-    let mut more = false;
-    for (key, record) in elements(data, &query.range, query.after.as_ref()) {
-        let bytes = key.len()
-            + if query.keys_only {
-                0
-            } else {
-                record.value.len()
-            };
-        if items.len() == limit || !room.take(bytes) {
-            more = true;
-            break;
-        }
-        let mut item = record.with_key(key.to_bytes());
-        if query.keys_only {
-            item.value = Bytes::new();
-        }
-        items.push(item);
-    }
+    let mut take = |record: &Record| {
+        let fits = items.len() < limit && room.take(answer_bytes(record, query));
+        items.extend(fits.then(|| answer_item(record, query)));
+        fits
+    };
+    let more = match (&query.range, query.after.as_ref()) {
+        // Most reads are of one key, which needs no iterator.
+        (KeyRange::Key(key), None) => !data.get(key).is_none_or(take),
+        (range, after) => !elements(data, range, after).all(|(_, record)| take(record)),
+    };
     RangeResult {
         count: items.len() as u64,
         items,
@@ -173,15 +155,15 @@ pub(super) fn count(data: &Data, range: &KeyRange, after: Option<&Bytes>) -> u64
     let (start, end) = range.bounds();
     let start = latest(start, after);
     let [start, end] = [&start, &end].map(|bound| bound.as_ref().map(|key| &key[..]));
-    count_between(data, start, end)
+    count_between(data, start, end) as u64
 }
 
 /// The number of keys in a span.
 pub(crate) fn count_of(data: &Data, span: &Span) -> u64 {
-    count_between(data, Bound::Included(&span.start()[..]), span.end())
+    count_between(data, Bound::Included(&span.start()[..]), span.end()) as u64
 }
 
-fn count_between(data: &Data, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
+fn count_between(data: &Data, start: Bound<&[u8]>, end: Bound<&[u8]>) -> usize {
     let before_end = match end {
         Bound::Unbounded => data.len(),
         // `count_before` takes a bound as the start of a range, but this is the end of one.
@@ -189,12 +171,37 @@ fn count_between(data: &Data, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
         Bound::Included(key) => data.count_before(Bound::Excluded(key)),
         Bound::Excluded(key) => data.count_before(Bound::Included(key)),
     };
-    before_end.saturating_sub(data.count_before(start)) as u64
+    before_end.saturating_sub(data.count_before(start))
 }
 
-/// The previous records of changed keys, in the order of the changes. A key that was changed twice is
-/// there twice.
-pub(super) type Undo = Vec<(Key, Option<Record>)>;
+/// A key that a command has changed.
+#[derive(Debug)]
+pub(crate) struct Changed {
+    /// It has the previous record if there is one, or else the new one.
+    pub(crate) key: Key,
+    pub(crate) existed: bool,
+}
+
+impl Changed {
+    pub(crate) fn by_write(old: Option<Key>, new: Key) -> Changed {
+        Changed {
+            existed: old.is_some(),
+            key: old.unwrap_or(new),
+        }
+    }
+
+    fn by_removal(key: Key) -> Changed {
+        Changed { key, existed: true }
+    }
+
+    /// The key with its previous record.
+    pub(crate) fn old(&self) -> Option<&Key> {
+        self.existed.then_some(&self.key)
+    }
+}
+
+/// The changed keys, in the order of the changes. A key that was changed twice is there twice.
+pub(crate) type Undo = Vec<Changed>;
 
 /// The data, and the changes that one command has made.
 pub(super) struct Changes<'a> {
@@ -273,52 +280,56 @@ impl<'a> Changes<'a> {
 
     /// Undoes all changes.
     pub(super) fn roll_back(self) {
-        for (key, record) in self.undo.into_iter().rev() {
-            match record {
-                Some(record) => self.data.insert(key, record),
-                None => self.data.remove(key.borrow() as &[u8]),
-            };
+        for Changed { key, existed } in self.undo.into_iter().rev() {
+            match existed {
+                true => self.data.insert(key.record()),
+                false => drop(self.data.remove(key.as_slice())),
+            }
         }
     }
 
     /// Writes a key and returns its new version.
-    pub(super) fn write(&mut self, key: Bytes, value: Bytes, lease: u64) -> u64 {
+    pub(super) fn write(&mut self, key: &[u8], value: &[u8], lease: u64) -> u64 {
+        self.write_with(key, lease, |numbers| Record::new(key, value, numbers))
+    }
+
+    /// As [`Changes::write`], with the record that `make` creates for the new numbers.
+    pub(super) fn write_with(
+        &mut self,
+        key: &[u8],
+        lease: u64,
+        make: impl FnOnce(Numbers) -> Record,
+    ) -> u64 {
         let revision = self.revision;
-        if let Some(record) = self.data.get_mut(&key[..]) {
-            let next = Record {
-                value,
-                create_revision: record.create_revision,
-                mod_revision: revision,
-                version: record.version + 1,
-                lease,
-            };
-            let version = next.version;
-            let old = std::mem::replace(record, next);
-            self.undo.push((key.into(), Some(old)));
-            return version;
-        }
-        let key = Key::from(key);
-        self.undo.push((key.clone(), None));
-        self.data.insert(
-            key,
-            Record {
-                value,
-                create_revision: revision,
-                mod_revision: revision,
-                version: 1,
-                lease,
-            },
-        );
-        1
+        let (old, new) = self
+            .data
+            .write(key, |old| make(Numbers::after(old, revision, lease)));
+        let version = new.record().numbers().version;
+        self.undo.push(Changed::by_write(old, new));
+        version
     }
 
     /// Removes a key. Returns whether it existed.
-    pub(super) fn remove(&mut self, key: Key) -> bool {
-        let Some(old) = self.data.remove(key.borrow() as &[u8]) else {
+    pub(super) fn remove(&mut self, key: &[u8]) -> bool {
+        let Some(old) = self.data.remove(key) else {
             return false;
         };
-        self.undo.push((key, Some(old)));
+        self.undo.push(Changed::by_removal(old));
         true
+    }
+
+    /// Removes the keys between two bounds, and returns their number.
+    pub(super) fn remove_between(&mut self, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
+        let count = count_between(self.data, start, end);
+        let known = self.undo.len();
+        self.undo.reserve(count);
+        let keys = self.data.iter_from(start).take(count);
+        self.undo
+            .extend(keys.map(|(key, _)| Changed::by_removal(key.clone())));
+        for changed in &self.undo[known..] {
+            self.data.remove(changed.key.as_slice());
+        }
+        count as u64
     }
 }
 
@@ -331,8 +342,8 @@ impl Execution<'_> {
         let succeeded = transaction.when.iter().all(|condition| match condition {
             Condition::Key(compare) => self.holds(compare),
             Condition::Lease { key, op, lease } => {
-                let record = self.changes.data.get(&key[..]);
-                op.holds(&record.map_or(0, |record| record.lease), lease)
+                let record = self.changes.data.get(key);
+                op.holds(&record.map_or(0, |record| record.numbers().lease), lease)
             }
             Condition::Held { fence } => self.leases.is_held(*fence),
             _ => false,
@@ -348,16 +359,14 @@ impl Execution<'_> {
     /// fails.
     fn holds(&self, compare: &Compare) -> bool {
         let record = self.changes.data.get(&compare.key[..]);
-        let number = |field: fn(&Record) -> u64| record.map_or(0, field);
+        let numbers = record.map(Record::numbers).unwrap_or_default();
         match &compare.test {
             Test::Absent => record.is_none(),
             Test::Present => record.is_some(),
-            Test::Version(op, given) => op.holds(&number(|record| record.version), given),
-            Test::CreateRevision(op, given) => {
-                op.holds(&number(|record| record.create_revision), given)
-            }
-            Test::ModRevision(op, given) => op.holds(&number(|record| record.mod_revision), given),
-            Test::Value(op, given) => record.is_some_and(|record| op.holds(&record.value, given)),
+            Test::Version(op, given) => op.holds(&numbers.version, given),
+            Test::CreateRevision(op, given) => op.holds(&numbers.create_revision, given),
+            Test::ModRevision(op, given) => op.holds(&numbers.mod_revision, given),
+            Test::Value(op, given) => record.is_some_and(|record| op.holds(record.value(), given)),
         }
     }
 
@@ -402,7 +411,7 @@ impl Execution<'_> {
                 lease,
                 want_previous,
             } => match self.leases.contains(lease) {
-                true => self.put(key, value, lease, want_previous),
+                true => self.put(&key, &value, lease, want_previous),
                 false => OpResult::NoSuchLease { id: lease },
             },
             // A new kind of step comes with a new version of the commands.
@@ -418,12 +427,12 @@ impl Execution<'_> {
                 key,
                 value,
                 want_previous,
-            } => self.put(key, value, 0, want_previous),
+            } => self.put(&key, &value, 0, want_previous),
             Op::Delete {
                 range,
                 want_previous,
             } => self.delete(&range, want_previous),
-            Op::Increment { key, by } => self.increment(key, by),
+            Op::Increment { key, by } => self.increment(&key, by),
             Op::Range(query) => self.read(&query),
         }
     }
@@ -444,13 +453,13 @@ impl Execution<'_> {
         }
     }
 
-    fn put(&mut self, key: Bytes, value: Bytes, lease: u64, want_previous: bool) -> OpResult {
+    fn put(&mut self, key: &[u8], value: &[u8], lease: u64, want_previous: bool) -> OpResult {
         let mut previous = None;
-        if want_previous && let Some(record) = self.changes.data.get(&key[..]) {
-            if !self.room.take(key.len() + record.value.len()) {
+        if want_previous && let Some(record) = self.changes.data.get(key) {
+            if !self.room.take(record.bytes()) {
                 return self.answer_too_large();
             }
-            previous = Some(record.with_key(key.clone()));
+            previous = Some(record.to_item());
         }
         OpResult::Put {
             version: self.changes.write(key, value, lease),
@@ -461,35 +470,30 @@ impl Execution<'_> {
     fn delete(&mut self, range: &KeyRange, want_previous: bool) -> OpResult {
         let mut previous = Vec::new();
         if want_previous {
-            for (key, record) in elements(self.changes.data, range, None) {
-                if !self.room.take(key.len() + record.value.len()) {
+            for (_, record) in elements(self.changes.data, range, None) {
+                if !self.room.take(record.bytes()) {
                     return self.answer_too_large();
                 }
-                previous.push(record.with_key(key.to_bytes()));
+                previous.push(record.to_item());
             }
         }
         let count = match range {
-            KeyRange::Key(key) => u64::from(self.changes.remove(key.clone().into())),
+            KeyRange::Key(key) => u64::from(self.changes.remove(key)),
             KeyRange::Prefix(_) | KeyRange::Between { .. } | KeyRange::All => {
-                let keys: Vec<Key> = elements(self.changes.data, range, None)
-                    .map(|(key, _)| key.clone())
-                    .collect();
-                let count = keys.len() as u64;
-                for key in keys {
-                    self.changes.remove(key);
-                }
-                count
+                let (start, end) = range.bounds();
+                let [start, end] = [&start, &end].map(|bound| bound.as_ref().map(|key| &key[..]));
+                self.changes.remove_between(start, end)
             }
         };
         OpResult::Deleted { count, previous }
     }
 
-    fn increment(&mut self, key: Bytes, by: i64) -> OpResult {
-        let record = self.changes.data.get(&key[..]);
-        let lease = record.map_or(0, |record| record.lease);
+    fn increment(&mut self, key: &[u8], by: i64) -> OpResult {
+        let record = self.changes.data.get(key);
+        let lease = record.map_or(0, |record| record.numbers().lease);
         let number = match record {
             None => Some(0),
-            Some(record) => number(&record.value),
+            Some(record) => number(record.value()),
         };
         let Some(number) = number else {
             return OpResult::NotANumber;
@@ -497,9 +501,7 @@ impl Execution<'_> {
         let Some(value) = number.checked_add(by) else {
             return OpResult::Overflow;
         };
-        let version = self
-            .changes
-            .write(key, Bytes::from(value.to_string()), lease);
+        let version = self.changes.write(key, value.to_string().as_bytes(), lease);
         OpResult::Incremented { value, version }
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn key_value(item: Item<'_>) -> KeyValue {
         create_revision: item.create_revision.cast_signed(),
         mod_revision: item.mod_revision.cast_signed(),
         version: item.version.cast_signed(),
-        value: item.value.clone(),
+        value: item.to_value(),
         lease: item.lease.cast_signed(),
     }
 }

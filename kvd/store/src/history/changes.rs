@@ -3,15 +3,15 @@
 use std::borrow::Borrow;
 use std::ops::Bound;
 
-use bytes::Bytes;
-use kvd_api::command::{KeyRange, KeyValue};
+use kvd_api::command::KeyRange;
 use kvd_api::history::{Changes, KeyChange, Position, WatchQuery};
 
 use super::History;
 use super::past::record_at;
 use crate::key::Key;
+use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{Record, Room, is_before};
+use crate::transaction::{Room, is_before};
 
 /// The most changed keys that one answer looks at: about a millisecond of work if none of them is
 /// in the range.
@@ -59,7 +59,7 @@ impl Store {
             visits: 0,
         };
         let next = match &query.range {
-            KeyRange::Key(key) => found.add_key(&key.clone().into(), query.from.revision),
+            KeyRange::Key(key) => found.add_key(&Key::bare(key), query.from.revision),
             KeyRange::Prefix(_) | KeyRange::Between { .. } | KeyRange::All => {
                 found.add_range(&query.range, query.from)
             }
@@ -157,25 +157,21 @@ impl Found<'_> {
 
     /// Adds the change of a key at a revision, if there is room.
     fn add(&mut self, key: &Key, revision: u64) -> bool {
-        let bytes = key.to_bytes();
         let now = record_at(self.store, self.history, key, revision);
-        let now = now.filter(|record| record.mod_revision == revision);
+        let now = now.filter(|record| record.numbers().mod_revision == revision);
         let previous = self
             .want_previous
             .then(|| self.history.before(key, revision));
         let previous = previous.flatten();
-        let size = |record: Option<&Record>| record.map_or(0, |record| record.value.len());
-        if !self.room.take(bytes.len() + size(now) + size(previous)) {
+        let size = |record: Option<&Record>| record.map_or(0, |record| record.value().len());
+        if !self.room.take(key.len() + size(now) + size(previous)) {
             return false;
         }
-        let item = |record: Option<&Record>| -> Option<KeyValue> {
-            record.map(|record| record.with_key(Bytes::clone(&bytes)))
-        };
         self.changes.push(KeyChange {
             revision,
-            now: item(now),
-            previous: item(previous),
-            key: bytes.clone(),
+            now: now.map(Record::to_item),
+            previous: previous.map(Record::to_item),
+            key: key.to_bytes(),
         });
         true
     }

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use kvd_api::command::{KeyValue, RangeQuery};
 
 use super::{History, NotKept};
+use crate::data::Records;
 use crate::key::Key;
-use crate::map::Iter;
+use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{Record, Room, is_before, latest};
+use crate::transaction::{Room, answer_bytes, answer_item, is_before, latest};
 
 /// The most keys that one page visits. It bounds the time of a page that finds few: looking up a
 /// past record takes about 3 microseconds.
@@ -47,21 +48,11 @@ impl Store {
             }
             let is_full = page.items.len() == limit || visits == VISITS_MAX;
             let record = record_at(self, history, key, revision);
-            let bytes = |record: &Record| match query.keys_only {
-                true => key.len(),
-                false => key.len() + record.value.len(),
-            };
-            if is_full || record.is_some_and(|record| !room.take(bytes(record))) {
+            if is_full || record.is_some_and(|record| !room.take(answer_bytes(record, query))) {
                 page.after = last.map(Key::to_bytes);
                 return Ok(page);
             }
-            if let Some(record) = record {
-                let mut item = record.with_key(key.to_bytes());
-                if query.keys_only {
-                    item.value = Bytes::new();
-                }
-                page.items.push(item);
-            }
+            page.items.extend(record.map(|it| answer_item(it, query)));
             last = Some(key);
         }
         Ok(page)
@@ -93,7 +84,7 @@ pub(super) fn record_at<'a>(
     revision: u64,
 ) -> Option<&'a Record> {
     let live = store.data.get(key.borrow() as &[u8]);
-    if live.is_some_and(|record| record.mod_revision <= revision) {
+    if live.is_some_and(|record| record.numbers().mod_revision <= revision) {
         return live;
     }
     let next = history.next_changes(key, revision, live);
@@ -103,7 +94,7 @@ pub(super) fn record_at<'a>(
 /// All keys that exist or have a past record, in order, each one once.
 pub(super) struct Keys<'a> {
     history: &'a History,
-    live: std::iter::Peekable<Iter<'a, Key, Record>>,
+    live: std::iter::Peekable<Records<'a>>,
     past: Option<&'a Key>,
 }
 
@@ -112,8 +103,10 @@ impl<'a> Keys<'a> {
         let live = store.data.iter_from(start.as_ref().map(|key| &key[..]));
         let past = match start {
             Bound::Unbounded => history.past.first().map(|((key, _), _)| key),
-            Bound::Included(key) => first_past(history, Bound::Included((key.into(), 0))),
-            Bound::Excluded(key) => first_past(history, Bound::Excluded((key.into(), u64::MAX))),
+            Bound::Included(key) => first_past(history, Bound::Included((Key::bare(&key), 0))),
+            Bound::Excluded(key) => {
+                first_past(history, Bound::Excluded((Key::bare(&key), u64::MAX)))
+            }
         };
         Keys {
             history,

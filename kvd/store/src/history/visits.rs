@@ -11,8 +11,9 @@ use kvd_api::span::Span;
 use super::past::{Keys, record_at};
 use super::{History, NotKept, Touched};
 use crate::key::Key;
+use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{Record, count_of, elements_of};
+use crate::transaction::{count_of, elements_of};
 
 /// The steps of a walk.
 pub type Visits<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
@@ -23,8 +24,8 @@ pub type Visits<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
 pub struct Item<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// The value.
-    pub value: &'a Bytes,
+    /// The value. See also [`Item::to_value`].
+    pub value: &'a [u8],
     /// Revision at which the key was created.
     pub create_revision: u64,
     /// Revision of the last write to the key.
@@ -33,6 +34,7 @@ pub struct Item<'a> {
     pub version: u64,
     /// The lease; 0 for none.
     pub lease: u64,
+    record: &'a Record,
 }
 
 /// A change of one key, borrowed from a store.
@@ -48,15 +50,22 @@ pub struct Event<'a> {
 }
 
 impl<'a> Item<'a> {
-    fn new(key: &'a [u8], record: &'a Record) -> Item<'a> {
+    fn new(record: &'a Record) -> Item<'a> {
+        let numbers = record.numbers();
         Item {
-            key,
-            value: &record.value,
-            create_revision: record.create_revision,
-            mod_revision: record.mod_revision,
-            version: record.version,
-            lease: record.lease,
+            key: record.key(),
+            value: record.value(),
+            create_revision: numbers.create_revision,
+            mod_revision: numbers.mod_revision,
+            version: numbers.version,
+            lease: numbers.lease,
+            record,
         }
+    }
+
+    /// The value for an answer. A long one is shared with the store, and a short one is copied.
+    pub fn to_value(&self) -> Bytes {
+        self.record.to_value()
     }
 }
 
@@ -75,14 +84,12 @@ impl Store {
     ) -> Result<Visits<'a, Option<Item<'a>>>, NotKept> {
         let Some(history) = self.history_after(revision)? else {
             let live = elements_of(&self.data, span);
-            let item = |(key, record): (&'a Key, _)| Some(Item::new(key.borrow(), record));
-            return Ok(Box::new(live.map(item)));
+            return Ok(Box::new(live.map(|(_, record)| Some(Item::new(record)))));
         };
         let keys = Keys::new(self, history, Bound::Included(span.start().clone()));
         let inside = keys.take_while(|key| span.contains((*key).borrow()));
         Ok(Box::new(inside.map(move |key| {
-            let record = record_at(self, history, key, revision)?;
-            Some(Item::new(key.borrow(), record))
+            record_at(self, history, key, revision).map(Item::new)
         })))
     }
 
@@ -109,7 +116,7 @@ impl Store {
         }
         let changes = history.changes.iter_from(Bound::Excluded(&revision));
         let undone = changes.flat_map(move |(at, change)| {
-            let is_overwrite = matches!(change.keys, Touched::One(_, Some(_)));
+            let is_overwrite = matches!(change.keys, Touched::Overwritten(_));
             change.keys.as_slice().iter().map(move |key| {
                 if is_overwrite || !span.contains(key.borrow()) {
                     return 0;
@@ -156,7 +163,7 @@ impl Store {
         name: &'a [u8],
         from: u64,
     ) -> Visits<'a, (u64, Option<Event<'a>>)> {
-        let (key, live) = (Key::from(name), self.data.get(name));
+        let (key, live) = (Key::bare(name), self.data.get(name));
         let (mut after, mut found) = (from - 1, Vec::new().into_iter());
         Box::new(std::iter::from_fn(move || {
             if found.len() == 0 {
@@ -169,11 +176,11 @@ impl Store {
 
     /// The change of a key at a revision. `name` has the bytes of `key`, but may live longer.
     fn event<'a>(&'a self, history: &'a History, key: &Key, name: &'a [u8], at: u64) -> Event<'a> {
-        let now = record_at(self, history, key, at).filter(|record| record.mod_revision == at);
+        let now = record_at(self, history, key, at).filter(|it| it.numbers().mod_revision == at);
         Event {
             key: name,
-            now: now.map(|record| Item::new(name, record)),
-            previous: history.before(key, at).map(|it| Item::new(name, it)),
+            now: now.map(Item::new),
+            previous: history.before(key, at).map(Item::new),
         }
     }
 

@@ -12,15 +12,16 @@ use super::{
     SnapshotError, SnapshotHeader, StoredItem,
 };
 use crate::custom::MachineState;
+use crate::data::Data;
 use crate::hash::HASH_ALGORITHM;
-use crate::history::{Change, Dated, History, Signature, Touched};
+use crate::history::{Change, Dated, History, Signature, Touched, past_separator};
 use crate::key::Key;
 use crate::lease::Lease;
 use crate::machine::NAME_BYTES_MAX;
+use crate::record::{Numbers, Record};
 use crate::rights::Rights;
 use crate::session::Session;
-use crate::store::{Store, record_bytes};
-use crate::transaction::{Data, Record};
+use crate::store::Store;
 
 /// Builds a store from the bytes of a snapshot.
 ///
@@ -49,8 +50,8 @@ struct UnfinishedChange {
     revision: u64,
     dated: Dated,
     keys: Vec<Key>,
-    /// What its only key held before.
-    overwritten: Option<Record>,
+    /// Its only key has the record that it held before.
+    is_overwrite: bool,
     signature: Option<Arc<Signature>>,
 }
 
@@ -187,15 +188,15 @@ impl Builder {
             let valid = match element? {
                 MachineElement::Machine { name, version } => self.begin_machine(name, version),
                 MachineElement::Key(item) => {
-                    let record = Record {
-                        value: item.value,
+                    let numbers = Numbers {
                         create_revision: item.create_revision,
                         mod_revision: item.mod_revision,
                         version: item.version,
                         lease: 0,
                     };
+                    let record = Record::sharing(&item.key, item.value, numbers);
                     let state = self.state_of_machine();
-                    state.is_some_and(|state| state.data.push_last(item.key.into(), record))
+                    state.is_some_and(|state| state.data.push_last(record.into()))
                 }
             };
             if !valid {
@@ -254,9 +255,9 @@ impl Builder {
         for element in block.elements::<PastItem<'_>>() {
             let PastItem { ended, held } = element?;
             let history = self.history(block)?;
-            let place = (Key::from(held.item.key), ended);
+            let place = (Key::from(held.record()), ended);
             let is_valid = held.item.mod_revision < ended && ended >= history.first;
-            if !is_valid || !history.past.push_last(place, held.record()) {
+            if !is_valid || !history.past.push_last_with(place, (), past_separator) {
                 return Err(block.malformed());
             }
         }
@@ -272,7 +273,7 @@ impl Builder {
                         revision,
                         dated,
                         keys: Vec::new(),
-                        overwritten: None,
+                        is_overwrite: false,
                         signature: self.history(block)?.signer.present.clone(),
                     });
                 }
@@ -285,15 +286,15 @@ impl Builder {
                 }
                 ChangeElement::Key(key) => {
                     let change = self.change.as_mut().ok_or(block.malformed())?;
-                    change.keys.push(key.into());
+                    change.keys.push(Key::bare(key));
                 }
                 ChangeElement::Overwritten(held) => {
                     let change = self.change.as_mut().ok_or(block.malformed())?;
                     if held.item.mod_revision >= change.revision {
                         return Err(block.malformed());
                     }
-                    change.keys.push(held.item.key.into());
-                    change.overwritten = Some(held.record());
+                    change.keys.push(held.record().into());
+                    change.is_overwrite = true;
                 }
             }
         }
@@ -307,10 +308,11 @@ impl Builder {
         };
         let history = self.history(block)?;
         let next = history.first + history.changes.len() as u64;
-        let keys = match (change.keys.len(), change.overwritten) {
-            (1, overwritten) => Touched::One(change.keys.remove(0), overwritten),
-            (_, None) => Touched::Many(change.keys.into()),
-            (_, Some(_)) => return Err(block.malformed()),
+        let keys = match (change.keys.len(), change.is_overwrite) {
+            (1, true) => Touched::Overwritten(change.keys.remove(0)),
+            (1, false) => Touched::One(change.keys.remove(0)),
+            (_, false) => Touched::Many(change.keys.into()),
+            (_, true) => return Err(block.malformed()),
         };
         let (revision, dated, signature) = (change.revision, change.dated, change.signature);
         let is_valid = revision == next;
@@ -384,16 +386,16 @@ impl Builder {
 
     fn add_key(&mut self, block: Block<'_>, item: &LeasedItem<'_>) -> Result<(), SnapshotError> {
         let store = self.store(block)?;
-        let (key, record) = (Key::from(item.item.key), item.record());
-        if record.lease != 0 {
-            if !store.leases.contains(record.lease) {
+        let key = Key::from(item.record());
+        if item.lease != 0 {
+            if !store.leases.contains(item.lease) {
                 return Err(block.malformed());
             }
-            store.leases.attach(&key, &record);
+            store.leases.attach(&key);
         }
-        store.data_bytes += record_bytes(&key, &record);
+        store.data_bytes += key.record().bytes() as u64;
         // The keys ascend, so each one is appended without a search.
-        match store.data.push_last(key, record) {
+        match store.data.push_last(key) {
             true => Ok(()),
             false => Err(block.malformed()),
         }

@@ -16,8 +16,9 @@ use proptest::prelude::*;
 use super::writer::prelude;
 use super::*;
 use crate::custom::MachineState;
+use crate::data::Data;
+use crate::record::{Numbers, Record};
 use crate::store::{Applied, Store};
-use crate::transaction::{Data, Record};
 
 /// A store after `keys` puts of values of this size, in a few sessions.
 fn store(keys: u64, value_bytes: usize) -> Store {
@@ -113,7 +114,7 @@ fn a_store_comes_back_with_its_position_data_and_sessions() {
             restored.sessions().kept_bytes(),
             store.sessions().kept_bytes()
         );
-        assert!(restored.data.iter().eq(store.data.iter()));
+        assert!(restored.data.iter_at(0).eq(store.data.iter_at(0)));
         assert_eq!(encode(&restored), bytes);
     }
 }
@@ -206,14 +207,14 @@ fn with_machines() -> Store {
     for (name, version, keys) in [("bank", 300, 2), ("queue", 1, 0)] {
         let mut data = Data::new();
         for key in 0..keys {
-            let record = Record {
-                value: format!("v{key}").into(),
+            let numbers = Numbers {
                 create_revision: 1,
                 mod_revision: 300,
                 version: 2,
                 lease: 0,
             };
-            data.insert(Bytes::from(format!("k{key}")).into(), record);
+            let (key, value) = (format!("k{key}"), format!("v{key}"));
+            data.insert(&Record::sharing(key.as_bytes(), value.into(), numbers));
         }
         let state = MachineState { version, data };
         store.machines.insert(name.into(), state);
@@ -350,14 +351,13 @@ fn states_out_of_order_or_of_no_machine_are_malformed() {
         version,
     };
     let key = |key: &'static str| {
-        let record = Record {
-            value: Bytes::new(),
+        let numbers = Numbers {
             create_revision: 1,
             mod_revision: 1,
             version: 1,
             lease: 0,
         };
-        MachineElement::Key(record.with_key(key.into()))
+        MachineElement::Key(Record::new(key.as_bytes(), b"", numbers).to_item())
     };
     let cases = [
         vec![key("k")],

@@ -173,12 +173,12 @@ impl SnapshotWriter {
                 place = Some((name.clone(), None));
             }
             let written = place.as_ref().and_then(|(_, key)| key.clone());
-            let keys = written.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+            let keys = start_after(written.as_ref());
             for (key, record) in state.data.iter_from(keys) {
                 if content.len() >= BLOCK_BYTES {
                     return (content, place);
                 }
-                let item = record.with_key(key.to_bytes());
+                let item = record.to_item();
                 content = codec::extend(content, &MachineElement::Key(item));
                 place = Some((name.clone(), Some(key.clone())));
             }
@@ -211,9 +211,9 @@ impl SnapshotWriter {
         let start = start.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         // What was dropped may not be freed yet.
         let kept = history.past.iter_from(start);
-        for (place, record) in kept.filter(|((_, ended), _)| *ended >= history.first) {
+        for (place, ()) in kept.filter(|((_, ended), _)| *ended >= history.first) {
             let (key, ended) = place;
-            let held = LeasedItem::new(key, record);
+            let held = LeasedItem::new(key.record());
             content = codec::extend(
                 content,
                 &PastItem {
@@ -256,10 +256,10 @@ impl SnapshotWriter {
                     return (content, place);
                 }
                 let element = match &change.keys {
-                    Touched::One(_, Some(old)) => {
-                        ChangeElement::Overwritten(LeasedItem::new(key, old))
+                    Touched::Overwritten(old) => {
+                        ChangeElement::Overwritten(LeasedItem::new(old.record()))
                     }
-                    Touched::One(_, None) | Touched::Many(_) => ChangeElement::Key(key.borrow()),
+                    Touched::One(_) | Touched::Many(_) => ChangeElement::Key(key.borrow()),
                 };
                 content = codec::extend(content, &element);
                 place = Some((*revision, count));
@@ -293,14 +293,14 @@ impl SnapshotWriter {
 
     /// Encodes keys until the block is full. Returns the block and the last key in it.
     fn data(&self, after: Option<&Key>) -> (Vec<u8>, Option<Key>) {
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut content = Vec::new();
+        let mut content = Vec::with_capacity(2 * BLOCK_BYTES);
         let mut last = None;
         let has_leases = self.store.history.is_some();
-        for (key, record) in self.store.data.iter_from(start) {
+        for (key, record) in self.store.data.iter_from(start_after(after)) {
+            let leased = LeasedItem::new(record);
             content = match has_leases {
-                true => codec::extend(content, &LeasedItem::new(key, record)),
-                false => codec::extend(content, &record.with_key(key.to_bytes())),
+                true => codec::extend(content, &leased),
+                false => codec::extend(content, &leased.item),
             };
             last = Some(key);
             if content.len() >= BLOCK_BYTES {
@@ -457,6 +457,10 @@ impl Iterator for SnapshotWriter {
             }
         }
     }
+}
+
+fn start_after(key: Option<&Key>) -> Bound<&[u8]> {
+    key.map_or(Bound::Unbounded, |key| Bound::Excluded(key.as_slice()))
 }
 
 /// Magic, version and their CRC. This format never changes, so that every program can report a

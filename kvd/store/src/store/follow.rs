@@ -1,55 +1,67 @@
 //! Brings everything that follows the data up to date: leases, history, sizes.
 
-use std::borrow::Borrow;
 use std::collections::BTreeSet;
 
 use super::Store;
 use crate::key::Key;
-use crate::transaction::{Record, Undo};
+use crate::transaction::{Changed, Undo};
 
 impl Store {
     /// Takes the previous records of the keys that a command has changed. `is_new`: the command has
     /// made a new revision.
-    pub(super) fn follow(&mut self, undo: Undo, is_new: bool) {
-        let (revision, now) = (self.revision, self.log_time_ms);
-        let mut changed = Vec::with_capacity(undo.len());
-        let is_one = undo.len() == 1;
-        for (key, old) in first_of_each(undo) {
-            let new = self.data.get(key.borrow() as &[u8]);
-            if old.is_none() && new.is_none() {
-                continue;
-            }
-            let size = |record: Option<&Record>| record.map_or(0, |it| record_bytes(&key, it));
-            self.data_bytes = self.data_bytes + size(new) - size(old.as_ref());
-            if let Some(old) = &old {
-                self.leases.detach(&key, old);
-            }
-            if let Some(new) = new {
-                self.leases.attach(&key, new);
-            }
-            match (old, new, &mut self.history) {
-                (Some(old), Some(_), Some(history)) if is_one => {
-                    return history.add_overwrite(revision, now, key, old);
-                }
-                (old, _, _) => changed.push((key, old)),
-            }
+    pub(super) fn follow(&mut self, mut undo: Undo, is_new: bool) {
+        if let [only] = &undo[..]
+            && let Some(new) = self.data.get_key(only.key.as_slice())
+        {
+            return self.follow_write(only.old().cloned(), new.clone());
         }
+        keep_first_of_each(&mut undo);
+        undo.retain_mut(|changed| self.follow_one_of_many(changed));
         if let Some(history) = self.history.as_mut().filter(|_| is_new) {
-            history.add_all(revision, now, changed);
+            history.add_all(self.revision, self.log_time_ms, undo);
+        }
+    }
+
+    /// Takes the only change of the newest revision, which has written a key.
+    pub(super) fn follow_write(&mut self, old: Option<Key>, new: Key) {
+        self.follow_record(old.as_ref(), Some(&new));
+        if let Some(history) = &mut self.history {
+            history.add_write(self.revision, self.log_time_ms, Changed::by_write(old, new));
+        }
+    }
+
+    /// Returns whether the key exists before the command or after it.
+    fn follow_one_of_many(&mut self, changed: &mut Changed) -> bool {
+        let new = self.data.get_key(changed.key.as_slice()).cloned();
+        self.follow_record(changed.old(), new.as_ref());
+        match (changed.existed, new) {
+            (true, _) => true,
+            (false, None) => false,
+            (false, Some(new)) => {
+                // The history must not keep a value that the command itself has replaced.
+                changed.key = new;
+                true
+            }
+        }
+    }
+
+    fn follow_record(&mut self, old: Option<&Key>, new: Option<&Key>) {
+        if let Some(old) = old {
+            self.data_bytes -= old.record().bytes() as u64;
+            self.leases.detach(old);
+        }
+        if let Some(new) = new {
+            self.data_bytes += new.record().bytes() as u64;
+            self.leases.attach(new);
         }
     }
 }
 
-/// The size of a key and its value, for limits in relation to the live data.
-pub(crate) fn record_bytes(key: &Key, record: &Record) -> u64 {
-    (key.len() + record.value.len()) as u64
-}
-
-/// What each key held before the command. A transaction may have changed a key twice.
-fn first_of_each(mut undo: Undo) -> Undo {
-    if undo.len() > 1 {
+/// Keeps what each key held before the command. A transaction may have changed a key twice.
+fn keep_first_of_each(undo: &mut Undo) {
+    // The keys of a large deletion ascend, and need no set.
+    if !undo.is_sorted_by(|one, next| one.key < next.key) {
         let mut seen = BTreeSet::new();
-        undo.retain(|(key, _)| seen.insert(key.clone()));
+        undo.retain(|changed| seen.insert(changed.key.clone()));
     }
-    undo
 }

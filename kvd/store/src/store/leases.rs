@@ -87,7 +87,7 @@ impl Store {
         let mut count = 0;
         for id in ids {
             for key in self.leases.keys_of(*id) {
-                count += u64::from(changes.remove(key.clone()));
+                count += u64::from(changes.remove(key.as_slice()));
             }
         }
         let result = CommandResult {

@@ -99,7 +99,7 @@ impl Store {
     }
 
     fn value_bytes(&self, key: &[u8]) -> Option<usize> {
-        self.data.get(key).map(|record| record.value.len())
+        self.data.get(key).map(|record| record.value().len())
     }
 
     /// The first revision of the longest history that takes at most `bytes`. It is above the newest

@@ -1,8 +1,7 @@
 //! Estimates the size of a snapshot without writing it.
 
 use super::Store;
-use super::follow::record_bytes;
-use crate::transaction::Data;
+use crate::data::Data;
 
 /// What a snapshot needs for a key beside its name and value, or for a lease, rounded up.
 const RECORD_BYTES: u64 = 32;
@@ -30,6 +29,6 @@ pub(super) fn sampled_bytes(data: &Data) -> u64 {
     let step = data.len().div_ceil(SAMPLES).max(1);
     let positions = (0..data.len()).step_by(step);
     let samples = positions.filter_map(|position| data.iter_at(position).next());
-    let bytes = samples.map(|(key, record)| record_bytes(key, record) + RECORD_BYTES);
+    let bytes = samples.map(|(_, record)| record.bytes() as u64 + RECORD_BYTES);
     bytes.sum::<u64>() * step as u64
 }

@@ -11,11 +11,13 @@ use super::*;
 
 mod agreed;
 mod authors;
+mod costs;
 mod etcd;
 mod history;
 mod leases;
 mod machines;
 mod operations;
+mod puts;
 mod replay;
 mod rights;
 mod sessions;

@@ -162,7 +162,7 @@ impl Options {
             SortTarget::Version => (item.version, &[][..]),
             SortTarget::Create => (item.create_revision, &[][..]),
             SortTarget::Mod => (item.mod_revision, &[][..]),
-            SortTarget::Value => (0, &item.value[..]),
+            SortTarget::Value => (0, item.value),
         };
         match self.order {
             SortOrder::None | SortOrder::Ascend => Rank::Up(field),

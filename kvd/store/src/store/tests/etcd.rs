@@ -197,7 +197,7 @@ fn restored_and_recovered_clusters_forget_the_members_but_keep_the_table() {
 
         let all = Span::From(Bytes::new());
         let items = store.visit_items(&all, now_us).unwrap().flatten();
-        assert!(items.map(|item| item.value).eq(["new"]));
+        assert!(items.map(|item| item.value).eq([b"new"]));
         assert!(store.visit_items(&all, 3).is_err());
         assert!(store.visit_events(&all, now_us).is_err());
         assert_eq!(store.visit_events(&all, now_us + 1).unwrap().count(), 0);

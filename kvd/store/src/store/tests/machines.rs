@@ -439,7 +439,10 @@ fn rotten_value_of_a_machine_is_in_the_hash_of_the_state() {
     let whole = &cluster.replicas[0];
     let mut rotten = whole.clone();
     let ledger = rotten.machines.get_mut("ledger").unwrap();
-    ledger.data.get_mut(&b"ann"[..]).unwrap().value = "8".into();
+    let numbers = ledger.data.get(b"ann").unwrap().numbers();
+    ledger
+        .data
+        .insert(&Record::sharing(b"ann", "8".into(), numbers));
     assert_eq!(rotten.hash(), whole.hash());
     assert_ne!(rotten.state_hash(), whole.state_hash());
 }

@@ -27,7 +27,7 @@ impl Cluster {
     }
 
     /// Auth is on, and the client `app` may use the keys under `app/`.
-    fn with_app() -> Cluster {
+    pub(super) fn with_app() -> Cluster {
         let mut cluster = Cluster::new();
         cluster.start_history();
         let keys = grant("app", Span::prefix("app/".into()));

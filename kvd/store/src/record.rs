@@ -1,0 +1,225 @@
+//! A key with its value and numbers, as the store keeps it in memory.
+//!
+//! A record never changes. The data, the history and the lease table share it by pointer.
+
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvd_api::command::KeyValue;
+use serde::{Deserialize, Serialize};
+
+/// The most bytes of key and value in a packed record. A read copies such a value, and shares a
+/// longer one.
+const PACKED_BYTES_MAX: usize = 1024;
+/// The two lengths at the start of a packed record.
+const LENGTHS_BYTES: usize = 4;
+/// The longest encoding of [`Numbers`]: four integers of up to 10 bytes.
+const NUMBERS_BYTES_MAX: usize = 40;
+
+/// The versions and the lease of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Numbers {
+    pub(crate) create_revision: u64,
+    pub(crate) mod_revision: u64,
+    pub(crate) version: u64,
+    /// The lease that deletes the key when it ends; 0 for none.
+    pub(crate) lease: u64,
+}
+
+impl Numbers {
+    /// The numbers of a key after a write at this revision.
+    pub(crate) fn after(old: Option<&Record>, revision: u64, lease: u64) -> Numbers {
+        let old = old.map(Record::numbers);
+        Numbers {
+            create_revision: old.map_or(revision, |old| old.create_revision),
+            mod_revision: revision,
+            version: old.map_or(1, |old| old.version + 1),
+            lease,
+        }
+    }
+}
+
+/// A key with its value and numbers. A clone costs one reference count.
+#[derive(Clone)]
+pub(crate) struct Record(Layout);
+
+#[derive(Clone)]
+enum Layout {
+    /// One allocation: the lengths of key and value in two bytes each, the key, the value, and the
+    /// numbers in postcard.
+    Packed(Arc<[u8]>),
+    Apart(Arc<Parts>),
+}
+
+struct Parts {
+    key: Box<[u8]>,
+    value: Bytes,
+    numbers: Numbers,
+}
+
+const _: () = assert!(size_of::<Record>() == 2 * size_of::<usize>());
+
+impl Record {
+    /// Copies a key and a value, so the record keeps no larger buffer alive.
+    pub(crate) fn new(key: &[u8], value: &[u8], numbers: Numbers) -> Record {
+        match key.len() + value.len() <= PACKED_BYTES_MAX {
+            true => Record(Layout::Packed(pack(key, value, numbers))),
+            false => Record::sharing(key, Bytes::copy_from_slice(value), numbers),
+        }
+    }
+
+    /// A record that has a [`Record::shared_value`], however short the value is.
+    pub(crate) fn sharing(key: &[u8], value: Bytes, numbers: Numbers) -> Record {
+        Record(Layout::Apart(Arc::new(Parts {
+            key: key.into(),
+            value,
+            numbers,
+        })))
+    }
+
+    #[inline]
+    pub(crate) fn key(&self) -> &[u8] {
+        match &self.0 {
+            Layout::Packed(packed) => &packed[LENGTHS_BYTES..key_end(packed)],
+            Layout::Apart(parts) => &parts.key,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn value(&self) -> &[u8] {
+        match &self.0 {
+            Layout::Packed(packed) => &packed[key_end(packed)..value_end(packed)],
+            Layout::Apart(parts) => &parts.value,
+        }
+    }
+
+    pub(crate) fn numbers(&self) -> Numbers {
+        match &self.0 {
+            Layout::Packed(packed) => postcard::from_bytes(&packed[value_end(packed)..])
+                .expect("a packed record ends with its numbers"),
+            Layout::Apart(parts) => parts.numbers,
+        }
+    }
+
+    /// The value, if it has an allocation of its own.
+    pub(crate) fn shared_value(&self) -> Option<&Bytes> {
+        match &self.0 {
+            Layout::Packed(_) => None,
+            Layout::Apart(parts) => Some(&parts.value),
+        }
+    }
+
+    /// The value for an answer. Only a short one is copied.
+    pub(crate) fn to_value(&self) -> Bytes {
+        let shared = self.shared_value().cloned();
+        shared.unwrap_or_else(|| Bytes::copy_from_slice(self.value()))
+    }
+
+    /// The size of the key and the value.
+    pub(crate) fn bytes(&self) -> usize {
+        self.key().len() + self.value().len()
+    }
+
+    /// The record as clients receive it.
+    pub(crate) fn to_item(&self) -> KeyValue {
+        KeyValue {
+            value: self.to_value(),
+            ..self.to_item_without_value()
+        }
+    }
+
+    pub(crate) fn to_item_without_value(&self) -> KeyValue {
+        let numbers = self.numbers();
+        KeyValue {
+            key: Bytes::copy_from_slice(self.key()),
+            value: Bytes::new(),
+            create_revision: numbers.create_revision,
+            mod_revision: numbers.mod_revision,
+            version: numbers.version,
+        }
+    }
+}
+
+fn pack(key: &[u8], value: &[u8], numbers: Numbers) -> Arc<[u8]> {
+    let mut buffer = [0; NUMBERS_BYTES_MAX];
+    let numbers = postcard::to_slice(&numbers, &mut buffer).expect("the longest numbers fit");
+    let length = |part: &[u8]| u16::try_from(part.len()).expect("at most PACKED_BYTES_MAX");
+    let lengths = [length(key).to_le_bytes(), length(value).to_le_bytes()];
+    let parts = [lengths.as_flattened(), key, value, numbers];
+    // An iterator of known length is collected with one allocation.
+    let len = parts.iter().map(|part| part.len()).sum();
+    let mut packed: Arc<[u8]> = std::iter::repeat_n(0, len).collect();
+    let bytes = Arc::get_mut(&mut packed).expect("it is not shared yet");
+    let mut start = 0;
+    for part in parts {
+        bytes[start..start + part.len()].copy_from_slice(part);
+        start += part.len();
+    }
+    packed
+}
+
+#[inline]
+fn key_end(packed: &[u8]) -> usize {
+    LENGTHS_BYTES + usize::from(u16::from_le_bytes([packed[0], packed[1]]))
+}
+
+#[inline]
+fn value_end(packed: &[u8]) -> usize {
+    key_end(packed) + usize::from(u16::from_le_bytes([packed[2], packed[3]]))
+}
+
+impl PartialEq for Record {
+    fn eq(&self, other: &Record) -> bool {
+        (self.key(), self.value(), self.numbers()) == (other.key(), other.value(), other.numbers())
+    }
+}
+
+impl Eq for Record {}
+
+impl fmt::Debug for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, value) = (self.key().escape_ascii(), self.value().escape_ascii());
+        write!(f, "{key} = {value}, {:?}", self.numbers())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_any_size_returns_what_it_was_made_of() {
+        let lengths = [
+            0,
+            1,
+            255,
+            256,
+            PACKED_BYTES_MAX - 1,
+            PACKED_BYTES_MAX,
+            1 << 16,
+        ];
+        let highest = Numbers {
+            create_revision: u64::MAX - 3,
+            mod_revision: u64::MAX - 2,
+            version: u64::MAX - 1,
+            lease: u64::MAX,
+        };
+        for key in lengths.map(|len| vec![b'k'; len]) {
+            for value in lengths.map(|len| vec![b'v'; len]) {
+                for numbers in [Numbers::default(), highest] {
+                    let record = Record::new(&key, &value, numbers);
+                    assert_eq!((record.key(), record.value()), (&key[..], &value[..]));
+                    assert_eq!(record.numbers(), numbers);
+                    assert_eq!(record.to_value(), value);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_read_shares_a_large_value() {
+        let record = Record::new(b"k", &[7; PACKED_BYTES_MAX], Numbers::default());
+        assert_eq!(record.to_item().value.as_ptr(), record.value().as_ptr());
+    }
+}
