@@ -1,10 +1,14 @@
 //! A gRPC client for any server of the API. It repeats nothing.
 
+mod unary;
+
+use std::future::poll_fn;
+
 use futures_core::Stream;
 use http::uri::PathAndQuery;
 use prost::Message;
-use tonic::client::Grpc;
-use tonic::metadata::AsciiMetadataValue;
+use tonic::client::{Grpc, GrpcService};
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
@@ -17,23 +21,23 @@ pub use tonic;
 /// Makes calls over one channel. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Client {
-    grpc: Grpc<Channel>,
-    metadata: Vec<(&'static str, AsciiMetadataValue)>,
+    channel: Channel,
+    metadata: MetadataMap,
 }
 
 impl Client {
     /// A client that takes answers of any size.
     pub fn new(channel: Channel) -> Client {
         Client {
-            grpc: Grpc::new(channel).max_decoding_message_size(usize::MAX),
-            metadata: Vec::new(),
+            channel,
+            metadata: MetadataMap::new(),
         }
     }
 
     /// Adds metadata to every call, such as `token` or `hasleader`.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: AsciiMetadataValue) -> Client {
-        self.metadata.push((name, value));
+        self.metadata.insert(name, value);
         self
     }
 
@@ -49,9 +53,15 @@ impl Client {
     where
         A: Message + Default + 'static,
     {
-        let (mut grpc, request, path) = self.prepare(method, request).await?;
-        let answer = grpc.unary(request, path, ProstCodec::default()).await?;
-        Ok(answer.into_inner())
+        let mut request = unary::request(method, &request)?;
+        request
+            .headers_mut()
+            .extend(self.metadata.clone().into_headers());
+        let response = self.ready().await?.call(request);
+        let response = response
+            .await
+            .map_err(|error| Status::from_error(error.into()))?;
+        unary::answer(response).await
     }
 
     /// Makes a call with a stream of requests and a stream of answers. Either may have one element.
@@ -66,23 +76,19 @@ impl Client {
     where
         A: Message + Default + 'static,
     {
-        let (mut grpc, request, path) = self.prepare(method, requests).await?;
+        let mut request = Request::new(requests);
+        *request.metadata_mut() = self.metadata.clone();
+        let mut grpc = Grpc::new(self.ready().await?).max_decoding_message_size(usize::MAX);
+        let path = PathAndQuery::from_static(method.path());
         let answers = grpc.streaming(request, path, ProstCodec::default()).await?;
         Ok(answers.into_inner())
     }
 
-    async fn prepare<T>(
-        &self,
-        method: Method,
-        body: T,
-    ) -> Result<(Grpc<Channel>, Request<T>, PathAndQuery), Status> {
-        let mut grpc = self.grpc.clone();
-        let ready = grpc.ready().await;
+    /// The channel, with room for one call.
+    async fn ready(&self) -> Result<Channel, Status> {
+        let mut channel = self.channel.clone();
+        let ready = poll_fn(|context| channel.poll_ready(context)).await;
         ready.map_err(|error| Status::unavailable(error.to_string()))?;
-        let mut request = Request::new(body);
-        for (name, value) in &self.metadata {
-            request.metadata_mut().insert(*name, value.clone());
-        }
-        Ok((grpc, request, PathAndQuery::from_static(method.path())))
+        Ok(channel)
     }
 }
