@@ -292,6 +292,9 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
         Refusal::TooLarge { .. } => {
             fault.with_help("the limits are [limits] in the nodes' configuration (kvd config show)")
         }
+        _ if refusal.is_out_of_memory() => {
+            fault.with_help("delete keys, or give that member more memory (kvctl status names it); writes then resume by themselves")
+        }
         Refusal::Overloaded { .. } => {
             fault.with_help("try again later, or with fewer requests at a time")
         }

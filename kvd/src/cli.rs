@@ -18,7 +18,7 @@ mod wal;
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 
-use crate::config::{Config, ConfigError, Loaded, Origin, Problem, Sources};
+use crate::config::{Config, ConfigError, FoundBudget, Loaded, Origin, Problem, Sources};
 use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd_api::wording::counted;
 use kvd_client::bootstrap::Extras;
@@ -39,12 +39,18 @@ const REMOVED: u8 = 67;
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
+    main_with(|| {})
+}
+
+/// As [`main`], for a program whose allocator keeps freed memory. See
+/// [`Node::own_process`](crate::node::Node::own_process) for `release`.
+pub fn main_with(release: fn()) -> std::process::ExitCode {
     let program = Program::from_process();
     let filter = program.log.as_deref().filter(|it| !it.is_empty());
     let filter = filter.unwrap_or(default_filter(&program.command));
     let logging = Logging::start(filter, program.log_format);
     let task = Task::of(&program.command);
-    match run(program.command, &logging) {
+    match run(program.command, &logging, release) {
         Ok(Ended::Stopped) => std::process::ExitCode::SUCCESS,
         Ok(Ended::Removed) => {
             logging.say(
@@ -82,7 +88,7 @@ fn default_filter(command: &Command) -> &'static str {
     }
 }
 
-fn run(command: Command, logging: &Logging) -> Result<Ended, Failure> {
+fn run(command: Command, logging: &Logging, release: fn()) -> Result<Ended, Failure> {
     raft_log::exit_on_unreadable_pages()
         .map_err(|error| Failure::start("the SIGBUS handler", &error))?;
     match command {
@@ -91,7 +97,8 @@ fn run(command: Command, logging: &Logging) -> Result<Ended, Failure> {
             wait_for_data,
         } => {
             let (sources, loaded) = load(&node, logging)?;
-            return service::run(sources, loaded, wait_for_data.unwrap_or_default(), logging);
+            let wait_for_data = wait_for_data.unwrap_or_default();
+            return service::run(sources, loaded, wait_for_data, logging, release);
         }
         Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
         Command::Dev(args) => demo::run_dev(&args)?,
@@ -177,7 +184,11 @@ fn config(command: &ConfigCommand, logging: &Logging) -> Result<(), Failure> {
         }
         ConfigCommand::Show(node) => {
             let (_, loaded) = load(node, logging)?;
-            print(&loaded.show())
+            let budget = FoundBudget::find(loaded.config.memory_bytes);
+            print(&format!(
+                "{}# The memory budget here is {budget}.\n",
+                loaded.show()
+            ))
         }
         ConfigCommand::Default => print(&crate::config::default_file()),
     }

@@ -3,9 +3,12 @@
 //! [`Config::load`] reads all layers and reports every problem at once, each with file, line and
 //! caret ([`ConfigError::render`]). The table of keys is [`key::KEYS`].
 
+mod budget;
+mod cgroup;
 mod check;
 pub mod key;
 mod layer;
+mod memory;
 mod problem;
 mod reload;
 mod show;
@@ -22,7 +25,9 @@ use raft_net::{Access, ClusterId};
 pub use problem::{ConfigError, Invalid, Origin, Problem};
 pub use show::default_file;
 
+pub(crate) use budget::{Budget, TooSmall, mebibytes};
 pub(crate) use check::SOCKET_PATH_BYTES_MAX;
+pub(crate) use memory::FoundBudget;
 pub(crate) use show::quoted;
 
 use key::Key;
@@ -47,6 +52,9 @@ pub struct Config {
     pub snapshot: SnapshotConfig,
     /// Limits that are checked before memory is allocated.
     pub limits: LimitsConfig,
+    /// `limits.memory_bytes`: the most memory that the node uses. The limit of the control group
+    /// and the memory of the machine apply as well, and alone if this is `None`.
+    pub memory_bytes: Option<u64>,
     /// `limits.http_clients`: connections to the HTTP endpoint.
     pub http_clients: usize,
     /// `limits.http_watchers`: connections to the HTTP endpoint that stream changes.

@@ -31,6 +31,7 @@ mod history;
 mod input;
 mod leases;
 mod members;
+mod memory;
 mod notes;
 mod outbox;
 mod output;
@@ -77,6 +78,7 @@ pub use self::backups::BackupOrder;
 pub(crate) use self::durations::Durations;
 pub use self::heavy::{ApplyOrder, ApplyOutcome, TURN_APPLY_KEYS};
 pub use self::input::{Input, Note};
+pub(crate) use self::memory::MemoryUse;
 pub use self::output::Output;
 pub(crate) use self::paced::answer_bytes;
 pub use self::released::{Effect, Event};
@@ -307,6 +309,10 @@ impl Driver {
             self.reads.route(&mut self.replica);
             self.run_core();
         }
+        if !self.halted && self.writes.is_held_for_memory() {
+            self.writes.route(&mut self.replica);
+            self.run_core();
+        }
         if !self.halted {
             let replica = &mut self.replica;
             self.reads.answer_confirmed(replica);
@@ -489,6 +495,7 @@ impl Driver {
         replica.space.tick(replica.now, self.snapshots.is_writing());
         replica.report_room();
         replica.unblock();
+        replica.tick_memory();
         // A removed node that lacks the entry of its removal would stand for election for ever.
         if !replica.is_removed() && replica.second_history.is_none() {
             replica.node.tick();
@@ -557,6 +564,7 @@ impl Driver {
                 replica.store_waiting_entries();
             }
             PeerMessage::UseReserve => {}
+            PeerMessage::Memory(report) => replica.handle_memory_report(from, report),
             // Handled by the admission, before the driver.
             PeerMessage::Lineage(_) => {}
             // Handled by the shell, which dials.

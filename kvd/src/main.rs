@@ -6,5 +6,5 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    kvd::cli::main()
+    kvd::cli::main_with(|| mimalloc::collect(true))
 }

@@ -14,10 +14,12 @@ mod etcd;
 mod event_loop;
 mod http;
 mod inbox;
+mod intake;
 mod known_problems;
 mod links;
 mod lobby;
 mod logins;
+mod memory;
 pub(crate) mod observe;
 mod orders;
 mod outlet;
@@ -175,6 +177,16 @@ impl Node {
         clients::embedded::client(self.asker.connector.clone(), timeout)
     }
 
+    /// Tells the node that its memory budget is that of the whole process. It then measures the
+    /// process, and writes are refused while that has nearly reached the budget.
+    ///
+    /// The node calls `release` on its own thread, about once a second. It should make the
+    /// allocator return freed memory to the system.
+    pub fn own_process(&self, release: fn()) {
+        // The send fails if the node has ended already.
+        let _ = self.orders.send(Control::OwnProcess(release));
+    }
+
     /// Asks the node to hand leadership over and stop.
     pub fn shutdown(&self) {
         // The send fails if the node has ended already; `join` returns the reason.
@@ -202,7 +214,8 @@ impl Node {
     /// [`Loaded::reloaded`](crate::config::Loaded::reloaded) makes such a configuration.
     ///
     /// # Errors
-    /// The certificates cannot be used; the text names the file. Nothing has changed.
+    /// The certificates cannot be used; the text names the file. Or the data does not fit into
+    /// `limits.memory_bytes`. No value has changed.
     pub async fn reconfigure(&self, config: Config) -> Result<(), String> {
         let ended = |_| "the node has ended".to_owned();
         // A send that fails drops `done`.
@@ -215,7 +228,7 @@ impl Node {
         let _ = self
             .orders
             .send(Control::Reconfigure(Box::new(config), done));
-        applied.await.map_err(ended)
+        applied.await.map_err(ended)?
     }
 
     /// Whether the node has ended, or is about to, because it was removed from its cluster.

@@ -791,8 +791,8 @@ pub enum Refusal {
         /// Which voters are not reachable, and why.
         detail: String,
     },
-    /// A bounded queue is full.
-    #[error("overloaded: {what}, limit {limit}{}{}", unit_of(what, *.limit), setting_of(what))]
+    /// A bounded queue is full, or the memory of a member: see [`Refusal::out_of_memory`].
+    #[error("{}", overload(what, *.limit))]
     Overloaded {
         /// The queue.
         what: String,
@@ -922,6 +922,19 @@ pub enum Refusal {
 
 const SESSIONS_IN_USE: &str = "sessions in use";
 
+const MEMORY: &str = "memory";
+
+fn overload(what: &str, limit: u64) -> String {
+    let (unit, setting) = (unit_of(what, limit), setting_of(what));
+    match what {
+        MEMORY => format!(
+            "no memory left for more data: a member has a budget of {} MiB{setting}",
+            limit >> 20
+        ),
+        _ => format!("overloaded: {what}, limit {limit}{unit}{setting}"),
+    }
+}
+
 /// The unit of the limit of a queue, unless that counts what the queue holds. Sessions have limits of
 /// both kinds under one name, which released clients compare.
 fn unit_of(what: &str, limit: u64) -> &'static str {
@@ -946,6 +959,7 @@ fn setting_of(what: &str) -> &'static str {
         "HTTP connections" => " (limits.http_clients)",
         "HTTP watchers" => " (limits.http_watchers)",
         "leases" => " (limits.leases)",
+        MEMORY => " (limits.memory_bytes)",
         _ => "",
     }
 }
@@ -975,6 +989,18 @@ impl Refusal {
     /// Whether this is [`Refusal::sessions_full`].
     pub fn is_sessions_full(&self) -> bool {
         matches!(self, Refusal::Overloaded { what, .. } if what == SESSIONS_IN_USE)
+    }
+
+    /// The refusal of a write that does not fit into a member's memory budget. Clients of all
+    /// releases can read it. Trying again soon does not help.
+    pub fn out_of_memory(budget_bytes: u64) -> Refusal {
+        let (what, limit) = (MEMORY.into(), budget_bytes);
+        Refusal::Overloaded { what, limit }
+    }
+
+    /// Whether this is [`Refusal::out_of_memory`].
+    pub fn is_out_of_memory(&self) -> bool {
+        matches!(self, Refusal::Overloaded { what, .. } if what == MEMORY)
     }
 
     /// Whether a command was refused because a member does not know its version. An older node says

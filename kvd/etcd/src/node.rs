@@ -16,6 +16,11 @@ pub trait Node: Send + Sync + 'static {
     /// The node's latest standing. It is never older than an answer or a view that has arrived.
     fn standing(&self) -> Standing;
 
+    /// The most bytes of unfinished requests, on all connections together.
+    fn receiving_bytes_max(&self) -> usize {
+        usize::MAX
+    }
+
     /// Asks for a view of the node's state.
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>>;
 

@@ -24,6 +24,8 @@ pub(crate) fn of_refusal(refusal: Refusal) -> Status {
         | Refusal::SequenceGap
         | Refusal::SequenceDone => Error::Timeout,
         Refusal::Stopping => Error::Stopped,
+        // The code of a full database, with a text that names the real cause.
+        _ if refusal.is_out_of_memory() => return Status::resource_exhausted(own(&refusal)),
         Refusal::Overloaded { .. } => Error::TooManyRequests,
         Refusal::TooLarge { what, .. } if what == "transaction" => Error::TooManyOps,
         Refusal::TooLarge { .. } => Error::RequestTooLarge,

@@ -43,8 +43,8 @@ impl Routes {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Routes {
         Routes {
             peer: Arc::new(Peer::new(shared.clone(), caller)),
-            bounds: Arc::new(Bounds::new(shared.metrics.clone())),
-            before_login: Arc::new(Bounds::before_login(shared.metrics.clone())),
+            bounds: Arc::new(Bounds::new(&shared)),
+            before_login: Arc::new(Bounds::before_login(&shared)),
             slow_refusals: Arc::new(Semaphore::new(SLOW_REFUSALS_MAX)),
             shared,
         }

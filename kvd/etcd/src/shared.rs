@@ -32,11 +32,14 @@ pub(crate) struct Shared {
     pub(crate) is_stopping: watch::Sender<bool>,
     pub(crate) large_sorts: Arc<Semaphore>,
     pub(crate) wide_writes: Arc<Semaphore>,
+    /// The bytes of unfinished requests on all connections.
+    pub(crate) receiving: Arc<Semaphore>,
     writers: Mutex<HashMap<Principal, Arc<Writer>>>,
 }
 
 impl Shared {
     pub(crate) fn new(node: Arc<dyn Node>) -> Shared {
+        let receiving_bytes = node.receiving_bytes_max().min(Semaphore::MAX_PERMITS);
         Shared {
             linearizable: Views::new(Freshness::Linearizable),
             local: Views::new(Freshness::Local),
@@ -46,6 +49,7 @@ impl Shared {
             is_stopping: watch::Sender::new(false),
             large_sorts: Arc::new(Semaphore::new(LARGE_SORTS_MAX)),
             wide_writes: Arc::new(Semaphore::new(WIDE_WRITES_MAX)),
+            receiving: Arc::new(Semaphore::new(receiving_bytes)),
             writers: Mutex::default(),
             node,
         }

@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
 use crate::metrics::Metrics;
+use crate::shared::Shared;
 
 pub(crate) use answer::Answer;
 pub(crate) use body::Body;
@@ -90,25 +91,28 @@ impl Field {
 #[derive(Debug)]
 pub(crate) struct Bounds {
     receiving: Arc<Semaphore>,
+    /// The same bound for all connections together.
+    all_receiving: Arc<Semaphore>,
     large_answers: Arc<Semaphore>,
     metrics: Arc<Metrics>,
 }
 
 impl Bounds {
-    pub(crate) fn new(metrics: Arc<Metrics>) -> Bounds {
-        Bounds::receiving(RECEIVING_BYTES_MAX, metrics)
+    pub(crate) fn new(shared: &Shared) -> Bounds {
+        Bounds::receiving(RECEIVING_BYTES_MAX, shared)
     }
 
     /// The bounds for the requests of callers who have not proved who they are.
-    pub(crate) fn before_login(metrics: Arc<Metrics>) -> Bounds {
-        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, metrics)
+    pub(crate) fn before_login(shared: &Shared) -> Bounds {
+        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, shared)
     }
 
-    fn receiving(bytes_max: usize, metrics: Arc<Metrics>) -> Bounds {
+    fn receiving(bytes_max: usize, shared: &Shared) -> Bounds {
         Bounds {
             receiving: Arc::new(Semaphore::new(bytes_max)),
             large_answers: Arc::new(Semaphore::new(LARGE_ANSWERS_MAX)),
-            metrics,
+            all_receiving: shared.receiving.clone(),
+            metrics: shared.metrics.clone(),
         }
     }
 }

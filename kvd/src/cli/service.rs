@@ -57,6 +57,7 @@ pub(crate) fn run(
     loaded: Loaded,
     wait_for_data: Duration,
     logging: &Logging,
+    release: fn(),
 ) -> Result<Ended, Failure> {
     let config = loaded.config.clone();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -86,6 +87,7 @@ pub(crate) fn run(
         return Ok(Ended::Stopped);
     };
     let mut node = started?;
+    node.own_process(release);
     tracing::info!(node = name, address = %node.address(), http = ?node.http(), "serving");
     notify(&[
         NotifyState::Ready,

@@ -13,6 +13,7 @@ use kvd_api::names::{bracketed, check_address, check_name};
 use raft_log::{OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use raft_net::{Access, ClusterId};
 
+use super::budget::BUDGET_BYTES_MIN;
 use super::layer::{Setting, Settings, Value};
 use super::problem::{Origin, Problem};
 use super::unit::{format_bytes, format_duration, parse_bytes, parse_duration};
@@ -75,6 +76,7 @@ pub(crate) fn understand(
     let log = reader.log();
     let snapshot = reader.snapshot();
     let limits = reader.limits();
+    let memory_bytes = reader.bytes("limits.memory_bytes");
     let http_clients = reader.count("limits.http_clients");
     let http_watchers = reader.count("limits.http_watchers");
     let etcd_clients = reader.count("limits.etcd_clients");
@@ -94,6 +96,7 @@ pub(crate) fn understand(
         log: log?,
         snapshot: snapshot?,
         limits: limits?,
+        memory_bytes: Some(memory_bytes?).filter(|bytes| *bytes > 0),
         http_clients: http_clients?,
         http_watchers: http_watchers?,
         etcd_clients: etcd_clients?,
@@ -404,6 +407,10 @@ impl Reader<'_> {
         self.check_times(&config.raft);
         self.check_log(&config.log, &config.limits);
         self.check_limits(&config.limits);
+        if config.memory_bytes.is_some_and(|it| it < BUDGET_BYTES_MIN) {
+            let label = format!("must be 0, or at least {}", format_bytes(BUDGET_BYTES_MIN));
+            self.wrong("limits.memory_bytes", label);
+        }
         if config.http_clients == 0 {
             self.wrong("limits.http_clients", "must not be 0");
         }

@@ -126,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 41] = [
+pub static KEYS: [Key; 42] = [
     required(
         "cluster",
         "id",
@@ -255,6 +255,13 @@ pub static KEYS: [Key; 41] = [
         Kind::Bytes,
         "64MiB",
         "proposed but uncommitted bytes at the leader; beyond this it refuses writes",
+    ),
+    key(
+        "limits",
+        "memory_bytes",
+        Kind::Bytes,
+        "0",
+        "memory of the node; 0 for the limit of its control group, or of the machine",
     ),
     key(
         "limits",

@@ -10,9 +10,10 @@ use super::{Loaded, check};
 
 /// The keys that change without a restart. Those of one group are checked against each other, so
 /// they change together.
-const LIVE: [&[&str]; 6] = [
+const LIVE: [&[&str]; 7] = [
     &["tls.dir"],
     &["snapshot.every_bytes"],
+    &["limits.memory_bytes"],
     &["limits.key_bytes", "limits.value_bytes"],
     &["limits.clients", "limits.clients_per_identity"],
     &["limits.txn_ops", "limits.watchers", "limits.leases"],

@@ -17,6 +17,9 @@ const LOOK_TICKS: u64 = 1_000 / TICK_MS;
 /// less than half a millisecond.
 const FREED_PER_TURN: usize = 512;
 
+/// A revision that holds more memory than any single value has replaced or deleted many keys.
+const LARGE_CHANGE_BYTES: u64 = 8 << 20;
+
 /// The upkeep of the history.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -38,28 +41,37 @@ impl History {
         if !replica.has_room_for_internal() {
             return false;
         }
-        let change = match replica.store.has_history() {
-            // The store must be up to date in this term, because an earlier leader may have started
-            // the history.
-            false if replica.is_all_applied() && replica.every_member_knows(HISTORY_VERSION) => {
-                HistoryChange::Keep(HistoryLimits::default())
-            }
-            true if replica.now >= self.next_look => {
-                self.next_look = replica.now + LOOK_TICKS;
-                let wanted = replica.store.wanted_compaction(replica.log_time_ms());
-                let Some(revision) = wanted else { return false };
-                HistoryChange::Compact { revision }
-            }
-            _ => return false,
+        let Some(change) = replica
+            .compaction_for_memory()
+            .or_else(|| self.due_change(replica))
+        else {
+            return false;
         };
         self.proposed = replica.propose_internal(&Command::History(change)).ok();
         self.proposed.is_some()
     }
 
-    /// Completes a compaction on a full disk; returns whether it has proposed that.
+    /// The start of the history, or the compaction that its own limits ask for.
+    fn due_change(&mut self, replica: &Replica) -> Option<HistoryChange> {
+        match replica.store.has_history() {
+            // The store must be up to date in this term, because an earlier leader may have started
+            // the history.
+            false if replica.is_all_applied() && replica.every_member_knows(HISTORY_VERSION) => {
+                Some(HistoryChange::Keep(HistoryLimits::default()))
+            }
+            true if replica.now >= self.next_look => {
+                self.next_look = replica.now + LOOK_TICKS;
+                let wanted = replica.store.wanted_compaction(replica.log_time_ms());
+                wanted.map(|revision| HistoryChange::Compact { revision })
+            }
+            _ => None,
+        }
+    }
+
+    /// Completes a compaction that is to make room; returns whether it has proposed that.
     ///
     /// A compaction keeps the changes of the newest revision. After a deletion these hold all the
-    /// deleted values, and no write can follow.
+    /// deleted values, and no write may follow.
     fn drop_newest_changes(&mut self, replica: &mut Replica) -> bool {
         let revision = replica.store.oldest_change();
         replica
@@ -101,16 +113,23 @@ impl History {
 }
 
 impl Replica {
-    /// Notes whether a client's command compacts everything while a disk is full.
+    /// Notes whether a client's command compacts everything while a disk is full, or after a large
+    /// delete. Clients of etcd expect to watch from the revision that they name, so only a full
+    /// disk takes it from them.
     pub(super) fn note_compaction(&mut self, command: &Command) {
         if let Command::History(HistoryChange::Compact { revision })
         | Command::Etcd(EtcdChange::Compact { revision }) = command
             && *revision == self.store.revision()
             && self.is_leader()
-            && self.knows_of_a_full_disk()
+            && (self.knows_of_a_full_disk()
+                || matches!(command, Command::History(_)) && self.is_newest_change_large())
         {
             self.compacted_for_room = Some(*revision);
         }
+    }
+
+    fn is_newest_change_large(&self) -> bool {
+        self.store.first_revision_within(LARGE_CHANGE_BYTES) > self.store.revision()
     }
 
     fn has_room_to_compact(&mut self) -> bool {

@@ -164,6 +164,13 @@ pub enum Note {
     },
     /// The longest command that this node takes. It must fit into a segment of the log.
     RequestBytesMax(u64),
+    /// The memory of this node. Without this note it has no budget.
+    Memory {
+        /// The most memory that the node may use.
+        budget_bytes: u64,
+        /// The process uses nearly all of that, whatever the size of the state.
+        is_exhausted: bool,
+    },
     /// The bounds for watchers and leases.
     Coordination {
         /// Requests that may wait for changes on this node.

@@ -1,6 +1,7 @@
 //! Stores settings and facts about the surroundings.
 
 use super::{Driver, Note};
+use crate::peers::wire::memory::MemoryReport;
 
 impl Driver {
     pub(super) fn handle_note(&mut self, note: Note) {
@@ -21,6 +22,13 @@ impl Driver {
             Note::SecondHistory(why) => self.halt(why),
             Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
             Note::BackupFailure(why) => self.backup_failure = why,
+            Note::Memory {
+                budget_bytes,
+                is_exhausted,
+            } => replica.note_own_memory(MemoryReport {
+                budget_bytes,
+                is_exhausted,
+            }),
             Note::HasReserve => replica.reserve.exists = true,
             Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,

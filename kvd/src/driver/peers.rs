@@ -27,6 +27,7 @@ impl Peers {
         replica.protocols.insert(peer, protocol);
         replica.links.insert(peer);
         replica.node.on_reachable(peer);
+        replica.report_memory_to(peer);
         let before = self.boots.insert(peer, boot_counter);
         if before.is_some_and(|before| before < boot_counter) {
             replica.node.on_peer_restarted(peer);

@@ -17,6 +17,7 @@ use raft_core::{
 
 use super::heavy::Helper;
 use super::leases::STAMP_MS;
+use super::memory::Memory;
 use super::reserve::Reserve;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
@@ -98,7 +99,8 @@ pub(super) struct Replica {
     pub(super) other_line: Option<String>,
     pub(super) space: LogSpace,
     pub(super) reserve: Reserve,
-    /// The newest revision, if a client has compacted up to it while a disk was full. Its own
+    pub(super) memory: Memory,
+    /// The newest revision, if a client has compacted up to it to make room. Its own
     /// changes are to be dropped too.
     pub(super) compacted_for_room: Option<u64>,
     pub(super) helper: Helper,
@@ -143,6 +145,7 @@ impl Replica {
             other_line: None,
             space: LogSpace::new(log),
             reserve: Reserve::default(),
+            memory: Memory::default(),
             compacted_for_room: None,
             helper: Helper::default(),
             syncs: Syncs::default(),

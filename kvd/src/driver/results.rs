@@ -19,6 +19,9 @@ const LARGE_BYTES: u64 = 1 << 10;
 /// The most entries of one round.
 const ROUND_ENTRIES_MAX: usize = 1024;
 
+/// Ticks after a round that dropped nothing. Small results alone can fill a small memory budget.
+const IN_VAIN_TICKS: u64 = 10;
+
 /// The upkeep of the results in the table of sessions.
 #[derive(Debug, Default)]
 pub(super) struct Results {
@@ -32,7 +35,8 @@ impl Results {
     /// Begins a round if this node leads and more than half of the limit is taken. The round drops
     /// the oldest results, down to three eighths. Returns whether it has proposed anything.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
-        let limit = SessionLimits::default().total_result_bytes as u64;
+        let share = replica.smallest_budget().0.result_bytes();
+        let limit = share.min(SessionLimits::default().total_result_bytes as u64);
         let mut kept = replica.store.sessions().kept_bytes();
         if kept <= limit / 2
             || self.proposed.is_some()
@@ -56,6 +60,9 @@ impl Results {
                 Err(_) => break,
             }
             kept -= results.bytes;
+        }
+        if self.proposed.is_none() {
+            self.not_before = replica.now + IN_VAIN_TICKS;
         }
         self.proposed.is_some()
     }

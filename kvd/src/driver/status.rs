@@ -144,6 +144,7 @@ impl Driver {
         let healthy = reasons.is_empty();
         let line = |concern: Concern| format!("{}: {}", concern.member, concern.text);
         reasons.extend(self.peers.concerns(&self.replica).into_iter().map(line));
+        reasons.extend(self.replica.memory_warnings().into_iter().map(line));
         reasons.extend(self.certificate_warnings.iter().cloned());
         Response::Health { healthy, reasons }
     }
@@ -228,6 +229,7 @@ impl Driver {
         let all = certificates.chain(backup).chain(self.drained());
         all.chain(self.replica.other_line.clone())
             .map(note)
+            .chain(self.replica.memory_warnings())
             .collect()
     }
 

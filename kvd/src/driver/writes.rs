@@ -12,6 +12,7 @@
 //! repetition harmless. One without a session is sent again only when it is certain that the first
 //! attempt had no effect.
 
+mod budget;
 mod check;
 mod forwarding;
 mod keyed;
@@ -71,6 +72,8 @@ pub(super) struct Writes {
     /// After a leader's refusal, nothing is sent before this tick. Otherwise two nodes that each
     /// consider the other the leader would spin.
     not_before: u64,
+    /// The last batch ended at a write that may not fit into memory.
+    is_held_for_memory: bool,
     pub(super) stopwatch: Stopwatch,
 }
 

@@ -10,6 +10,7 @@ use raft_net::{BindError, CredentialError};
 
 use super::{ExitCode, Failure};
 use crate::config::ConfigError;
+use crate::config::TooSmall;
 use crate::peers::lineage::{Incarnation, Lacks, Refused};
 use crate::storage::identity::IdentityError;
 use crate::storage::open::RecoverError;
@@ -283,6 +284,15 @@ impl From<RecoverError> for Failure {
     }
 }
 
+impl From<TooSmall> for Failure {
+    fn from(error: TooSmall) -> Failure {
+        Failure::new(ExitCode::Configuration, error).with_help(
+            "raise limits.memory_bytes, or the memory of the control group or the machine, and \
+             start the node again; its data is intact",
+        )
+    }
+}
+
 impl From<&SnapshotDirError> for Failure {
     fn from(error: &SnapshotDirError) -> Failure {
         let plain = |code| Failure::new(code, error);
@@ -292,6 +302,7 @@ impl From<&SnapshotDirError> for Failure {
                 ..Failure::storage(&fault.file, &fault.source)
             },
             SnapshotDirError::NoSpace { dir } => plain(ExitCode::StorageIo).in_file(dir),
+            SnapshotDirError::NoMemory(error) => Failure::from(*error),
             SnapshotDirError::Poisoned => plain(ExitCode::StorageIo),
             SnapshotDirError::Damaged { file, .. } | SnapshotDirError::Removed { file } => {
                 plain(ExitCode::DataDamaged).in_file(file)

@@ -10,7 +10,7 @@ use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 
 use super::tls::certificates;
 use super::tls::certificates::Stamp;
-use crate::config::Config;
+use crate::config::{Budget, Config};
 use crate::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum;
@@ -18,7 +18,7 @@ use crate::peers::wire::peer::PEER_VERSION;
 use crate::storage::identity::NodeIdentity;
 use crate::storage::log_cache::CACHE_BYTES;
 use crate::storage::log_worker::LogWorker;
-use crate::storage::open::{RecoverOptions, recover};
+use crate::storage::open::{RecoverOptions, recover_within};
 use crate::storage::snapshots::SnapshotDir;
 use crate::tick::TICK_MS;
 
@@ -49,7 +49,7 @@ pub(super) struct Booted {
 }
 
 /// Opens and checks everything. Nothing has been sent when this returns.
-pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failure> {
+pub(super) fn boot(config: &Config, budget: Budget, machines: Machines) -> Result<Booted, Failure> {
     // Taken before the files are read: files that change in between are loaded once more.
     let certificate_files = Stamp::of(&config.tls.dir);
     let credentials = certificates::load(&config.tls.dir, config.access)?;
@@ -73,7 +73,8 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
         let by = identity.name_of(refused.by);
         return Err(Failure::of_refused(identity.name(), refused, &by));
     }
-    let mut recovered = recover(&fs, &config.node.data, &recover_options(config, &identity))?;
+    let options = recover_options(config, budget, &identity);
+    let mut recovered = recover_within(&fs, &config.node.data, &options, budget)?;
     tracing::info!(log = %recovered.opened, "log recovered");
     for (name, version) in machines.iter() {
         tracing::info!(name, version, "state machine");
@@ -122,7 +123,7 @@ pub(super) fn boot(config: &Config, machines: Machines) -> Result<Booted, Failur
             cluster_epoch: identity.epoch(),
             version: u16::from(PEER_VERSION),
         },
-        endpoint_options: endpoint_options(config),
+        endpoint_options: endpoint_options(config, budget),
         peers: peers(&identity),
         snapshots: recovered.snapshots,
         certificate_files,
@@ -150,7 +151,11 @@ fn check_certificate(config: &Config, identity: &Identity) -> Result<u64, Failur
     Err(Failure::new(ExitCode::Configuration, what).in_file(file))
 }
 
-fn recover_options(config: &Config, identity: &NodeIdentity<OsFs>) -> RecoverOptions {
+fn recover_options(
+    config: &Config,
+    budget: Budget,
+    identity: &NodeIdentity<OsFs>,
+) -> RecoverOptions {
     let voters = identity.members().iter().map(|member| NodeId(member.id));
     RecoverOptions {
         binding: Binding {
@@ -166,7 +171,7 @@ fn recover_options(config: &Config, identity: &NodeIdentity<OsFs>) -> RecoverOpt
         snapshots_kept: config.snapshot.keep,
         founding: Configuration::new(voters),
         members: identity.members().to_vec(),
-        cache_bytes: CACHE_BYTES,
+        cache_bytes: CACHE_BYTES.min(budget.cache_bytes()),
     }
 }
 
@@ -221,8 +226,19 @@ pub(super) fn snapshot_every_bytes(config: &Config) -> u64 {
     config.snapshot.every_bytes.min(share.max(1))
 }
 
-fn endpoint_options(config: &Config) -> EndpointOptions {
+fn endpoint_options(config: &Config, budget: Budget) -> EndpointOptions {
     let mut options = EndpointOptions::new(config.node.listen);
+    let lower = |window: &mut u32, share: u64| {
+        *window = u32::try_from(share).map_or(*window, |share| share.min(*window));
+    };
+    lower(
+        &mut options.stream_window_bytes,
+        budget.stream_window_bytes(),
+    );
+    lower(
+        &mut options.client_window_bytes,
+        budget.client_window_bytes(),
+    );
     options.clients_max = config.limits.clients;
     options.clients_per_identity_max = config.limits.clients_per_identity;
     options

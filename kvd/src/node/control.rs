@@ -22,7 +22,9 @@ pub(crate) enum Control {
     /// Load the certificates of this directory, and watch it if they can be used.
     LoadFrom(PathBuf, oneshot::Sender<Result<(), String>>),
     /// Take the values that can change while the node runs.
-    Reconfigure(Box<Config>, oneshot::Sender<()>),
+    Reconfigure(Box<Config>, oneshot::Sender<Result<(), String>>),
+    /// Measure the memory of the process, and return freed memory with this function.
+    OwnProcess(fn()),
     /// Send orders of administrators here.
     PassOrders(mpsc::UnboundedSender<PendingOrder>),
     /// Answer at once, as a sign of life.

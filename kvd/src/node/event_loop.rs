@@ -33,6 +33,7 @@ use super::inbox::{Inbox, Queued};
 use super::links::Links;
 use super::links::knocks::Handshake;
 use super::logins::Logins;
+use super::memory::Memory;
 use super::observe::observer::{Observer, STOPPING};
 use super::orders::Owner;
 use super::shared::Shared;
@@ -101,12 +102,15 @@ struct EventLoop {
     etcd: Option<etcd::Listener>,
     backups: Backups,
     links: Links,
+    memory: Memory,
     observer: Observer,
     certificates: Certificates,
     revocations: Revocations,
     owner: Owner,
     /// When an orderly stop that has begun is over at the latest.
     stopping: Option<tokio::time::Instant>,
+    /// Why the node stops, if its state has outgrown its memory.
+    outgrown: Option<Failure>,
     /// Tick at which this node learned that it was removed.
     removed_at: Option<u64>,
 }
@@ -171,7 +175,7 @@ impl EventLoop {
         }
         let ended = self.disk.end(matches!(end, Ok(End::Stopped))).await;
         end?;
-        ended
+        self.outgrown.map_or(ended, Err)
     }
 
     async fn serve(&mut self, inputs: &mut Inputs) -> Result<End, Failure> {
@@ -201,11 +205,22 @@ impl EventLoop {
                 return Ok(end);
             }
             self.disk.facts.note_turn(begun.elapsed());
+            self.stop_if_outgrown();
             if self.has_left() && self.stopping.is_none() {
                 tracing::info!("this node was removed from the cluster, and stops");
                 inputs.removed.store(true, Ordering::Relaxed);
                 self.handle_control(Some(Control::Shutdown));
             }
+        }
+    }
+
+    /// Begins an orderly stop while there is still memory for one.
+    fn stop_if_outgrown(&mut self) {
+        if self.stopping.is_none()
+            && let Err(failure) = self.memory.check(&self.shared.driver)
+        {
+            self.outgrown = Some(failure);
+            self.handle_control(Some(Control::Shutdown));
         }
     }
 

@@ -8,6 +8,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
+use super::intake::Intake;
 use super::outlet::Outlet;
 use crate::driver::Input;
 
@@ -50,18 +51,23 @@ pub(super) struct Stopped;
 
 /// The end of the queue at which events arrive.
 #[derive(Clone, Debug)]
-pub(super) struct Inbox(mpsc::Sender<Queued>);
+pub(super) struct Inbox {
+    sender: mpsc::Sender<Queued>,
+    /// Bounds the bytes of the requests on their way through the queue.
+    pub(super) intake: Intake,
+}
 
 impl Inbox {
     /// A queue with room for this many events.
     pub(super) fn new(room: usize) -> (Inbox, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(room);
-        (Inbox(sender), receiver)
+        let intake = Intake::default();
+        (Inbox { sender, intake }, receiver)
     }
 
     /// Waits until there is room.
     pub(super) async fn send(&self, event: Input) -> Result<(), Stopped> {
-        let sent = self.0.send(Queued::new(event)).await;
+        let sent = self.sender.send(Queued::new(event)).await;
         sent.map_err(|_| Stopped)
     }
 
@@ -73,7 +79,7 @@ impl Inbox {
     ) -> Result<(), Stopped> {
         let mut queued = Queued::new(first);
         queued.following = following;
-        self.0.send(queued).await.map_err(|_| Stopped)
+        self.sender.send(queued).await.map_err(|_| Stopped)
     }
 
     /// As [`send`](Inbox::send). Takes the outlet along, unless the call fails or is cancelled.
@@ -83,7 +89,7 @@ impl Inbox {
         outlet: &mut Option<Outlet>,
     ) -> Result<(), Stopped> {
         let mut queued = Queued::new(event);
-        let room = self.0.reserve().await.map_err(|_| Stopped)?;
+        let room = self.sender.reserve().await.map_err(|_| Stopped)?;
         queued.outlet = outlet.take();
         room.send(queued);
         Ok(())
@@ -97,30 +103,30 @@ impl Inbox {
     ) -> Result<(), Stopped> {
         let mut queued = Queued::new(event);
         queued.viewer = Some(viewer);
-        self.0.send(queued).await.map_err(|_| Stopped)
+        self.sender.send(queued).await.map_err(|_| Stopped)
     }
 
     /// Sends without waiting. If the queue is full, a task of `runtime` waits for room.
     pub(super) fn send_soon(&self, event: Input, runtime: &Handle) {
-        if let Err(TrySendError::Full(queued)) = self.0.try_send(Queued::new(event)) {
-            let sender = self.0.clone();
+        if let Err(TrySendError::Full(queued)) = self.sender.try_send(Queued::new(event)) {
+            let sender = self.sender.clone();
             runtime.spawn(async move { sender.send(queued).await.is_ok() });
         }
     }
 
     /// Whether the node has stopped.
     pub(super) fn is_closed(&self) -> bool {
-        self.0.is_closed()
+        self.sender.is_closed()
     }
 
     /// Waits until the node has stopped.
     pub(super) async fn closed(&self) {
-        self.0.closed().await;
+        self.sender.closed().await;
     }
 
     /// As [`send`](Inbox::send), on a thread that may wait.
     pub(super) fn blocking_send(&self, event: Input) -> Result<(), Stopped> {
-        let sent = self.0.blocking_send(Queued::new(event));
+        let sent = self.sender.blocking_send(Queued::new(event));
         sent.map_err(|_| Stopped)
     }
 }

@@ -10,6 +10,8 @@ pub mod addresses;
 #[cfg(feature = "node")]
 pub mod lineage;
 #[cfg(feature = "node")]
+pub mod memory;
+#[cfg(feature = "node")]
 pub mod peer;
 #[cfg(feature = "node")]
 pub mod records;

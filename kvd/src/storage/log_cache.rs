@@ -210,6 +210,11 @@ impl LogCache {
         }
     }
 
+    /// Sets the size for the next [`LogCache::evict`].
+    pub(crate) fn set_limit(&mut self, bytes: u64) {
+        self.limit_bytes = bytes;
+    }
+
     /// Size of the entries in memory, as [`Entry::bytes`] counts it.
     #[must_use]
     pub fn recent_bytes(&self) -> u64 {

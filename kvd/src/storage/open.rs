@@ -40,6 +40,7 @@ use raft_log::{Binding, Corruption, Fs, Opened, Options, StoredEntry, Tail, Wal}
 use self::damage::{Fit, fit, purge_covered, stored_from};
 pub use self::error::RecoverError;
 use self::fill::{Filled, fill_cache};
+use crate::config::Budget;
 use crate::storage::data_dir::{log_dir, snapshot_dir};
 use crate::storage::log_cache::LogCache;
 use crate::storage::snapshots::{
@@ -170,6 +171,16 @@ pub fn recover<F: Fs>(
     data: &Path,
     options: &RecoverOptions,
 ) -> Result<Recovered<F>, RecoverError> {
+    recover_within(fs, data, options, Budget::UNLIMITED)
+}
+
+/// As [`recover`], but fails before the state exceeds a memory budget.
+pub(crate) fn recover_within<F: Fs>(
+    fs: &F,
+    data: &Path,
+    options: &RecoverOptions,
+    budget: Budget,
+) -> Result<Recovered<F>, RecoverError> {
     // Opened first, because this takes the lock of the directory.
     let (mut wal, log) = Wal::open(fs, &log_dir(data), options.binding, options.wal.clone())?;
     let snapshot_options = SnapshotOptions {
@@ -180,6 +191,7 @@ pub fn recover<F: Fs>(
         received_bytes_max: RECEIVED_BYTES_MAX,
     };
     let snapshots = SnapshotDir::open(fs, &snapshot_dir(data), snapshot_options)?;
+    snapshots.limit_memory(budget, 0);
     let Loaded {
         newest,
         damaged,

@@ -20,6 +20,7 @@
 mod error;
 mod file;
 mod load;
+mod memory;
 mod quarantine;
 mod receive;
 mod room;
@@ -143,6 +144,8 @@ struct State {
     horizon: u64,
     /// The approximate size of a snapshot of the present state.
     next_bytes: u64,
+    /// The memory budget, and how much of it the present state takes.
+    memory: Option<(crate::config::Budget, u64)>,
     next_temporary: u64,
     /// Whether the directory is quarantined: no snapshot may be sent.
     is_quarantined: bool,

@@ -84,6 +84,28 @@ impl FrameBuffer {
         }
     }
 
+    /// The length of the next frame, once its prefix has arrived.
+    pub(crate) fn next_length(&self) -> Result<Option<usize>, FrameError> {
+        let Some(prefix) = self.bytes.first_chunk::<PREFIX_BYTES>() else {
+            return Ok(None);
+        };
+        let declared = u32::from_le_bytes(*prefix);
+        if declared as usize > self.limit {
+            return Err(FrameError::TooLarge {
+                bytes: u64::from(declared),
+                limit: self.limit as u64,
+            });
+        }
+        Ok(Some(declared as usize))
+    }
+
+    /// Moves a short rest to memory of its own.
+    pub(crate) fn shrink(&mut self) {
+        if self.bytes.len() <= READ_BYTES {
+            self.bytes = BytesMut::from(&self.bytes[..]);
+        }
+    }
+
     /// Takes the next complete frame, if there is one.
     ///
     /// The frame shares its memory with others: copy it if you keep it for long.
@@ -92,17 +114,9 @@ impl FrameBuffer {
     ///
     /// If the declared length is above the limit. The stream cannot be used any more then.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
-        let Some(prefix) = self.bytes.first_chunk::<PREFIX_BYTES>() else {
+        let Some(length) = self.next_length()? else {
             return Ok(None);
         };
-        let declared = u32::from_le_bytes(*prefix);
-        let length = declared as usize;
-        if length > self.limit {
-            return Err(FrameError::TooLarge {
-                bytes: u64::from(declared),
-                limit: self.limit as u64,
-            });
-        }
         if self.bytes.len() - PREFIX_BYTES < length {
             return Ok(None);
         }

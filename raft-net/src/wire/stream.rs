@@ -51,6 +51,23 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
         }
     }
 
+    /// Waits for the length of the next frame, so that the caller can set memory aside before it
+    /// calls [`recv`](FrameReceiver::recv). Returns `None` at the end of the stream.
+    ///
+    /// # Errors
+    ///
+    /// If the frame is too large, or the stream failed.
+    pub async fn next_length(&mut self) -> Result<Option<usize>, FrameError> {
+        while self.buffer.next_length()?.is_none() && self.fill().await? {}
+        self.buffer.next_length()
+    }
+
+    /// Lets go of the memory of the frames that were received. Otherwise a quiet stream keeps the
+    /// memory of its last large frame.
+    pub fn shrink(&mut self) {
+        self.buffer.shrink();
+    }
+
     /// Returns the next frame if it has already been read from the stream.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http_body::Frame;
 use http_body_util::BodyExt;
 use kvd_etcd_proto::{Error, json};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -33,8 +33,8 @@ pub(crate) struct Incoming {
     buffer: BytesMut,
     scanner: Scanner,
     bounds: Arc<Bounds>,
-    /// The share of the buffer in what the connection may hold.
-    charge: Option<OwnedSemaphorePermit>,
+    /// The share of the buffer in what the connection may hold, and all connections.
+    charge: Option<[OwnedSemaphorePermit; 2]>,
     /// When the message that has begun must be complete.
     complete_by: Option<Instant>,
 }
@@ -153,8 +153,14 @@ impl Incoming {
             return Ok(());
         }
         let bytes = u32::try_from(self.buffer.len()).expect("a longer message was refused");
-        let charge = self.bounds.receiving.clone().try_acquire_many_owned(bytes);
-        self.charge = Some(charge.map_err(|_| Error::TooManyRequests)?);
+        let take = |bound: &Arc<Semaphore>| {
+            let taken = bound.clone().try_acquire_many_owned(bytes);
+            taken.map_err(|_| Error::TooManyRequests)
+        };
+        self.charge = Some([
+            take(&self.bounds.receiving)?,
+            take(&self.bounds.all_receiving)?,
+        ]);
         Ok(())
     }
 

@@ -24,7 +24,7 @@ use super::context::DemoContext;
 use super::faults::Faults;
 use super::repairs::Repairs;
 use super::watcher::{Board, Watched};
-use crate::config::{Config, Sources};
+use crate::config::{Config, FoundBudget, Sources};
 use crate::exit::Failure;
 use crate::node::{Node, Paused};
 use crate::storage::data_dir::log_dir;
@@ -32,6 +32,9 @@ use crate::storage::data_dir::log_dir;
 /// Smaller than the default, so that a demo starts at once.
 const SEGMENT_BYTES: u64 = 8 << 20;
 const LOG_BYTES_MAX: u64 = 256 << 20;
+
+/// The nodes share one process, so each gets a part of its memory. There are at most nine.
+const MEMORY_SHARES: u64 = 9;
 
 /// One node of a demo, running or stopped.
 pub(super) struct DemoNode {
@@ -57,6 +60,7 @@ impl DemoNode {
         config.log.segment_bytes = SEGMENT_BYTES;
         config.log.max_bytes = LOG_BYTES_MAX;
         config.log.reserve_bytes = SEGMENT_BYTES;
+        config.memory_bytes = Some(FoundBudget::find(None).budget.0 / MEMORY_SHARES);
         ports::open_etcd(&mut config);
         let node = ports::start(&config, preferred_etcd)?;
         // A restart keeps the port, because clients have it.

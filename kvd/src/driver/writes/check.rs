@@ -5,7 +5,7 @@ use kvd_api::command::{Command, OpResult, STRICT_VERSION, command_crc};
 use kvd_api::lease::LeaseChange;
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_store::store::Applied;
+use kvd_store::store::{Applied, Store};
 use raft_core::NodeId;
 
 use super::Writes;
@@ -26,12 +26,11 @@ impl Writes {
         if replica.stopping.is_some() && !replica.is_leader() {
             return Err(Refusal::Stopping);
         }
-        if self.count >= replica.options.waiting_count
-            || self.bytes >= replica.options.waiting_bytes
-        {
+        let limit = replica.waiting_bytes_max();
+        if self.count >= replica.options.waiting_count || self.bytes >= limit {
             return Err(Refusal::Overloaded {
                 what: "requests waiting".into(),
-                limit: replica.options.waiting_bytes,
+                limit,
             });
         }
         if command_crc(&write.command) != write.crc {
@@ -46,7 +45,10 @@ impl Writes {
         check_size(write, replica)?;
         replica.authorize_early(principal, put.access())?;
         self.check_share(write, replica)?;
-        Ok(Traits::default())
+        Ok(Traits {
+            memory_cost: Store::put_cost(put.key, put.value.len()),
+            ..Traits::default()
+        })
     }
 
     /// The checks for any kind of command.
@@ -92,6 +94,7 @@ impl Writes {
         Ok(Traits {
             is_grant: is_grant(&command),
             frees_space: replica.frees_space(&command),
+            memory_cost: replica.store.memory_cost(&command),
         })
     }
 

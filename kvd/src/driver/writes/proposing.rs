@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use kvd_api::protocol::{Refusal, Response};
-use raft_core::{LogIndex, Proposal, ProposeError, Term};
+use raft_core::{EntryId, LogIndex, Proposal, ProposeError, Term};
 
 use super::ticket::{Ticket, envelope};
 use super::{Writes, response_of};
@@ -74,11 +74,14 @@ impl Writes {
     /// be left.
     fn propose_batch(&mut self, left: u64, replica: &mut Replica) -> bool {
         let count_max = UNCOMMITTED_COUNT_MAX.saturating_sub(self.uncommitted_count(replica));
-        let waiting = self.waiting.in_order();
-        let (count, bytes) = batch_size(waiting, count_max as usize, left);
+        self.refuse_for_want_of_memory(replica);
+        let count = batch_size(self.waiting.in_order(), count_max as usize, left);
+        let mut admission = replica.admission();
+        let count = self.admitted_count(count, &mut admission, replica);
         if count == 0 {
             return false;
         }
+        let waiting = self.waiting.in_order();
         let proposals = proposals(waiting.range(..count), replica);
         let first = match replica.node.propose(proposals) {
             Ok(first) => first,
@@ -87,9 +90,18 @@ impl Writes {
                 return false;
             }
         };
-        replica.space.propose(bytes);
+        replica
+            .space
+            .propose(waiting.range(..count).map(Ticket::bytes).sum());
         let last = LogIndex(first.index.0 + count as u64 - 1);
         self.last_proposed = Some((last, first.term));
+        replica.note_admitted(
+            &admission,
+            EntryId {
+                index: last,
+                ..first
+            },
+        );
         self.stopwatch
             .note_proposed(last, count as u64, waiting[0].arrived_us, replica.clock_us);
         for (ticket, index) in waiting.drain(..count).zip(first.index.0..) {
@@ -108,8 +120,8 @@ impl Writes {
     }
 }
 
-/// How many of the first tickets fit into one batch, and the bytes that they take in the log.
-fn batch_size(waiting: &VecDeque<Ticket>, count_max: usize, left: u64) -> (usize, u64) {
+/// How many of the first tickets fit into one batch.
+fn batch_size(waiting: &VecDeque<Ticket>, count_max: usize, left: u64) -> usize {
     let (mut count, mut bytes) = (0, 0);
     for ticket in waiting.iter().take(count_max) {
         let with_this = bytes + ticket.bytes();
@@ -118,7 +130,7 @@ fn batch_size(waiting: &VecDeque<Ticket>, count_max: usize, left: u64) -> (usize
         }
         (count, bytes) = (count + 1, with_this);
     }
-    (count, bytes)
+    count
 }
 
 /// The entries of these tickets. Their payloads share one allocation: entries are dropped in the

@@ -34,6 +34,8 @@ pub(super) struct Traits {
     pub(super) is_grant: bool,
     /// It is proposed even if no quorum has room.
     pub(super) frees_space: bool,
+    /// The most that it adds to the memory of the state.
+    pub(super) memory_cost: u64,
 }
 
 impl Ticket {

@@ -14,6 +14,7 @@ use tokio::sync::{Semaphore, oneshot};
 use super::{ClientIds, IN_FLIGHT_MAX};
 use crate::driver::{ClientId, Input, answer_bytes};
 use crate::node::inbox::{Inbox, Stopped};
+use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, Outlet};
 
 /// Opens connections to one node, from any thread. It does not keep the node alive.
@@ -64,6 +65,11 @@ impl Connector {
         let sent = self.inbox.send_with_viewer(request, reply).await;
         sent.map_err(|Stopped| Refusal::Stopping)?;
         answer.await.unwrap_or(Err(Refusal::Stopping))
+    }
+
+    /// For those who read a large request before they send it here.
+    pub(in crate::node) fn intake(&self) -> &Intake {
+        &self.inbox.intake
     }
 
     /// Whether the node takes no more requests.

@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 
 use crate::driver::{ClientId, Input};
 use crate::node::inbox::Inbox;
+use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES};
 
 /// The most requests that follow another one into the inbox, where they share its place.
@@ -55,8 +56,7 @@ async fn read_batch<R: AsyncRead + Unpin>(
     inbox: &Inbox,
     permits: &Semaphore,
 ) -> Result<(), Ended> {
-    let frame = receiver.recv().await.map_err(Ended::Broken)?;
-    let frame = RequestFrame::decode(&frame.ok_or(Ended::Closed)?).map_err(Ended::Invalid)?;
+    let frame = next_request(receiver, &inbox.intake).await?;
     permits.acquire().await.map_err(|_| Ended::Closed)?.forget();
     let mut following = Vec::new();
     let room = permits.available_permits().min(FOLLOWING_MAX);
@@ -72,7 +72,19 @@ async fn read_batch<R: AsyncRead + Unpin>(
     sent.map_err(|_| Ended::Closed).and(read)
 }
 
-/// Decodes at most `room` requests that have been read already.
+async fn next_request<R: AsyncRead + Unpin>(
+    receiver: &mut FrameReceiver<R>,
+    intake: &Intake,
+) -> Result<RequestFrame, Ended> {
+    let received = intake.recv(receiver).await.map_err(Ended::Broken)?;
+    let (bytes, share) = received.ok_or(Ended::Closed)?;
+    let mut frame = RequestFrame::decode(&bytes).map_err(Ended::Invalid)?;
+    share.attach_to_write(&mut frame);
+    Ok(frame)
+}
+
+/// Decodes at most `room` requests that have been read already. They need no share of the intake,
+/// because one read is short unless the request before them had a share.
 fn take_arrived<R: AsyncRead + Unpin>(
     receiver: &mut FrameReceiver<R>,
     room: usize,

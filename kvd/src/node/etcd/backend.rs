@@ -26,6 +26,7 @@ pub(in crate::node) struct Backend {
     pub(in crate::node) logins: Logins,
     pub(in crate::node) metrics: Arc<Metrics>,
     pub(in crate::node) endpoint: Arc<Endpoint>,
+    pub(in crate::node) receiving_bytes_max: u64,
 }
 
 /// Where the loop posts the standing of the node, so that a call need not ask for it.
@@ -63,6 +64,10 @@ impl Board {
 impl kvd_etcd::Node for Backend {
     fn standing(&self) -> Standing {
         *self.board.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn receiving_bytes_max(&self) -> usize {
+        usize::try_from(self.receiving_bytes_max).unwrap_or(usize::MAX)
     }
 
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>> {

@@ -23,10 +23,10 @@ impl EventLoop {
             Some(Control::Reload) => self.certificates.load(),
             Some(Control::LoadFrom(dir, done)) => self.certificates.load_from(dir, done),
             Some(Control::Reconfigure(config, done)) => {
-                self.reconfigure(&config);
                 // The caller may have stopped waiting.
-                let _ = done.send(());
+                let _ = done.send(self.reconfigure(&config));
             }
+            Some(Control::OwnProcess(release)) => self.memory.release = Some(release),
             Some(Control::PassOrders(owner)) => self.owner = Owner::new(owner),
             Some(Control::Shutdown) => {
                 self.observer.recorder.record(kvd_timeline::Event::Stopping);
@@ -60,8 +60,9 @@ impl EventLoop {
     }
 
     /// Takes the values that can change while the node runs.
-    fn reconfigure(&mut self, config: &Config) {
+    fn reconfigure(&mut self, config: &Config) -> Result<(), String> {
         let (driver, limits) = (&mut self.shared.driver, &config.limits);
+        self.memory.reconfigure(config.memory_bytes, driver)?;
         let options = Note::Options {
             limits: boot::command_limits(config),
             snapshot_every_bytes: boot::snapshot_every_bytes(config),
@@ -73,5 +74,6 @@ impl EventLoop {
             .endpoint
             .limit_clients(limits.clients, limits.clients_per_identity);
         self.backups.reconfigure(driver, config);
+        Ok(())
     }
 }

@@ -11,7 +11,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::sync::mpsc;
 
 use super::{Bound, EventLoop, Queues};
-use crate::config::Config;
+use crate::config::{Config, FoundBudget};
 use crate::exit::Failure;
 use crate::node::asker::Asker;
 use crate::node::backup::Backups;
@@ -25,6 +25,7 @@ use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use crate::node::links::Links;
 use crate::node::logins::Logins;
+use crate::node::memory::Memory;
 use crate::node::observe::metrics::Metrics;
 use crate::node::observe::observer::Observer;
 use crate::node::observe::recent::Recent;
@@ -50,13 +51,22 @@ impl EventLoop {
         controls: mpsc::WeakSender<Control>,
         ready: &std::sync::mpsc::Sender<Bound>,
     ) -> Result<EventLoop, Failure> {
-        let mut booted = boot::boot(config, machines)?;
+        let found = FoundBudget::find(config.memory_bytes);
+        tracing::info!(budget = %found, "memory");
+        let mut booted = boot::boot(config, found.budget, machines)?;
         let (hello, cluster) = (booted.hello, booted.cluster);
         let boot_counter = hello.boot_counter;
         // A recovery raises the epoch, and counts the starts of the directory anew.
         let follows_recovery = hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
         let (inbox, queued) = Inbox::new(INBOX_MAX);
         let mut clients = Clients::default();
+        let memory = Memory::start(
+            config.memory_bytes,
+            found,
+            inbox.intake.clone(),
+            booted.snapshots.clone(),
+            &mut booted.driver,
+        );
         let connector = clients.connector(inbox.clone());
         let asker = Asker {
             connector: connector.clone(),
@@ -100,6 +110,7 @@ impl EventLoop {
         let backend = Backend {
             asker: asker.clone(),
             board: Board::default(),
+            receiving_bytes_max: found.budget.etcd_bytes(),
             logins: logins.clone(),
             metrics: metrics.clone(),
             endpoint: endpoint.clone(),
@@ -161,11 +172,13 @@ impl EventLoop {
             etcd,
             backups,
             links,
+            memory,
             observer,
             certificates,
             revocations,
             owner: Owner::absent(),
             stopping: None,
+            outgrown: None,
             removed_at: None,
         })
     }

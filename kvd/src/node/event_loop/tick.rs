@@ -21,6 +21,7 @@ impl EventLoop {
         if ticks.is_multiple_of(FACTS_TICKS) {
             self.measure();
         }
+        self.memory.tick(&mut self.shared.driver);
         self.observer.record_writes(&mut self.shared);
         self.links.begin_tick(&mut self.shared);
         if ticks.is_multiple_of(OUTSIDERS_TICKS) {

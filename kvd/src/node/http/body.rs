@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::body::Bytes;
+use axum::body::{Bytes, HttpBody as _};
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
+use tokio::time::timeout;
 
 use super::Site;
+use crate::node::intake::ARRIVAL_MAX;
 
 /// Form encoding makes a value up to three times as long.
 const BODY_FACTOR: u64 = 3;
@@ -24,8 +26,15 @@ impl FromRequest<Arc<Site>> for WholeBody {
     type Rejection = HttpResponse;
 
     async fn from_request(request: Request, site: &Arc<Site>) -> Result<Self, HttpResponse> {
-        match Bytes::from_request(request, site).await {
-            Ok(body) => Ok(WholeBody(body)),
+        let announced = request.body().size_hint().exact();
+        let bytes = announced.unwrap_or(site.request_bytes);
+        let share = site.asker.connector.intake().take(bytes).await;
+        let Ok(body) = timeout(ARRIVAL_MAX, Bytes::from_request(request, site)).await else {
+            let text = "the body did not arrive in time\n";
+            return Err((StatusCode::REQUEST_TIMEOUT, text).into_response());
+        };
+        match body {
+            Ok(body) => Ok(WholeBody(share.attach(body))),
             Err(rejection) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
                 let limit = site.request_bytes;
                 let text = format!(

@@ -23,7 +23,7 @@ pub(crate) use self::etcd::EtcdFacts;
 pub(crate) use self::format::Format;
 use super::process::ProcessFacts;
 use super::tally::{OPS, RESULTS, Sums};
-use crate::driver::{Durations, WriteTimes};
+use crate::driver::{Durations, MemoryUse, WriteTimes};
 use crate::node::backup::scheduled::BackupState;
 
 /// Snapshots take longer than requests: their buckets reach from 10 ms to 22 minutes.
@@ -46,6 +46,7 @@ struct Counted {
     /// At the last count, at most about a second ago.
     proposals: u64,
     segments: u64,
+    memory: MemoryUse,
     backups: BackupState,
 }
 
@@ -97,6 +98,10 @@ impl Metrics {
             counted.sums.merge(sums);
             (counted.proposals, counted.segments) = (proposals, segments);
         });
+    }
+
+    pub(crate) fn note_memory(&self, memory: MemoryUse) {
+        self.change(|counted| counted.memory = memory);
     }
 
     pub(crate) fn note_backups(&self, state: BackupState) {
@@ -157,6 +162,7 @@ impl Collector for Scrape {
         self.encode_writes(encoder)?;
         self.encode_requests(encoder)?;
         self.encode_peers(encoder)?;
+        encode_memory(&self.counted.memory, encoder)?;
         encode_backups(&self.counted.backups, encoder)?;
         if let Some(facts) = &self.etcd {
             self.encode_etcd(facts, encoder)?;
@@ -441,6 +447,34 @@ fn encode_process(process: &ProcessFacts, encoder: &mut DescriptorEncoder<'_>) -
     )?;
     let help = "Open files of the process";
     gauge(encoder, "process_open_fds", help, None, process.open_files)
+}
+
+fn encode_memory(memory: &MemoryUse, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    for (name, help, bytes) in [
+        (
+            "kvd_memory_budget",
+            "The most memory that the node may use",
+            memory.budget_bytes,
+        ),
+        (
+            "kvd_memory_data",
+            "Memory of the data, with room to delete it",
+            memory.data_bytes,
+        ),
+        (
+            "kvd_memory_data_limit",
+            "Memory that the smallest budget of the members allows for the data",
+            memory.data_bytes_max,
+        ),
+        (
+            "kvd_memory_history",
+            "Memory of past revisions",
+            memory.history_bytes,
+        ),
+    ] {
+        gauge(encoder, name, help, Some(&Unit::Bytes), bytes)?;
+    }
+    Ok(())
 }
 
 fn gauge(

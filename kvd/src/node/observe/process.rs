@@ -24,6 +24,14 @@ impl ProcessFacts {
     }
 }
 
+/// The resident memory of this process that no file backs: `RssAnon`. The system cannot reclaim it.
+pub(crate) fn anonymous_bytes() -> Option<u64> {
+    let statm = fs::read_to_string("/proc/self/statm").ok()?;
+    let mut pages = statm.split(' ').skip(1).map(|it| it.parse::<u64>().ok());
+    let (resident, shared) = (pages.next()??, pages.next()??);
+    Some(resident.saturating_sub(shared) * page_size() as u64)
+}
+
 /// Reads a line of `/proc/PID/stat`, see proc(5). The name of the program is in parentheses and may
 /// hold anything, so the fields are counted from the last closing one: it is followed by field 3.
 fn parse(stat: &str) -> Option<ProcessFacts> {

@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use self::head::RaftHead;
 use super::addresses::{FOUND_CEILING, FoundAt};
 use super::lineage::{LineageBody, LineageMessage};
+use super::memory::MemoryReport;
 use super::records::{RecentRecords, RecordsAsk};
 use super::relay::RelayedChange;
 use super::report::MemberReport;
@@ -61,6 +62,8 @@ const STRICT_PROTOCOL: u16 = 5;
 pub(crate) const RESERVE_VERSION: u8 = 5;
 /// Version that introduced [`PeerMessage::Relay`] and [`PeerMessage::RelayReply`].
 pub(crate) const RELAY_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Memory`].
+pub(crate) const MEMORY_VERSION: u8 = 5;
 /// Version that introduced [`PeerMessage::Vitals`].
 pub(crate) const VITALS_VERSION: u8 = 5;
 /// Version that introduced [`PeerMessage::Probe`] and [`PeerMessage::Echo`].
@@ -162,6 +165,8 @@ pub enum PeerMessage {
         /// The answer for the client.
         response: Response,
     },
+    /// The memory budget of the sender. Version 5.
+    Memory(MemoryReport),
 }
 
 impl PeerMessage {
@@ -281,6 +286,7 @@ enum Head<'a> {
         request: u64,
         response: Response,
     },
+    Memory(MemoryReport),
 }
 
 impl Head<'_> {
@@ -290,6 +296,7 @@ impl Head<'_> {
             Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => FIRST_VERSION,
             Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
             Head::UseReserve => RESERVE_VERSION,
+            Head::Memory(_) => MEMORY_VERSION,
             Head::Vitals(_) => VITALS_VERSION,
             Head::Relay(_) | Head::RelayReply { .. } => RELAY_VERSION,
             Head::Probe { .. } | Head::Echo { .. } => PROBE_VERSION,
@@ -367,6 +374,10 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::UseReserve => {
             let head = Head::UseReserve;
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Memory(report) => {
+            let head = Head::Memory(*report);
             vec![codec::encode(head.version(), &head).into()]
         }
         PeerMessage::Vitals(vitals) => {
@@ -504,6 +515,10 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::UseReserve => {
             no_tail(tail)?;
             Ok(PeerMessage::UseReserve)
+        }
+        Head::Memory(report) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Memory(report))
         }
         Head::Vitals(vitals) => {
             no_tail(tail)?;

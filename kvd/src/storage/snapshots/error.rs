@@ -8,6 +8,8 @@ use raft_core::{ConfigurationError, EntryId};
 use raft_log::IoFault;
 use raft_net::ClusterId;
 
+use crate::config::TooSmall;
+
 /// Error number for a part of the medium that cannot be read.
 const EIO: i32 = 5;
 
@@ -33,6 +35,9 @@ pub enum SnapshotDirError {
         /// The directory.
         dir: PathBuf,
     },
+    /// The state in a snapshot does not fit into the memory budget. The process must end.
+    #[error(transparent)]
+    NoMemory(TooSmall),
     /// A file differs from what was written.
     #[error("snapshot {}: {damage}", file.display())]
     Damaged {
@@ -134,10 +139,14 @@ pub enum Damage {
 }
 
 impl SnapshotDirError {
-    /// Whether the process must end, because the state of the disk is unknown.
+    /// Whether the process must end, because the state of the disk is unknown or the node is too
+    /// small.
     #[must_use]
     pub fn is_fatal(&self) -> bool {
-        matches!(self, SnapshotDirError::Io(_) | SnapshotDirError::Poisoned)
+        matches!(
+            self,
+            SnapshotDirError::Io(_) | SnapshotDirError::Poisoned | SnapshotDirError::NoMemory(_)
+        )
     }
 
     pub(super) fn damaged(file: &Path, damage: impl Into<Damage>) -> SnapshotDirError {

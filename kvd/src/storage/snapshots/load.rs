@@ -88,7 +88,10 @@ impl<F: Fs> SnapshotDir<F> {
         let path = name.path(&self.dir);
         let damaged = |error| SnapshotDirError::damaged(&path, error);
         let mut reader = SnapshotReader::new(StoreLimits::default());
-        let known = read_whole(&self.fs, &path, |bytes| reader.push(bytes).map_err(damaged))?;
+        let known = read_whole(&self.fs, &path, |bytes| {
+            reader.push(bytes).map_err(damaged)?;
+            self.check_memory(&reader)
+        })?;
         let (header, store) = reader.finish().map_err(damaged)?;
         self.check_header(&header, name.id())
             .map_err(|damage| SnapshotDirError::damaged(&path, damage))?;

@@ -57,6 +57,7 @@ impl<F: Fs> Incoming<F> {
             return Err(SnapshotDirError::TooLarge { limit });
         }
         self.reader.push(bytes).map_err(refused)?;
+        self.dir.check_memory(&self.reader)?;
         self.draft.push(bytes)
     }
 

@@ -100,6 +100,11 @@ impl SnapshotReader {
         self.builder.built.as_ref().map(|(header, _)| header)
     }
 
+    /// The store as far as it was read.
+    pub fn store(&self) -> Option<&Store> {
+        self.builder.built.as_ref().map(|(_, store)| store)
+    }
+
     /// Takes the next bytes.
     ///
     /// # Errors

@@ -47,9 +47,12 @@ impl Store {
 
     /// The most that a command adds to [`Store::budgeted_bytes`]; 0 if it only reads or removes.
     pub fn memory_cost(&self, command: &Command) -> u64 {
-        self.sum_of_puts(command, |key, value_bytes| {
-            new_key_bytes(key, value_bytes) + CHANGE_BYTES + key.len() as u64
-        })
+        self.sum_of_puts(command, Store::put_cost)
+    }
+
+    /// [`Store::memory_cost`] of a command that sets one key.
+    pub fn put_cost(key: &[u8], value_bytes: usize) -> u64 {
+        new_key_bytes(key, value_bytes) + CHANGE_BYTES + key.len() as u64
     }
 
     /// The part of [`Store::memory_cost`] that no compaction frees; 0 if the command only replaces

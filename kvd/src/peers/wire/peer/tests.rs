@@ -190,6 +190,10 @@ fn samples() -> Vec<PeerMessage> {
         request: 7,
         response: Response::Done,
     });
+    samples.push(PeerMessage::Memory(MemoryReport {
+        budget_bytes: 300,
+        is_exhausted: true,
+    }));
     samples
 }
 
@@ -394,6 +398,7 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::RelayReply { .. }
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_)
+            | PeerMessage::Memory(_)
             | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
@@ -440,6 +445,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Report(_) => 3,
             PeerMessage::UseReserve
             | PeerMessage::Vitals(_)
+            | PeerMessage::Memory(_)
             | PeerMessage::Probe { .. }
             | PeerMessage::Echo { .. }
             | PeerMessage::Relay(_)

@@ -1,0 +1,129 @@
+//! Keeps a node within its memory budget: follows the budget, measures the process, and has freed
+//! memory returned to the system. See `docs/design/021`.
+
+use raft_log::fs::OsFs;
+
+use super::intake::Intake;
+use super::observe::process::anonymous_bytes;
+use crate::config::{FoundBudget, mebibytes};
+use crate::driver::{Driver, Note};
+use crate::exit::Failure;
+use crate::storage::snapshots::SnapshotDir;
+use crate::tick::TICK_MS;
+
+/// Ticks between two measurements of the process.
+const MEASURE_TICKS: u64 = 100 / TICK_MS;
+
+/// Ticks between two returns of freed memory, while memory is not tight.
+const RELEASE_TICKS: u64 = 1_000 / TICK_MS;
+
+/// Ticks between two readings of the control group, whose limit can change at any time.
+const FIND_TICKS: u64 = 10_000 / TICK_MS;
+
+/// The part of the event loop that looks after memory.
+pub(super) struct Memory {
+    /// `limits.memory_bytes`.
+    setting: Option<u64>,
+    found: FoundBudget,
+    /// Returns freed memory to the system. Only a node that has its process to itself has one.
+    pub(super) release: Option<fn()>,
+    is_exhausted: bool,
+    intake: Intake,
+    snapshots: SnapshotDir<OsFs>,
+}
+
+impl Memory {
+    pub(super) fn start(
+        setting: Option<u64>,
+        found: FoundBudget,
+        intake: Intake,
+        snapshots: SnapshotDir<OsFs>,
+        driver: &mut Driver,
+    ) -> Memory {
+        let memory = Memory {
+            setting,
+            found,
+            release: None,
+            is_exhausted: false,
+            intake,
+            snapshots,
+        };
+        memory.pass_on(driver);
+        memory
+    }
+
+    /// Takes a new value of `limits.memory_bytes`.
+    ///
+    /// # Errors
+    /// The node would have to stop with it. Nothing has changed.
+    pub(super) fn reconfigure(
+        &mut self,
+        setting: Option<u64>,
+        driver: &mut Driver,
+    ) -> Result<(), String> {
+        let found = FoundBudget::find(setting);
+        let fits = found.budget.check(driver.store().budgeted_bytes(), 0);
+        fits.map_err(|why| format!("limits.memory_bytes: {why}"))?;
+        self.setting = setting;
+        self.follow(found);
+        self.pass_on(driver);
+        Ok(())
+    }
+
+    pub(super) fn tick(&mut self, driver: &mut Driver) {
+        let ticks = driver.ticks();
+        if !ticks.is_multiple_of(MEASURE_TICKS) {
+            return;
+        }
+        if ticks.is_multiple_of(FIND_TICKS) {
+            self.follow(FoundBudget::find(self.setting));
+        }
+        if let Some(release) = self.release {
+            self.measure(release, ticks.is_multiple_of(RELEASE_TICKS));
+        }
+        self.pass_on(driver);
+    }
+
+    /// Checks that the node can go on with its state.
+    pub(super) fn check(&self, driver: &Driver) -> Result<(), Failure> {
+        let fits = self.found.budget.check(driver.store().budgeted_bytes(), 0);
+        fits.map_err(Failure::from)
+    }
+
+    fn follow(&mut self, found: FoundBudget) {
+        if std::mem::replace(&mut self.found, found) != found {
+            tracing::info!(budget = %found, "the memory budget has changed");
+        }
+    }
+
+    /// Runs on the thread of the loop, which has allocated the state: an allocator may keep memory
+    /// that other threads have freed until that thread asks.
+    fn measure(&mut self, release: fn(), is_release_due: bool) {
+        let budget = self.found.budget;
+        let mut used = anonymous_bytes();
+        if is_release_due || used > Some(budget.tight_bytes()) {
+            release();
+            used = anonymous_bytes();
+        }
+        let is_exhausted = used > Some(budget.exhausted_bytes());
+        if std::mem::replace(&mut self.is_exhausted, is_exhausted) != is_exhausted {
+            let used = mebibytes(used.unwrap_or(0));
+            match is_exhausted {
+                true => tracing::warn!(used, %budget, "memory is exhausted: writes are refused"),
+                false => tracing::info!(used, %budget, "memory is available again"),
+            }
+        }
+    }
+
+    fn pass_on(&self, driver: &mut Driver) {
+        let budget = self.found.budget;
+        self.intake.set_limit(budget.intake_bytes());
+        let held_bytes = driver.store().memory_bytes();
+        self.snapshots.limit_memory(budget, held_bytes);
+        let note = Note::Memory {
+            budget_bytes: budget.0,
+            is_exhausted: self.is_exhausted,
+        };
+        driver.step(note.into());
+    }
+}

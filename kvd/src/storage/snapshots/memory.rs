@@ -1,0 +1,25 @@
+//! Ends the loading of a snapshot before its state exceeds the memory budget.
+
+use kvd_store::snapshot::SnapshotReader;
+use raft_log::fs::Fs;
+
+use super::{SnapshotDir, SnapshotDirError};
+use crate::config::Budget;
+
+impl<F: Fs> SnapshotDir<F> {
+    /// Sets the budget for the snapshots that are loaded or received from now on. The present state
+    /// takes `held_bytes` of it meanwhile.
+    pub(crate) fn limit_memory(&self, budget: Budget, held_bytes: u64) {
+        self.state().memory = Some((budget, held_bytes));
+    }
+
+    /// Checks the part of a state that was read so far.
+    pub(super) fn check_memory(&self, reader: &SnapshotReader) -> Result<(), SnapshotDirError> {
+        let (Some((budget, held_bytes)), Some(store)) = (self.state().memory, reader.store())
+        else {
+            return Ok(());
+        };
+        let checked = budget.check(store.budgeted_bytes(), held_bytes);
+        checked.map_err(SnapshotDirError::NoMemory)
+    }
+}
