@@ -1,6 +1,7 @@
 //! Entries with more keys than a turn may change. The tests play the helper thread.
 
 use kvd::driver::{Input, Note, TICK_MS};
+use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{CmpOp, Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd::kv::history::HistoryChange;
 use kvd::kv::lease::LeaseChange;
@@ -297,9 +298,10 @@ fn keys_of_a_large_compacted_revision_are_dropped_outside_the_loop() {
     set(&mut world, "k", "v");
     give_helper(&mut world, 1, TURN_KEYS);
     let revision = world.node(1).driver.store().revision();
-    let compact = HistoryChange::Compact { revision };
-    write(&mut world, Command::History(compact));
+    let compact = Write::bare(Command::History(HistoryChange::Compact { revision }));
+    let request = world.ask_as(1, Principal::new(Role::Admin, "root"), compact.request());
     world.run(40);
+    assert!(world.written(request).succeeded);
     let discarded = world.node(1).discarded;
     assert!(discarded > 0);
     world.run(5);
