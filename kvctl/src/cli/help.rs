@@ -55,7 +55,7 @@ pub(crate) const TOPICS: [&str; 2] = ["options", "exit-codes"];
 /// Wider lines are hard to read.
 const COLUMNS_MAX: usize = 100;
 /// Names of rare commands in one line of `-h`.
-const NAMES_PER_LINE: usize = 8;
+const NAMES_PER_LINE: usize = 9;
 
 const LEARN_MORE: &str = "\
 Run 'kvctl help COMMAND' for examples, 'kvctl help options' for global options

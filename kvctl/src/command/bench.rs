@@ -5,7 +5,9 @@
 
 mod clients;
 mod etcd;
+mod filling;
 mod keys;
+mod load;
 mod native;
 mod pace;
 mod plan;
@@ -15,16 +17,18 @@ mod report;
 mod store;
 mod summary;
 mod tally;
+mod work;
 
 use std::pin::pin;
 use std::sync::Arc;
 
-use self::clients::{Clients, Stop};
+use self::clients::Clients;
 use self::plan::Plan;
 use self::progress::Progress;
 use self::report::Report;
 use self::store::Store;
 use self::tally::Rounds;
+use self::work::{Stop, Work};
 use crate::cli::{BenchArgs, Global};
 use crate::command::{Answer, drawing};
 use crate::connect::Session;
@@ -61,6 +65,9 @@ pub(crate) async fn run(
     let (measured, cleaned) = bench.until_signal(&mut signals).await;
     let rounds = measured.map_err(|fault| with_left_keys(fault, &cleaned))?;
     let report = Report(summary::of(&bench.plan, &bench.stores, &rounds));
+    if bench.printer.is_plain() {
+        bench.printer.note(report.sentences());
+    }
     let drawn = args.svg.as_ref().map_or(Ok(()), |file| {
         drawing::save(file, &plot::draw(&report, &rounds), &bench.printer)
     });
@@ -139,8 +146,12 @@ impl Bench<'_> {
     async fn connect(&self, store: &Store<'_>) -> Result<Clients, Fault> {
         self.check_stop()?;
         let connections = store.connect(self.plan.connections).await?;
-        let (plan, keys) = (self.plan.clone(), store.keys.clone());
-        Ok(Clients::new(plan, keys, connections, self.stop.clone()))
+        let work = Work {
+            plan: self.plan.clone(),
+            keys: store.keys.clone(),
+            stop: self.stop.clone(),
+        };
+        Ok(Clients::new(work, connections))
     }
 
     fn check_stop(&self) -> Result<(), Fault> {

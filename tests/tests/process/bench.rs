@@ -56,6 +56,13 @@ fn a_run_goes_to_the_leader_and_removes_only_its_own_keys() {
 }
 
 #[test]
+fn each_client_sends_a_request_in_the_shortest_round() {
+    let line = "bench --clients 3 --duration 1ns --timeout 60s -o json";
+    let result = one_node().kvctl_line(line).json();
+    assert_eq!(result["stores"][0]["requests"][0]["answered"], 3);
+}
+
+#[test]
 fn kept_keys_have_the_number_and_the_sizes_that_were_asked_for() {
     let cluster = one_node();
     let flags = "--fill --keep --prefix b/ --key-bytes 40 --value-bytes 1KiB -o json";
@@ -161,7 +168,9 @@ fn the_etcd_api_of_the_cluster_is_not_called_etcd() {
     // Two rates, and the percentiles of two kinds of requests in two stores.
     assert_eq!(svg.matches("<polyline").count(), 6, "{svg}");
     assert!(!svg.contains("NaN"), "{svg}");
-    let plain = short(&cluster, &format!("--etcd-api {url}")).ok();
+    let plain = short(&cluster, &format!("--etcd-api {url}"));
+    assert!(plain.stderr.contains("% of a processor"), "{plain:?}");
+    let plain = plain.ok();
     assert!(plain.starts_with("kvd (etcd API)\tput\t"), "{plain}");
     assert_eq!(keys(&cluster), [""; 0]);
 }

@@ -68,6 +68,14 @@ impl Report {
         })
     }
 
+    /// What stands below the table.
+    pub(super) fn sentences(&self) -> String {
+        let mut lines = Vec::from_iter(self.comparison().map(|sentence| sentence + "."));
+        lines.extend(self.0.stores.iter().flat_map(remarks));
+        lines.push(self.meaning_of_times().to_owned());
+        lines.join("\n")
+    }
+
     fn rows(&self) -> Vec<Vec<String>> {
         let stores = self.0.stores.iter();
         let rows = stores.flat_map(|store| store.requests.iter().map(|it| row(store, it)));
@@ -87,12 +95,8 @@ impl Report {
 
 impl View for Report {
     fn human(&self) -> Vec<u8> {
-        let mut lines = vec![self.load(), self.extent(), String::new()];
-        lines.push(table(&HEAD, &self.rows()));
-        lines.extend(self.comparison().map(|sentence| sentence + "."));
-        lines.extend(self.0.stores.iter().flat_map(remarks));
-        lines.push(self.meaning_of_times().to_owned());
-        (lines.join("\n") + "\n").into_bytes()
+        let (load, extent, table) = (self.load(), self.extent(), table(&HEAD, &self.rows()));
+        format!("{load}\n{extent}\n\n{table}\n{}\n", self.sentences()).into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {

@@ -1,0 +1,73 @@
+//! Writes every key once, as fast as the store allows.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Instant;
+
+use bytes::{Bytes, BytesMut};
+use tokio::time::sleep;
+
+use super::progress::Progress;
+use super::store::{Connection, Failure};
+use super::work::{PAUSE, Stop, Work};
+use crate::fault::Fault;
+
+pub(super) struct Filling {
+    work: Arc<Work>,
+    began: Instant,
+    /// How often a client has asked for a key.
+    taken: AtomicU64,
+    has_failed: Stop,
+}
+
+impl Filling {
+    pub(super) fn start(work: &Arc<Work>) -> Arc<Filling> {
+        Arc::new(Filling {
+            work: work.clone(),
+            began: Instant::now(),
+            taken: AtomicU64::new(0),
+            has_failed: Stop::default(),
+        })
+    }
+
+    pub(super) fn per_second(&self) -> f64 {
+        self.sent() / self.began.elapsed().as_secs_f64()
+    }
+
+    pub(super) fn show(&self, progress: &Progress) {
+        let done = self.sent() / self.work.keys.count as f64;
+        progress.show(done, format!("{:.0} keys/s", self.per_second()));
+    }
+
+    fn sent(&self) -> f64 {
+        self.taken.load(Relaxed).min(self.work.keys.count) as f64
+    }
+
+    pub(super) async fn client(self: Arc<Filling>, connection: Connection) -> Result<(), Fault> {
+        let Work { keys, stop, .. } = &*self.work;
+        let mut buffer = BytesMut::new();
+        let goes_on = || !stop.is_set() && !self.has_failed.is_set();
+        while goes_on() && self.taken.fetch_add(1, Relaxed) < keys.count {
+            if let Err(failure) = self.put(&connection, keys.next_to_put(&mut buffer)).await {
+                self.has_failed.set();
+                return Err(failure
+                    .fault()
+                    .with_known("this happened while filling the keys"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Repeats a put while the store is overloaded, because the gets need every key.
+    async fn put(&self, connection: &Connection, key: Bytes) -> Result<(), Failure> {
+        let (plan, began) = (&self.work.plan, Instant::now());
+        loop {
+            match connection.put(key.clone(), &plan.value).await {
+                Err(failure) if failure.is_overload() && began.elapsed() < plan.timeout => {
+                    sleep(PAUSE).await;
+                }
+                end => return end,
+            }
+        }
+    }
+}
