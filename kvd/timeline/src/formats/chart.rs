@@ -18,9 +18,9 @@ use super::escape;
 
 /// Sizes in pixels. A panel includes its title, its legend and the labels of its axes.
 const PANEL_WIDTH: f64 = 400.0;
-const PANEL_HEIGHT: f64 = 290.0;
+const PANEL_HEIGHT: f64 = 298.0;
 const PLOT_LEFT: f64 = 58.0;
-const PLOT_TOP: f64 = 58.0;
+const PLOT_TOP: f64 = 68.0;
 const PLOT_WIDTH: f64 = 316.0;
 const PLOT_HEIGHT: f64 = 180.0;
 const MARGIN: f64 = 16.0;
@@ -172,13 +172,23 @@ impl Panel {
         let y = self.y.scale(points().map(|it| it.1), bottom, -PLOT_HEIGHT);
         let mut svg =
             text(MARGIN, 24.0, " class=\"name\"", &self.title) + &grid(&x, &self.x_name, &y);
-        let mut left = MARGIN;
         for line in &self.lines {
-            let colour = chart.colour(line);
-            svg += &dot(left + 4.0, 38.0, colour);
-            svg += &text(left + 12.0, 42.0, "", &line.name);
-            svg += &line.draw(&x, &y, colour);
-            left += 22.0 + LETTER * line.name.chars().count() as f64;
+            svg += &line.draw(&x, &y, chart.colour(line));
+        }
+        svg + &self.legend(chart)
+    }
+
+    /// There is room for two rows.
+    fn legend(&self, chart: &Chart) -> String {
+        let (mut svg, mut left, mut baseline) = (String::new(), MARGIN, 42.0);
+        for line in &self.lines {
+            let width = 22.0 + LETTER * line.name.chars().count() as f64;
+            if left + width > PANEL_WIDTH {
+                (left, baseline) = (MARGIN, baseline + 15.0);
+            }
+            svg += &dot(left + 4.0, baseline - 4.0, chart.colour(line));
+            svg += &text(left + 12.0, baseline, "", &line.name);
+            left += width;
         }
         svg
     }
