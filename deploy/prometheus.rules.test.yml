@@ -74,6 +74,19 @@ tests:
           - {value: 1, labels: 'ALERTS{alertname="KvdSlowDisk", alertstate="firing", instance="slow", severity="warning"}'}
           - {value: 1, labels: 'ALERTS{alertname="KvdDiskFull", alertstate="firing", instance="full", severity="critical"}'}
 
+  - name: the data of one cluster nears its limit
+    interval: 1m
+    input_series:
+      - {series: 'kvd_memory_data_bytes{instance="full"}', values: 90+0x5}
+      - {series: 'kvd_memory_data_limit_bytes{instance="full"}', values: 100+0x5}
+      - {series: 'kvd_memory_data_bytes{instance="well"}', values: 70+0x5}
+      - {series: 'kvd_memory_data_limit_bytes{instance="well"}', values: 100+0x5}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertname="KvdMemoryFull", alertstate="firing", instance="full", severity="warning"}'}
+
   - name: one member stays behind, and another one catches up
     interval: 1m
     input_series:

@@ -53,6 +53,13 @@ groups:
         annotations:
           summary: "Less than 1 GiB is free on the disk of {{ $labels.instance }}"
           description: "Free space or enlarge the disk. A node without space hands leadership over, and writes are refused when no majority has space."
+      - alert: KvdMemoryFull
+        expr: kvd_memory_data_bytes > 0.8 * kvd_memory_data_limit_bytes
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of {{ $labels.job }} takes more than 80 % of the memory that it may"
+          description: "Run `kvctl status`: it names the member with too little memory. Delete keys, or give it more. At the limit, writes that add data are refused."
       - alert: KvdMemberBehind
         expr: kvd_peer_behind > 100000
         for: 10m

@@ -23,6 +23,7 @@ mod machines;
 mod make;
 mod member_refusals;
 mod members;
+mod memory;
 mod moves;
 mod outcomes;
 mod peer_restarts;

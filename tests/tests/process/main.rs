@@ -50,6 +50,7 @@ mod locks;
 mod log_lines;
 mod majority_lost;
 mod member;
+mod memory;
 mod metrics;
 mod moves;
 mod notify;

@@ -1,0 +1,221 @@
+//! The leader keeps the state within the smallest memory budget of the members.
+
+use kvd::driver::Note;
+use kvd::kv::auth::{Principal, Role};
+use kvd::kv::command::{Command, KeyRange, Op};
+use kvd::kv::history::HistoryChange;
+use kvd::kv::lease::LeaseChange;
+use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
+use kvd::wire::peer::PeerMessage;
+
+use crate::driver::freeing::run_as_admin;
+use crate::driver::full_disk::health;
+use crate::driver::history::{cluster, set};
+use crate::driver::world::{World, Write, put};
+
+const SMALL: u64 = 1 << 20;
+const LARGE: u64 = 1 << 30;
+/// What the small budget allows for the data, and for the data with its history.
+const DATA_BYTES: u64 = 280 << 10;
+const STATE_BYTES: u64 = 320 << 10;
+const VALUE_BYTES: usize = 10_000;
+/// The values that fit into the small budget.
+const VALUES: usize = 28;
+
+fn tell(world: &mut World, id: u64, budget_bytes: u64, is_exhausted: bool) {
+    let note = Note::Memory {
+        budget_bytes,
+        is_exhausted,
+    };
+    world.handle(id, note.into());
+    world.settle();
+}
+
+/// A cluster that n1 leads, in which only n3 is small.
+fn with_small_n3() -> World {
+    let mut world = cluster();
+    for (id, budget) in [(1, LARGE), (2, LARGE), (3, SMALL)] {
+        tell(&mut world, id, budget, false);
+    }
+    world
+}
+
+fn large_put(number: usize) -> Op {
+    put(&format!("k{number:03}"), &"v".repeat(VALUE_BYTES))
+}
+
+/// Sends the puts of these keys to a node at once, and returns how many were written. All others
+/// must be refused for want of memory.
+fn put_all(world: &mut World, id: u64, keys: std::ops::Range<usize>) -> usize {
+    let writes = Vec::from_iter(keys.map(|key| world.write(id, Write::bare(large_put(key)))));
+    world.settle();
+    let is_written = |write: &&u64| match world.answer(**write) {
+        Some(Response::Written { .. }) => true,
+        _ => {
+            assert_eq!(world.refusal(**write), &Refusal::out_of_memory(SMALL));
+            false
+        }
+    };
+    writes.iter().filter(is_written).count()
+}
+
+fn delete_all() -> Op {
+    Op::Delete {
+        range: KeyRange::Prefix("k".into()),
+        want_previous: false,
+    }
+}
+
+fn warnings(world: &mut World, id: u64) -> String {
+    let (healthy, reasons) = health(world, id);
+    assert!(healthy, "{reasons:?}");
+    reasons.join("\n")
+}
+
+#[test]
+fn writes_that_are_not_applied_yet_count_against_the_smallest_budget() {
+    let mut world = with_small_n3();
+    assert_eq!(warnings(&mut world, 3), "");
+    assert_eq!(put_all(&mut world, 2, 0..90), VALUES);
+    let store = world.node(3).driver.store();
+    assert!(store.budgeted_bytes() - store.history_bytes() <= DATA_BYTES);
+
+    let refusal = Refusal::out_of_memory(SMALL);
+    assert_eq!(refusal.outcome(), Outcome::Definite);
+    assert!(refusal.to_string().contains("1 MiB (limits.memory_bytes)"));
+    assert!(warnings(&mut world, 3).contains("n3: the data takes"));
+    assert_eq!(warnings(&mut world, 2), "");
+}
+
+#[test]
+fn reads_renewals_and_deletes_go_on_and_writes_resume_by_themselves() {
+    let mut world = with_small_n3();
+    let (id, ttl_ms) = (7, 60_000);
+    run_as_admin(
+        &mut world,
+        Command::Lease(LeaseChange::Grant { id, ttl_ms }),
+    );
+    put_all(&mut world, 1, 0..40);
+    let read = world.read(2, "k000", Consistency::Linearizable);
+    let renew = Command::Lease(LeaseChange::Renew { ids: vec![id] });
+    let renewal = run_as_admin(&mut world, renew);
+    assert_eq!(world.found(read).0.len(), 1);
+    assert!(world.written(renewal).succeeded);
+
+    // The puts arrive before the delete is applied.
+    let delete = world.write(1, Write::bare(delete_all()));
+    assert_eq!(put_all(&mut world, 1, 100..140), VALUES);
+    world.written(delete);
+    assert!(world.node(3).driver.store().budgeted_bytes() <= STATE_BYTES);
+}
+
+#[test]
+fn overwrites_go_on_at_the_limit_and_keep_the_history_that_fits() {
+    let mut world = with_small_n3();
+    put_all(&mut world, 1, 0..40);
+    for _ in 0..4 {
+        assert_eq!(put_all(&mut world, 1, 0..VALUES), VALUES);
+        let store = world.node(3).driver.store();
+        assert!(store.budgeted_bytes() <= STATE_BYTES);
+        assert!(store.oldest_change() < store.revision());
+    }
+}
+
+#[test]
+fn history_is_not_compacted_while_it_fits() {
+    let mut world = with_small_n3();
+    let oldest = world.node(1).driver.store().oldest_change();
+    for _ in 0..20 {
+        assert_eq!(put_all(&mut world, 1, 0..1), 1);
+    }
+    assert_eq!(world.node(1).driver.store().oldest_change(), oldest);
+}
+
+#[test]
+fn repeated_write_gets_its_first_result_and_the_session_goes_on() {
+    let mut world = with_small_n3();
+    let mut run = |write: Write| {
+        let request = world.write(2, write);
+        world.settle();
+        world.answer(request).cloned().unwrap()
+    };
+    let first = run(Write::named(5, 1, large_put(999)));
+    assert!(matches!(first, Response::Written { .. }), "{first:?}");
+    run(Write::bare(delete_all()));
+    (0..40).for_each(|key| drop(run(Write::bare(large_put(key)))));
+    assert_eq!(run(Write::named(5, 1, large_put(999))), first);
+    let refused = Response::Refused(Refusal::out_of_memory(SMALL));
+    assert_eq!(run(Write::named(5, 2, large_put(999))), refused);
+    run(Write::bare(delete_all()));
+    let next = run(Write::named(5, 2, large_put(998)));
+    assert!(matches!(next, Response::Written { .. }), "{next:?}");
+}
+
+#[test]
+fn new_leader_keeps_room_for_an_absent_member_and_names_it() {
+    let mut world = with_small_n3();
+    world.isolate(3);
+    let admin = Principal::new(Role::Admin, "root");
+    let to = Some("n2".to_owned());
+    world.ask_as(1, admin, Request::TransferLeader { to });
+    world.run(3);
+    assert!(world.is_leader(2));
+    assert_eq!(put_all(&mut world, 2, 0..40), VALUES);
+    assert!(warnings(&mut world, 2).contains("n3: the data takes"));
+
+    world.rejoin(3);
+    tell(&mut world, 3, LARGE, false);
+    assert_eq!(put_all(&mut world, 2, 100..110), 10);
+}
+
+#[test]
+fn member_that_cannot_hold_the_data_does_not_block_the_others() {
+    let mut world = cluster();
+    assert_eq!(put_all(&mut world, 1, 0..80), 80);
+    tell(&mut world, 3, SMALL, false);
+    assert_eq!(put_all(&mut world, 1, 100..110), 10);
+}
+
+#[test]
+fn exhausted_member_stops_puts_only_while_it_runs() {
+    let mut world = with_small_n3();
+    assert_eq!(put_all(&mut world, 1, 0..1), 1);
+    tell(&mut world, 3, SMALL, true);
+    assert_eq!(put_all(&mut world, 1, 0..1), 0);
+    assert!(warnings(&mut world, 3).contains("uses nearly all"));
+    let delete = run_as_admin(&mut world, delete_all());
+    world.written(delete);
+    world.isolate(3);
+    assert_eq!(put_all(&mut world, 1, 0..1), 1);
+}
+
+#[test]
+fn older_members_get_no_report_and_the_own_budget_counts() {
+    let mut world = World::led_by_n1(3);
+    let note = Note::Memory {
+        budget_bytes: SMALL,
+        is_exhausted: false,
+    };
+    world.handle(1, note.into());
+    world.turn(1);
+    let mut sent = world.wire.iter().map(|packet| &packet.message);
+    assert!(!sent.any(|message| matches!(message, PeerMessage::Memory(_))));
+    let written = (0..40).map(|key| put_all(&mut world, 1, key..key + 1));
+    assert_eq!(written.sum::<usize>(), VALUES);
+}
+
+#[test]
+fn compaction_after_a_large_delete_drops_the_deleted_values() {
+    let mut world = cluster();
+    for key in 0..10 {
+        set(&mut world, &format!("k{key}"), &"v".repeat(900_000));
+    }
+    run_as_admin(&mut world, delete_all());
+    let revision = world.node(1).driver.store().revision();
+    run_as_admin(
+        &mut world,
+        Command::History(HistoryChange::Compact { revision }),
+    );
+    world.run(1);
+    assert_eq!(world.node(2).driver.store().history_bytes(), 0);
+}
