@@ -11,9 +11,16 @@ use crate::key::Key;
 use crate::map::{CowMap, Iter, Leaf};
 use crate::record::Record;
 
+/// The share of a key in the memory of the tree: its pointer and tag, spare capacity, and inner nodes.
+pub(crate) const TREE_BYTES: u64 = 24;
+
 /// The records by their keys. A clone is an immutable view.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Data(CowMap<Key, Tag>);
+pub(crate) struct Data {
+    keys: CowMap<Key, Tag>,
+    /// The sum of [`Record::memory_bytes`].
+    records_bytes: u64,
+}
 
 type Tag = u8;
 
@@ -27,7 +34,12 @@ impl Data {
 
     /// The number of keys.
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.keys.len()
+    }
+
+    /// The approximate memory of the records and the tree.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.records_bytes + self.len() as u64 * TREE_BYTES
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Record> {
@@ -36,7 +48,7 @@ impl Data {
 
     /// The key with these bytes, which has the present record.
     pub(crate) fn get_key(&self, key: &[u8]) -> Option<&Key> {
-        let leaf = self.0.leaf_of(key);
+        let leaf = self.keys.leaf_of(key);
         position(leaf, key, tag_of(key)).map(|at| &leaf.keys[at])
     }
 
@@ -62,7 +74,10 @@ impl Data {
                 }
             }
         };
-        self.0.edit_leaf::<[u8], _, _>(key, Key::to_bare, edit)
+        let (old, new) = self.keys.edit_leaf::<[u8], _, _>(key, Key::to_bare, edit);
+        self.records_bytes += new.record().memory_bytes();
+        self.records_bytes -= old.as_ref().map_or(0, |old| old.record().memory_bytes());
+        (old, new)
     }
 
     /// Sets a key to this record.
@@ -73,34 +88,38 @@ impl Data {
     /// Appends a record without a search. Returns false and changes nothing if its key is not
     /// greater than all others.
     pub(crate) fn push_last(&mut self, key: Key) -> bool {
-        let tag = tag_of(key.as_slice());
-        self.0.push_last_with(key, tag, Key::to_bare)
+        let (tag, bytes) = (tag_of(key.as_slice()), key.record().memory_bytes());
+        let is_added = self.keys.push_last_with(key, tag, Key::to_bare);
+        self.records_bytes += if is_added { bytes } else { 0 };
+        is_added
     }
 
     /// Removes a key and returns it with its record.
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Key> {
         // Checked first, because removing an absent key must not copy shared nodes.
         self.get(key)?;
-        self.0.remove_entry(key).map(|(key, _)| key)
+        let (old, _) = self.keys.remove_entry(key)?;
+        self.records_bytes -= old.record().memory_bytes();
+        Some(old)
     }
 
     pub(crate) fn iter_from(&self, start: Bound<&[u8]>) -> Records<'_> {
-        Records(self.0.iter_from(start))
+        Records(self.keys.iter_from(start))
     }
 
     /// The records after the first `before` ones.
     pub(crate) fn iter_at(&self, before: usize) -> Records<'_> {
-        Records(self.0.iter_at(before))
+        Records(self.keys.iter_at(before))
     }
 
     /// See [`CowMap::count_before`].
     pub(crate) fn count_before(&self, bound: Bound<&[u8]>) -> usize {
-        self.0.count_before(bound)
+        self.keys.count_before(bound)
     }
 
     /// The map behind the records.
     pub(crate) fn keys(&self) -> &CowMap<Key, Tag> {
-        &self.0
+        &self.keys
     }
 }
 

@@ -78,6 +78,11 @@ impl LeaseTable {
             .map(|(_, id)| id)
     }
 
+    /// The number of keys of all leases.
+    pub(crate) fn all_keys(&self) -> usize {
+        self.keys.len()
+    }
+
     /// Whether the key that was created with a lease at this revision still exists.
     pub(crate) fn is_held(&self, fence: u64) -> bool {
         self.key_created_at(fence).is_some()

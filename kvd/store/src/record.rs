@@ -17,6 +17,13 @@ const LENGTHS_BYTES: usize = 4;
 /// The longest encoding of [`Numbers`]: four integers of up to 10 bytes.
 const NUMBERS_BYTES_MAX: usize = 40;
 
+/// What the numbers of a key without a lease take at most, with revisions below 2^56.
+const NUMBERS_BYTES_USUAL: usize = 20;
+/// The two counters of an [`Arc`].
+const COUNTERS_BYTES: usize = 16;
+/// What a [`Bytes`] allocates when it is first shared.
+const SHARING_BYTES: usize = 24;
+
 /// The versions and the lease of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Numbers {
@@ -121,6 +128,23 @@ impl Record {
         self.key().len() + self.value().len()
     }
 
+    /// The approximate memory of the record, as the allocator takes it.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        match &self.0 {
+            Layout::Packed(_) => Record::memory_for(self.key().len(), self.value().len()),
+            Layout::Apart(parts) => memory_apart(parts.key.len(), parts.value.len()),
+        }
+    }
+
+    /// The [`Record::memory_bytes`] of what [`Record::new`] makes of these lengths.
+    pub(crate) fn memory_for(key_bytes: usize, value_bytes: usize) -> u64 {
+        let own = key_bytes + value_bytes;
+        match own <= PACKED_BYTES_MAX {
+            true => block_bytes(COUNTERS_BYTES + LENGTHS_BYTES + own + NUMBERS_BYTES_USUAL),
+            false => memory_apart(key_bytes, value_bytes),
+        }
+    }
+
     /// The record as clients receive it.
     pub(crate) fn to_item(&self) -> KeyValue {
         KeyValue {
@@ -139,6 +163,19 @@ impl Record {
             version: numbers.version,
         }
     }
+}
+
+fn memory_apart(key_bytes: usize, value_bytes: usize) -> u64 {
+    let parts = COUNTERS_BYTES + size_of::<Parts>();
+    let blocks = [parts, key_bytes, value_bytes, SHARING_BYTES];
+    blocks.into_iter().map(block_bytes).sum()
+}
+
+/// What an allocation takes. Mimalloc and jemalloc have four sizes of blocks for each doubling. Of
+/// a large block, only the pages that are written take memory.
+fn block_bytes(bytes: usize) -> u64 {
+    let step = (bytes.next_power_of_two() / 8).clamp(16, 4096);
+    bytes.next_multiple_of(step) as u64
 }
 
 fn pack(key: &[u8], value: &[u8], numbers: Numbers) -> Arc<[u8]> {

@@ -8,11 +8,12 @@ use kvd_api::nested::Action;
 use kvd_api::transaction::Step;
 
 use super::Store;
-use super::size::sampled_bytes;
+use crate::data::TREE_BYTES;
 use crate::history::CHANGE_BYTES;
+use crate::record::Record;
 
-/// The memory of a key beside its name and value.
-const KEY_BYTES: u64 = 70;
+/// The memory of a key in the table of leases.
+const LEASED_KEY_BYTES: u64 = 64;
 /// The memory of a lease, or of a session without its results.
 const LEASE_BYTES: u64 = 160;
 const SESSION_BYTES: u64 = 320;
@@ -25,12 +26,11 @@ impl Store {
     /// The approximate memory of this state, past revisions included. It takes the same time for
     /// any number of keys.
     pub fn memory_bytes(&self) -> u64 {
-        let keys = self.data_bytes + self.data.len() as u64 * KEY_BYTES;
-        let leases = self.leases.len() as u64 * LEASE_BYTES;
+        let keys = self.data.memory_bytes();
+        let leases = self.leases.len() as u64 * LEASE_BYTES
+            + self.leases.all_keys() as u64 * LEASED_KEY_BYTES;
         let sessions = self.sessions.len() as u64 * SESSION_BYTES + self.sessions.kept_bytes();
-        let machines = self.machines.iter();
-        let machines =
-            machines.map(|(_, it)| sampled_bytes(&it.data) + it.data.len() as u64 * KEY_BYTES);
+        let machines = self.machines.iter().map(|(_, it)| it.data.memory_bytes());
         keys + leases + sessions + machines.sum::<u64>() + self.history_bytes()
     }
 
@@ -52,14 +52,18 @@ impl Store {
 
     /// [`Store::memory_cost`] of a command that sets one key.
     pub fn put_cost(key: &[u8], value_bytes: usize) -> u64 {
-        new_key_bytes(key, value_bytes) + CHANGE_BYTES + key.len() as u64
+        new_key_bytes(key, value_bytes) + LEASED_KEY_BYTES + CHANGE_BYTES + key.len() as u64
     }
 
     /// The part of [`Store::memory_cost`] that no compaction frees; 0 if the command only replaces
     /// values by others that are not longer. This looks the keys up.
     pub fn memory_growth(&self, command: &Command) -> u64 {
         self.sum_of_puts(command, |key, value_bytes| match self.value_bytes(key) {
-            Some(old) => value_bytes.saturating_sub(old) as u64,
+            Some(old) if value_bytes <= old => 0,
+            Some(old) => {
+                let [old, new] = [old, value_bytes].map(|it| Record::memory_for(key.len(), it));
+                new.saturating_sub(old).max(1)
+            }
             None => new_key_bytes(key, value_bytes),
         })
     }
@@ -96,7 +100,7 @@ impl Store {
             Command::Nested(txn) => txn.actions().map(of_action).sum(),
             Command::Lease(LeaseChange::Grant { .. }) => LEASE_BYTES,
             // Only the state machine knows what it will store.
-            Command::Custom(custom) => KEY_BYTES + custom.command.len() as u64,
+            Command::Custom(custom) => new_key_bytes(b"", custom.command.len()),
             _ => 0,
         }
     }
@@ -118,5 +122,5 @@ impl Store {
 }
 
 fn new_key_bytes(key: &[u8], value_bytes: usize) -> u64 {
-    (key.len() + value_bytes) as u64 + KEY_BYTES + DELETE_BYTES
+    Record::memory_for(key.len(), value_bytes) + TREE_BYTES + DELETE_BYTES
 }

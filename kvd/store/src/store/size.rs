@@ -25,7 +25,7 @@ impl Store {
 }
 
 /// The size of a map whose bytes are not counted, from keys at even distances.
-pub(super) fn sampled_bytes(data: &Data) -> u64 {
+fn sampled_bytes(data: &Data) -> u64 {
     let step = data.len().div_ceil(SAMPLES).max(1);
     let positions = (0..data.len()).step_by(step);
     let samples = positions.filter_map(|position| data.iter_at(position).next());

@@ -121,3 +121,23 @@ fn removed_values_leave_the_memory() {
     let left = bytes + compaction.bytes_current;
     assert!(left < 250_000, "{left}");
 }
+
+/// The counted bytes lack what the allocator adds by rounding, which is at most a quarter.
+#[test]
+fn the_estimate_of_the_memory_follows_the_allocations() {
+    for (key_bytes, value_bytes) in [(16, 0), (16, 100), (80, 100), (16, 256), (80, 3_000)] {
+        let keys = keys(2_000, key_bytes, true);
+        let mut writer = Writer::new(false);
+        let mut counted = writer.write(&keys, 10).bytes_current;
+        counted += writer.write(&keys, value_bytes).bytes_current;
+        let delete = |key: &Bytes| writer.payload(delete(KeyRange::Key(key.clone())));
+        let deletions: Vec<Bytes> = keys[..500].iter().map(delete).collect();
+        counted += writer.apply(&deletions).bytes_current;
+        let percent = 100 * writer.store.memory_bytes() / counted.cast_unsigned();
+        assert!((100..=135).contains(&percent), "{percent} %: {value_bytes}");
+
+        let (_, loaded) =
+            SnapshotReader::read(writer.store.limits, &snapshot(&writer.store)).unwrap();
+        assert_eq!(loaded.memory_bytes(), writer.store.memory_bytes());
+    }
+}
