@@ -145,7 +145,8 @@ impl LogConfig {
 /// `[snapshot]`
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotConfig {
-    /// Bytes of new log after which a snapshot is made.
+    /// Bytes of new log after which a snapshot is made. For a state above 512 MiB it is more, in
+    /// proportion.
     pub every_bytes: u64,
     /// Number of snapshots that are kept.
     pub keep: usize,

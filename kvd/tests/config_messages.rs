@@ -60,7 +60,7 @@ fn a_minimal_file_gets_the_documented_defaults() {
     assert_eq!(config.node.data, PathBuf::from("/var/lib/kvd"));
     assert_eq!(config.raft.election_timeout, Duration::from_millis(300));
     assert_eq!(config.log.segment_bytes, 64 << 20);
-    assert_eq!(config.log.max_bytes, 1 << 30);
+    assert_eq!(config.log.max_bytes, 4 << 30);
     assert_eq!(config.limits.request_bytes, 4 << 20);
     assert_eq!(config.limits.clients_per_identity, 1024);
     assert_eq!(config.http.listen, Some("127.0.0.1:7480".parse().unwrap()));

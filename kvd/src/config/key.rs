@@ -203,7 +203,7 @@ pub static KEYS: [Key; 42] = [
         "log",
         "max_bytes",
         Kind::Bytes,
-        "1GiB",
+        "4GiB",
         "beyond this size old log is discarded, even if a slow follower needs it",
     ),
     key(
@@ -218,7 +218,7 @@ pub static KEYS: [Key; 42] = [
         "every_bytes",
         Kind::Bytes,
         "256MiB",
-        "bytes of new log after which a snapshot is written",
+        "bytes of new log after which a snapshot is written; grows with data beyond 512MiB",
     ),
     key(
         "snapshot",

@@ -171,6 +171,9 @@ pub enum Note {
         /// The process uses nearly all of that, whatever the size of the state.
         is_exhausted: bool,
     },
+    /// The most bytes that the log has room for between two snapshots. Without this note, a large
+    /// state is written as often as a small one.
+    LogBytesBetweenSnapshots(u64),
     /// The bounds for watchers and leases.
     Coordination {
         /// Requests that may wait for changes on this node.

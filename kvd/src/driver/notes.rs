@@ -32,6 +32,7 @@ impl Driver {
             Note::HasReserve => replica.reserve.exists = true,
             Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,
+            Note::LogBytesBetweenSnapshots(bytes) => self.snapshots.log_bytes_max = bytes,
             Note::Coordination { watchers, leases } => {
                 replica.watchers_max = watchers;
                 replica.leases_max = leases;

@@ -33,11 +33,17 @@ const RETRY_TICKS: u64 = 100;
 /// A state has shrunk when it has lost an eighth of its size, and at least this many bytes.
 const SHRUNK_BYTES_MIN: u64 = 64 << 10;
 
+/// Beyond this size of the state, the log between two snapshots grows in proportion to it.
+/// Otherwise each write would pay for a larger snapshot, the more data there is.
+const PROPORTIONAL_FROM_BYTES: u64 = 512 << 20;
+
 /// When the next snapshot is due.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     newest: LogIndex,
     bytes_since: u64,
+    /// A large state does not delay its snapshot beyond this many bytes of log.
+    pub(super) log_bytes_max: u64,
     writing: bool,
     wanted: bool,
     /// An administrator wants a snapshot that covers this entry.
@@ -71,6 +77,7 @@ impl Snapshots {
         Snapshots {
             newest: id.index,
             bytes_since: 0,
+            log_bytes_max: 0,
             writing: false,
             wanted: false,
             wanted_through: LogIndex(0),
@@ -145,8 +152,7 @@ impl Snapshots {
 
     /// Frees the space of deleted data if a disk is full. A node may learn of the full disk only
     /// later: when it becomes the leader, or when a full member returns.
-    fn watch_size(&mut self, replica: &Replica) {
-        let bytes = replica.store.snapshot_bytes();
+    fn watch_size(&mut self, bytes: u64, replica: &Replica) {
         self.peak_bytes = self.peak_bytes.max(bytes);
         let shrinks = self.peak_bytes - bytes >= SHRUNK_BYTES_MIN.max(self.peak_bytes / 8);
         if shrinks {
@@ -170,7 +176,8 @@ impl Snapshots {
         if replica.is_quarantined || applied > replica.node.commit_index() {
             return;
         }
-        self.watch_size(replica);
+        let state_bytes = replica.store.snapshot_bytes();
+        self.watch_size(state_bytes, replica);
         // A full log blocks all writes, so the count of applied bytes never triggers a snapshot. If
         // the disk is full for another reason, a snapshot makes no room. So only one is written,
         // not one after each entry.
@@ -178,9 +185,10 @@ impl Snapshots {
             || replica.space.has_starved(replica.now)
             || replica.is_blocked();
         let starved = waits_for_room && replica.node.storage().first_index() <= applied;
+        let every_bytes = replica.options.snapshot_every_bytes;
         let due = self.wanted
             || self.wanted_through > self.newest
-            || self.bytes_since >= replica.options.snapshot_every_bytes;
+            || self.bytes_since >= interval(every_bytes, state_bytes, self.log_bytes_max);
         let new = applied > self.newest;
         let first = replica.node.storage().first_index();
         self.instead_of.take_if(|index| *index < first); // Purged meanwhile.
@@ -277,5 +285,26 @@ impl Snapshots {
         self.newest = id.index;
         self.bytes_since = 0;
         Some(id.index)
+    }
+}
+
+/// The bytes of log after which a snapshot of `state_bytes` is due.
+fn interval(every_bytes: u64, state_bytes: u64, log_bytes_max: u64) -> u64 {
+    let product = u128::from(every_bytes) * u128::from(state_bytes);
+    let scaled = u64::try_from(product / u128::from(PROPORTIONAL_FROM_BYTES));
+    every_bytes.max(scaled.unwrap_or(u64::MAX).min(log_bytes_max))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_interval_grows_with_a_large_state_as_far_as_the_log_has_room() {
+        let mib = |state: u64, log: u64| interval(256 << 20, state << 20, log << 20) >> 20;
+        let states = [0, 512, 1024, 2048, 1 << 20];
+        assert_eq!(states.map(|it| mib(it, 1024)), [256, 256, 512, 1024, 1024]);
+        assert_eq!(states.map(|it| mib(it, 0)), [256; 5]);
+        assert_eq!(interval(u64::MAX, u64::MAX, 1), u64::MAX);
     }
 }

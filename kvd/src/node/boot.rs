@@ -111,6 +111,7 @@ pub(super) fn boot(config: &Config, budget: Budget, machines: Machines) -> Resul
     driver.step(Note::Coordination { watchers, leases }.into());
     driver.step(Note::RequestBytesMax(config.limits.request_bytes).into());
     driver.step(Note::HasReserve.into());
+    driver.step(Note::LogBytesBetweenSnapshots(log_share(config)).into());
     let turn_keys = crate::driver::TURN_APPLY_KEYS;
     driver.step(Note::HasHelper { turn_keys }.into());
     Ok(Booted {
@@ -217,13 +218,18 @@ pub(super) fn command_limits(config: &Config) -> CommandLimits {
     }
 }
 
+pub(super) fn snapshot_every_bytes(config: &Config) -> u64 {
+    config.snapshot.every_bytes.min(log_share(config))
+}
+
+/// The most bytes of log between two snapshots.
+///
 /// The log is kept back to the oldest kept snapshot, and must stay below its size limit. At the
 /// limit nothing is proposed, so nothing is applied, so the next snapshot would never become due.
-pub(super) fn snapshot_every_bytes(config: &Config) -> u64 {
+fn log_share(config: &Config) -> u64 {
     let kept = u64::try_from(config.snapshot.keep).unwrap_or(u64::MAX);
     let parts = kept.saturating_add(LOG_PARTS_BESIDE);
-    let share = config.log.max_bytes / parts;
-    config.snapshot.every_bytes.min(share.max(1))
+    (config.log.max_bytes / parts).max(1)
 }
 
 fn endpoint_options(config: &Config, budget: Budget) -> EndpointOptions {
