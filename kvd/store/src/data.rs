@@ -61,7 +61,7 @@ impl Data {
     ) -> (Option<Key>, Key) {
         let tag = tag_of(key);
         let edit = |leaf: &mut Leaf<Key, Tag>, key: &[u8]| {
-            let place = position(leaf, key, tag).map_or_else(|| leaf.find(key), Ok);
+            let place = position(leaf, key, tag).ok_or_else(|| count_less(&leaf.keys, key));
             let new = Key::from(make(place.ok().map(|at| leaf.keys[at].record())));
             match place {
                 Ok(at) => {
@@ -130,6 +130,16 @@ fn tag_of(key: &[u8]) -> Tag {
 fn position(leaf: &Leaf<Key, Tag>, key: &[u8], tag: Tag) -> Option<usize> {
     let mut elements = leaf.values.iter().zip(&leaf.keys);
     elements.position(|(its_tag, its_key)| *its_tag == tag && its_key.as_slice() == key)
+}
+
+/// The place of a new key. It compares every eighth key, and then those of one group. The processor
+/// can fetch the records of each round together, which it cannot do in a binary search.
+fn count_less(keys: &[Key], key: &[u8]) -> usize {
+    const GROUP: usize = 8;
+    let is_less = |held: &&Key| held.as_slice() < key;
+    let ends = keys.iter().skip(GROUP - 1).step_by(GROUP);
+    let start = GROUP * ends.filter(is_less).count();
+    start + keys[start..].iter().take(GROUP - 1).filter(is_less).count()
 }
 
 impl<'a> Iterator for Records<'a> {

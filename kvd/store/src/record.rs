@@ -53,8 +53,8 @@ pub(crate) struct Record(Layout);
 
 #[derive(Clone)]
 enum Layout {
-    /// One allocation: the lengths of key and value in two bytes each, the key, the value, and the
-    /// numbers in postcard.
+    /// One allocation: the lengths of the key and of the numbers in two bytes each, the key, the
+    /// numbers in postcard, and the value. A write reads all but the value, often from one cache line.
     Packed(Arc<[u8]>),
     Apart(Arc<Parts>),
 }
@@ -96,15 +96,15 @@ impl Record {
     #[inline]
     pub(crate) fn value(&self) -> &[u8] {
         match &self.0 {
-            Layout::Packed(packed) => &packed[key_end(packed)..value_end(packed)],
+            Layout::Packed(packed) => &packed[numbers_end(packed)..],
             Layout::Apart(parts) => &parts.value,
         }
     }
 
     pub(crate) fn numbers(&self) -> Numbers {
         match &self.0 {
-            Layout::Packed(packed) => postcard::from_bytes(&packed[value_end(packed)..])
-                .expect("a packed record ends with its numbers"),
+            Layout::Packed(packed) => postcard::from_bytes(&packed[key_end(packed)..])
+                .expect("the numbers follow the key"),
             Layout::Apart(parts) => parts.numbers,
         }
     }
@@ -182,8 +182,8 @@ fn pack(key: &[u8], value: &[u8], numbers: Numbers) -> Arc<[u8]> {
     let mut buffer = [0; NUMBERS_BYTES_MAX];
     let numbers = postcard::to_slice(&numbers, &mut buffer).expect("the longest numbers fit");
     let length = |part: &[u8]| u16::try_from(part.len()).expect("at most PACKED_BYTES_MAX");
-    let lengths = [length(key).to_le_bytes(), length(value).to_le_bytes()];
-    let parts = [lengths.as_flattened(), key, value, numbers];
+    let lengths = [length(key).to_le_bytes(), length(numbers).to_le_bytes()];
+    let parts = [lengths.as_flattened(), key, numbers, value];
     // An iterator of known length is collected with one allocation.
     let len = parts.iter().map(|part| part.len()).sum();
     let mut packed: Arc<[u8]> = std::iter::repeat_n(0, len).collect();
@@ -202,7 +202,7 @@ fn key_end(packed: &[u8]) -> usize {
 }
 
 #[inline]
-fn value_end(packed: &[u8]) -> usize {
+fn numbers_end(packed: &[u8]) -> usize {
     key_end(packed) + usize::from(u16::from_le_bytes([packed[2], packed[3]]))
 }
 

@@ -180,3 +180,22 @@ fn ascending_keys_leave_full_leaves_behind() {
     );
     assert_eq!(leaves(&pushed.root), leaves(&map.root));
 }
+
+#[test]
+fn renewed_keys_move_to_the_end_of_a_short_or_long_queue() {
+    for len in [1, 5, NODE_MAX, NODE_MAX + 1, 500] {
+        let (mut map, mut model) = (CowMap::new(), BTreeMap::new());
+        for key in 0..len {
+            map.insert(key, key);
+            model.insert(key, key);
+        }
+        for greatest in len..4 * len {
+            let key = *model.keys().nth(greatest * 7 % len).unwrap();
+            let value = model.remove(&key).unwrap();
+            model.insert(greatest, value);
+            map.renew(&key, greatest);
+        }
+        check(&map);
+        assert!(map.iter().eq(&model));
+    }
+}
