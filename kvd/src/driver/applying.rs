@@ -104,7 +104,14 @@ impl Driver {
             Place::ThisTurn => {
                 let store = &mut self.replica.store;
                 let agreed = store.agreed();
-                let applied = store.apply(entry.index.0, &entry.payload);
+                let (index, payload) = (entry.index.0, &entry.payload);
+                let applied = match self.writes.awaits(entry.index) {
+                    true => Some(store.apply(index, payload)),
+                    false => store
+                        .apply_unanswered(index, payload)
+                        .err()
+                        .map(Applied::Refused),
+                };
                 self.follow_command(entry, applied, agreed);
                 true
             }
@@ -150,7 +157,7 @@ impl Driver {
         self.watches.wake_by(&outcome.changed, replica);
         let agreed = before.agreed();
         replica.helper.discard(before);
-        self.follow_command(&entry, outcome.applied, agreed);
+        self.follow_command(&entry, Some(outcome.applied), agreed);
         self.count_applied(&entry);
     }
 
@@ -176,13 +183,17 @@ impl Driver {
     }
 
     /// Tells all parts of a command that the store has just applied. `agreed` is the hash of a
-    /// majority that the store knew before.
-    fn follow_command(&mut self, entry: &Entry, applied: Applied, agreed: Option<HashAt>) {
+    /// majority that the store knew before. `applied` is `None` for a success that nobody awaits.
+    fn follow_command(&mut self, entry: &Entry, applied: Option<Applied>, agreed: Option<HashAt>) {
         let replica = &mut self.replica;
         let (index, term) = (entry.index, entry.term);
         self.snapshots.count(entry);
         replica.applied_term = term;
-        if let Applied::Refused(refusal) = &applied
+        let refusal = match &applied {
+            Some(Applied::Refused(refusal)) => Some(refusal),
+            Some(Applied::Done { .. }) | None => None,
+        };
+        if let Some(refusal) = refusal
             && refusal.must_stop()
         {
             self.halted = true;
@@ -191,7 +202,7 @@ impl Driver {
             return;
         }
         replica.log_rights(index.0, &entry.payload);
-        self.members.note_applied(index, term, &applied, replica);
+        self.members.note_applied(index, term, refusal, replica);
         self.writes.answer_applied(index, term, applied, replica);
         self.history.note_applied(index);
         self.results.note_applied(index);

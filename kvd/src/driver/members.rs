@@ -25,7 +25,7 @@ use kvd_api::auth::Principal;
 use kvd_api::command::Command;
 use kvd_api::members::{MemberState, MemberUpdate};
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Quorum, Refusal, Response};
-use kvd_store::store::Applied;
+use kvd_store::store::ApplyRefusal;
 use raft_core::{Configuration, ConfigurationChange, EntryId, LogIndex, NodeId, Term};
 
 use self::addresses::Moves;
@@ -293,7 +293,7 @@ impl Members {
         &mut self,
         index: LogIndex,
         term: Term,
-        applied: &Applied,
+        refusal: Option<&ApplyRefusal>,
         replica: &mut Replica,
     ) {
         if self.edit.is_some_and(|edit| edit.index <= index) {
@@ -305,9 +305,9 @@ impl Members {
         if job.stage != Stage::Table(EntryId { index, term }) {
             return;
         }
-        match applied {
-            Applied::Done { .. } => job.stage = Stage::Configuration,
-            Applied::Refused(refusal) => {
+        match refusal {
+            None => job.stage = Stage::Configuration,
+            Some(refusal) => {
                 let refusal = refusal.clone().into();
                 self.conclude_job(Some(refusal), replica);
             }

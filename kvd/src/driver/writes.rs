@@ -270,10 +270,11 @@ impl Writes {
         &mut self,
         index: LogIndex,
         term: Term,
-        applied: Applied,
+        applied: Option<Applied>,
         replica: &mut Replica,
     ) {
         self.stopwatch.note_applied(index, replica.clock_us);
+        let Some(applied) = applied else { return };
         while let Some((entry, ticket)) = self.proposed.pop_through(index) {
             if entry == (index, term) {
                 self.finish(ticket, response_of(applied), replica);
@@ -281,6 +282,11 @@ impl Writes {
             }
             self.waiting.push(ticket);
         }
+    }
+
+    /// Whether a write waits for the outcome of the entry at this index.
+    pub(super) fn awaits(&self, index: LogIndex) -> bool {
+        self.proposed.has_through(index)
     }
 
     /// Resends the writes whose index was taken by the entry that was just applied.
