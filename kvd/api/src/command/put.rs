@@ -85,9 +85,9 @@ mod tests {
         // With 0x80, numbers also have their longer encodings.
         let alphabet = [0, 1, 2, 0x80];
         let mut puts = 0;
-        for len in 0..=8 {
+        for len in 0..=8_usize {
             for number in 0..1_usize << (2 * len) {
-                let letter = |place| alphabet[(number >> (2 * place)) & 3];
+                let letter = |place: usize| alphabet[(number >> (2 * place)) & 3];
                 let bytes: Vec<u8> = (0..len).map(letter).collect();
                 puts += usize::from(compare_with_decode(&bytes));
             }
