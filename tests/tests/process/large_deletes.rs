@@ -1,7 +1,7 @@
 //! Deletes many keys with one command. The long form has a million, and prints the longest turn of
 //! each node.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvd::client::Client;
 use kvd::kv::command::{Command, CommandResult, KeyRange, Op, OpResult};
@@ -83,11 +83,13 @@ fn measured(cluster: &Cluster, what: &str, step: impl FnOnce()) {
     }
     std::thread::sleep(TURNS_FORGOTTEN);
     let terms = numbers(cluster, "term");
+    let began = Instant::now();
     step();
+    let took = began.elapsed();
     // The old store is dropped, and the turns are reported once a second.
     std::thread::sleep(Duration::from_secs(3));
     let turns = numbers(cluster, "longest_turn_us");
-    println!("{what}: longest turns {turns:?} us");
+    println!("{what}: {took:.1?}; longest turns of the last ten seconds: {turns:?} us");
     assert_eq!(numbers(cluster, "term"), terms, "{what}");
 }
 
