@@ -8,6 +8,7 @@ mod asker;
 mod backup;
 mod boot;
 mod clients;
+mod commits;
 mod control;
 mod disk;
 mod etcd;

@@ -24,6 +24,7 @@ use super::asker::Asker;
 use super::backup::Backups;
 use super::clients::Clients;
 use super::clients::unix_socket::SocketClient;
+use super::commits::CommitNotices;
 use super::control::Control;
 use super::disk::Disk;
 use super::disk::log_thread::FromLog;
@@ -102,6 +103,7 @@ struct EventLoop {
     etcd: Option<etcd::Listener>,
     backups: Backups,
     links: Links,
+    commits: CommitNotices,
     memory: Memory,
     observer: Observer,
     certificates: Certificates,
@@ -133,7 +135,7 @@ enum Woken {
     Socket(SocketClient),
     /// `None`: no handle on the node exists any more.
     Control(Option<Control>),
-    /// The driver has work left over from the last turn.
+    /// The driver has work left over from the last turn, or a commit notice is due.
     More,
 }
 
@@ -195,6 +197,7 @@ impl EventLoop {
                 control = inputs.controls.recv() => Woken::Control(control),
                 Some(client) = self.queues.on_socket.recv() => Woken::Socket(client),
                 Some(event) = self.queues.inbox.recv() => Woken::Event(event),
+                () = sleep_until(self.commits.due()) => Woken::More,
                 // Gives the connections a turn before the driver goes on.
                 () = tokio::task::yield_now(), if self.shared.driver.has_more() => Woken::More,
             };
@@ -231,5 +234,13 @@ impl EventLoop {
         }
         let now = self.shared.driver.ticks();
         *self.removed_at.get_or_insert(now) + REMOVED_TICKS <= now
+    }
+}
+
+/// Never ends without a time.
+async fn sleep_until(time: Option<Instant>) {
+    match time {
+        Some(time) => tokio::time::sleep_until(time.into()).await,
+        None => std::future::pending().await,
     }
 }

@@ -1,5 +1,7 @@
 //! Hands the effects of the driver to the parts that carry them out.
 
+use std::time::Instant;
+
 use kvd_api::protocol::ResponseFrame;
 use kvd_store::store::ApplyRefusal;
 use raft_core::LogIndex;
@@ -13,9 +15,14 @@ impl EventLoop {
     /// Carries out effects in order; true when the driver has nothing left to do.
     pub(super) fn carry_out(&mut self, effects: Vec<Output>) -> Result<bool, Failure> {
         let mut stopped = false;
+        let now = Instant::now();
         for effect in effects {
             match effect {
-                Output::Send { to, message } => self.shared.send(to, &message),
+                Output::Send { to, message } => {
+                    for message in self.commits.pass(to, message, now).into_iter().flatten() {
+                        self.shared.send(to, &message);
+                    }
+                }
                 Output::Log(job) => {
                     self.observer.tally.note_job(&job);
                     self.disk.log.push(job);
@@ -55,6 +62,9 @@ impl EventLoop {
                 Output::Stopped => stopped = true,
                 Output::Halt { index, refusal } => return Err(not_applicable(index, &refusal)),
             }
+        }
+        for (to, notice) in self.commits.take_due(now) {
+            self.shared.send(to, &notice);
         }
         Ok(stopped)
     }

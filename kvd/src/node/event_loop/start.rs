@@ -17,6 +17,7 @@ use crate::node::asker::Asker;
 use crate::node::backup::Backups;
 use crate::node::boot;
 use crate::node::clients::{Clients, unix_socket};
+use crate::node::commits::CommitNotices;
 use crate::node::control::Control;
 use crate::node::disk::{Disk, SnapshotTasks};
 use crate::node::etcd::{self, Backend, Board, Service};
@@ -172,6 +173,7 @@ impl EventLoop {
             etcd,
             backups,
             links,
+            commits: CommitNotices::default(),
             memory,
             observer,
             certificates,
