@@ -20,7 +20,7 @@ const DATA_BYTES: u64 = 280 << 10;
 const STATE_BYTES: u64 = 320 << 10;
 const VALUE_BYTES: usize = 10_000;
 /// The values that fit into the small budget.
-const VALUES: usize = 28;
+const VALUES: usize = 27;
 
 fn tell(world: &mut World, id: u64, budget_bytes: u64, is_exhausted: bool) {
     let note = Note::Memory {
