@@ -460,6 +460,10 @@ impl Driver {
         self.replica.is_drained
     }
 
+    pub(crate) fn command_limits(&self) -> CommandLimits {
+        self.replica.options.limits
+    }
+
     pub(crate) fn watchers_max(&self) -> usize {
         self.replica.watchers_max
     }

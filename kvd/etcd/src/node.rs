@@ -6,6 +6,7 @@ use std::time::Duration;
 
 pub use futures_util::future::BoxFuture;
 use kvd_api::auth::Principal;
+use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::PasswordHash;
 use kvd_store::rights::Rights;
@@ -104,4 +105,8 @@ pub struct Standing {
     pub election_timeout: Duration,
     /// The most watchers.
     pub watchers_max: usize,
+    /// The node's limits for kvd's own commands.
+    pub limits: CommandLimits,
+    /// The store has applied a command of this API, and keeps the history that its clients expect.
+    pub is_store_prepared: bool,
 }

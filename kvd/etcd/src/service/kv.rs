@@ -1,8 +1,10 @@
 //! The service `KV`.
 //!
-//! Every write is a nested transaction. Its result says only which branches ran and how many keys
-//! were deleted. Reads and previous values come from a view afterwards, see [`report`].
+//! Every write but a [`plain`] put is a nested transaction. Its result says only which branches ran
+//! and how many keys were deleted. Reads and previous values come from a view afterwards, see
+//! [`report`].
 
+mod plain;
 mod range;
 mod report;
 mod selection;
@@ -15,7 +17,7 @@ use kvd_api::etcd::EtcdChange;
 use kvd_api::nested::{self, Action, NestedTxn};
 use kvd_api::span::Span;
 use kvd_etcd_proto::{
-    CompactionRequest, DeleteRangeRequest, Error, PutRequest, RangeRequest, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, Error, PutRequest, PutResponse, RangeRequest, TxnRequest,
 };
 use kvd_store::view::View;
 use prost::Message;
@@ -40,6 +42,20 @@ pub(crate) async fn range(call: &Call, request: RangeRequest) -> Result<Answer, 
 }
 
 pub(crate) async fn put(call: &Call, request: PutRequest) -> Result<Answer, Status> {
+    if request.encoded_len() <= nested::VALUE_BYTES
+        && let Some(revision) = plain::put(call, &request).await?
+    {
+        let header = call.header(revision);
+        return Ok(call.answer(&PutResponse {
+            header,
+            prev_kv: None,
+        }));
+    }
+    // Boxed, so that its state does not make that of a plain put large.
+    Box::pin(nested_put(call, request)).await
+}
+
+async fn nested_put(call: &Call, request: PutRequest) -> Result<Answer, Status> {
     let txn = NestedTxn::of(vec![translate::put(&request)?]);
     let outcome = write(call, txn, request.encoded_len()).await?;
     Report::new(call, outcome).put(&request, true).await

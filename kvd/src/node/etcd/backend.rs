@@ -58,6 +58,8 @@ impl Board {
         standing.is_removed = driver.is_removed();
         standing.election_timeout = Duration::from_micros(driver.election_timeout_us());
         standing.watchers_max = driver.watchers_max();
+        standing.limits = driver.command_limits();
+        standing.is_store_prepared = store.etcd().is_some();
     }
 }
 

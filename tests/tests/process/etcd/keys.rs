@@ -36,6 +36,39 @@ fn both_apis_see_the_same_keys_revisions_and_leases() {
     });
 }
 
+#[test]
+fn put_without_options_takes_the_key_from_its_lease() {
+    with_cluster(1, async |cluster| {
+        let client = cluster.etcd_client(0);
+        let lease = grant(&client).await;
+        let leased = PutRequest {
+            lease,
+            ..put_of("a", "old")
+        };
+        let created = try_put(&client, leased).await.unwrap();
+        assert_eq!(put(&client, "a", "new").await, created + 1);
+        cluster.kvctl_line(&format!("lease revoke {lease}")).ok();
+        let found = &range(&client, prefixed("a")).await.kvs[0];
+        let facts = (found.create_revision, found.version, found.lease);
+        assert_eq!(facts, (created, 2, 0));
+    });
+}
+
+#[test]
+fn put_beyond_the_limits_of_only_the_leader_takes_effect_once() {
+    with_cluster(3, async |cluster| {
+        let leader = cluster.leader();
+        let client = cluster.etcd_client((leader + 1) % 3);
+        let first = put(&client, "a", "v").await;
+        let node = &cluster.nodes[leader];
+        node.configure(&[("limits", "value_bytes", 4.into())]);
+        node.hang_up();
+        node.wait_logged("limits.value_bytes");
+        assert_eq!(put(&client, "a", "yellow").await, first + 1);
+        assert_eq!(range(&client, prefixed("a")).await.kvs[0].value, "yellow");
+    });
+}
+
 /// kvd's own limits are lower. Its pages must still get past such keys.
 #[test]
 fn keys_and_values_may_be_as_large_as_in_etcd() {

@@ -107,24 +107,17 @@ impl<'a> Report<'a> {
         request: &PutRequest,
         is_whole: bool,
     ) -> Result<Answer, Status> {
-        if is_whole && !request.prev_kv {
-            return Ok(self.call.answer(&self.put_head(is_whole)));
-        }
         let span = Span::Key(request.key.clone());
         let previous = request
             .prev_kv
             .then(|| self.select(span.clone()))
             .transpose()?;
         self.note(span, true);
-        let answer = self.call.answer(&self.put_head(is_whole));
-        Box::pin(self.with_previous(answer, PREV_KV, previous)).await
-    }
-
-    fn put_head(&self, is_whole: bool) -> PutResponse {
-        PutResponse {
+        let answer = self.call.answer(&PutResponse {
             header: self.header(is_whole),
             prev_kv: None,
-        }
+        });
+        self.with_previous(answer, PREV_KV, previous).await
     }
 
     pub(super) async fn delete(
