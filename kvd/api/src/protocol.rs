@@ -114,6 +114,10 @@ pub struct ResponseFrame {
 }
 
 impl ResponseFrame {
+    /// The id of a frame that answers no request. A node that holds a large write back for want of
+    /// memory sends such frames, so that the client does not take it for dead.
+    pub const SIGN_OF_LIFE: u64 = u64::MAX;
+
     /// Encodes the frame.
     pub fn encode(&self) -> Bytes {
         codec::encode_exactly(CLIENT_VERSION, self)

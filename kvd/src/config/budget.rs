@@ -87,13 +87,13 @@ impl Budget {
 
     /// For the writes that wait for their answers.
     pub(crate) fn waiting_bytes(self) -> u64 {
-        self.0 / 16
+        self.0 / 8
     }
 
     /// For the large requests that the node reads from its own clients. This leaves room among the
     /// waiting writes for those that other members forward.
     pub(crate) fn intake_bytes(self) -> u64 {
-        self.waiting_bytes() / 2
+        self.waiting_bytes() / 4
     }
 
     /// For the unfinished requests of the etcd API.

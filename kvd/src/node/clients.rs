@@ -124,6 +124,7 @@ impl Clients {
         W: AsyncWrite + Unpin + Send + 'static,
     {
         let (id, answers) = self.add();
+        let outlet = self.outlets[&id].downgrade();
         while self.writers.try_join_next().is_some() {}
         let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         self.writers
@@ -131,7 +132,7 @@ impl Clients {
         let (principal, receiver) = (Arc::new(client.principal), client.receiver);
         let place = client.place;
         tokio::spawn(async move {
-            read_requests(id, principal, receiver, &inbox, &permits).await;
+            read_requests(id, principal, receiver, &outlet, &inbox, &permits).await;
             drop(place);
             // The inbox is closed only when the node stops, and then clients no longer matter.
             let _ = inbox.send(Input::ClientGone(id)).await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use kvd_api::protocol::ResponseFrame;
+use kvd_api::protocol::{Response, ResponseFrame};
 use tokio::sync::mpsc;
 
 use crate::driver::answer_bytes;
@@ -23,6 +23,10 @@ pub(super) struct Outlet {
     /// The size of the answers in the channel.
     bytes: Arc<AtomicUsize>,
 }
+
+/// An [`Outlet`] that does not keep the stream of its client open.
+#[derive(Clone, Debug)]
+pub(super) struct WeakOutlet(mpsc::WeakUnboundedSender<(ResponseFrame, usize)>);
 
 /// The answers that wait for one client.
 pub(super) struct Answers {
@@ -48,8 +52,21 @@ impl Outlet {
         self.sender.send((frame, bytes)).is_ok()
     }
 
+    pub(super) fn downgrade(&self) -> WeakOutlet {
+        WeakOutlet(self.sender.downgrade())
+    }
+
     pub(super) fn is_slow(&self) -> bool {
         self.bytes.load(Ordering::Relaxed) > SLOW_BYTES
+    }
+}
+
+impl WeakOutlet {
+    /// Returns `false` if the stream has ended.
+    pub(super) fn send_sign_of_life(&self) -> bool {
+        let (id, body) = (ResponseFrame::SIGN_OF_LIFE, Response::Done);
+        let sender = self.0.upgrade();
+        sender.is_some_and(|it| it.send((ResponseFrame { id, body }, 0)).is_ok())
     }
 }
 

@@ -30,6 +30,8 @@ const DIAL_MAX: Duration = Duration::from_secs(2);
 const PROBE_AFTER: Duration = Duration::from_millis(100);
 /// How long a node may be silent beyond the timeout of its requests before the engine leaves it.
 const SILENCE_MAX: Duration = Duration::from_millis(300);
+/// How long a node may be silent after it has said that it holds a write back.
+const HELD_BACK_MAX: Duration = Duration::from_secs(2);
 /// How long the engine waits for remaining responses when it leaves a node.
 const LEAVING_MAX: Duration = Duration::from_millis(100);
 /// How often a busy client asks for the members. All nodes that it knows may be replaced while it
@@ -336,8 +338,16 @@ impl Engine {
         for response in frames {
             match response.id {
                 OWN_FRAME => self.take_members(response.body),
+                ResponseFrame::SIGN_OF_LIFE => self.take_sign_of_life(now),
                 _ => self.take_response(response),
             }
+        }
+    }
+
+    /// The node holds a write back. Leaving it would put the outcome of that write in doubt.
+    fn take_sign_of_life(&mut self, now: Instant) {
+        if let Some(connected) = &mut self.connected {
+            connected.patient_until = connected.patient_until.max(now + HELD_BACK_MAX);
         }
     }
 

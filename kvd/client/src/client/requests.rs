@@ -534,9 +534,9 @@ impl Requests {
             | Refusal::OutcomeUnknown { .. } => Step::Elsewhere,
             Refusal::SequenceGap | Refusal::CommandCorrupt => Step::Later,
             Refusal::Overloaded { .. } if may_move => Step::Elsewhere,
-            Refusal::Overloaded { .. } if self.retry_overloaded && !refusal.is_out_of_memory() => {
-                Step::Later
-            }
+            _ if refusal.is_out_of_memory() => self.give_up(ticket, open, refusal),
+            // After an open attempt, only another one can tell the outcome.
+            Refusal::Overloaded { .. } if self.retry_overloaded || open => Step::Later,
             Refusal::SessionExpired if !open => self.begin_session(ticket, fresh_name),
             _ => self.give_up(ticket, open, refusal),
         }

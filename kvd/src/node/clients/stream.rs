@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use crate::driver::{ClientId, Input};
 use crate::node::inbox::Inbox;
 use crate::node::intake::Intake;
-use crate::node::outlet::{Answers, BATCH_BYTES};
+use crate::node::outlet::{Answers, BATCH_BYTES, WeakOutlet};
 
 /// The most requests that follow another one into the inbox, where they share its place.
 const FOLLOWING_MAX: usize = 255;
@@ -31,11 +31,14 @@ pub(super) async fn read_requests<R: AsyncRead + Unpin>(
     client: ClientId,
     principal: Arc<Principal>,
     mut receiver: FrameReceiver<R>,
+    outlet: &WeakOutlet,
     inbox: &Inbox,
     permits: &Semaphore,
 ) {
     let ended = loop {
-        if let Err(ended) = read_batch(client, &principal, &mut receiver, inbox, permits).await {
+        if let Err(ended) =
+            read_batch(client, &principal, &mut receiver, outlet, inbox, permits).await
+        {
             break ended;
         }
     };
@@ -53,10 +56,11 @@ async fn read_batch<R: AsyncRead + Unpin>(
     client: ClientId,
     principal: &Arc<Principal>,
     receiver: &mut FrameReceiver<R>,
+    outlet: &WeakOutlet,
     inbox: &Inbox,
     permits: &Semaphore,
 ) -> Result<(), Ended> {
-    let frame = next_request(receiver, &inbox.intake).await?;
+    let frame = next_request(receiver, outlet, &inbox.intake).await?;
     permits.acquire().await.map_err(|_| Ended::Closed)?.forget();
     let mut following = Vec::new();
     let room = permits.available_permits().min(FOLLOWING_MAX);
@@ -74,9 +78,10 @@ async fn read_batch<R: AsyncRead + Unpin>(
 
 async fn next_request<R: AsyncRead + Unpin>(
     receiver: &mut FrameReceiver<R>,
+    outlet: &WeakOutlet,
     intake: &Intake,
 ) -> Result<RequestFrame, Ended> {
-    let received = intake.recv(receiver).await.map_err(Ended::Broken)?;
+    let received = intake.recv(receiver, outlet).await.map_err(Ended::Broken)?;
     let (bytes, share) = received.ok_or(Ended::Closed)?;
     let mut frame = RequestFrame::decode(&bytes).map_err(Ended::Invalid)?;
     share.attach_to_write(&mut frame);
@@ -118,19 +123,24 @@ async fn write_all<W: AsyncWrite + Unpin>(
     permits: &Semaphore,
 ) -> Result<(), FrameError> {
     while let Some(first) = answers.recv().await {
+        let mut count = permits_of(&first);
         queue(sender, first)?;
-        let mut count = 1;
         while sender.queued_bytes() < BATCH_BYTES
             && let Some(answer) = answers.try_recv()
         {
+            count += permits_of(&answer);
             queue(sender, answer)?;
-            count += 1;
         }
         sender.send_queued().await?;
         permits.add_permits(count);
     }
     // The node has ended the stream. What was written must arrive before the connection closes.
     sender.finish().await
+}
+
+/// The permits that a frame gives back.
+fn permits_of(frame: &ResponseFrame) -> usize {
+    usize::from(frame.id != ResponseFrame::SIGN_OF_LIFE)
 }
 
 /// Queues an answer, or a refusal if no frame holds it. Otherwise the connection would end, and the
@@ -238,7 +248,16 @@ mod tests {
         theirs.send_all(&frames).await.unwrap();
         let principal = Arc::new(Principal::new(Role::Client, "app"));
         let receiver = FrameReceiver::new(requests, FRAME_BYTES);
-        read_requests(ClientId(1), principal, receiver, &inbox, &Semaphore::new(8)).await;
+        let outlet = Outlet::new().0.downgrade();
+        read_requests(
+            ClientId(1),
+            principal,
+            receiver,
+            &outlet,
+            &inbox,
+            &Semaphore::new(8),
+        )
+        .await;
         let queued = events.try_recv().unwrap();
         assert!(matches!(queued.event, Input::Request { frame, .. } if frame.id == 1));
         let following: Vec<u64> = queued.following.iter().map(|frame| frame.id).collect();

@@ -28,7 +28,7 @@ impl FromRequest<Arc<Site>> for WholeBody {
     async fn from_request(request: Request, site: &Arc<Site>) -> Result<Self, HttpResponse> {
         let announced = request.body().size_hint().exact();
         let bytes = announced.unwrap_or(site.request_bytes);
-        let share = site.asker.connector.intake().take(bytes).await;
+        let share = site.asker.connector.intake().take(bytes, None).await;
         let Ok(body) = timeout(ARRIVAL_MAX, Bytes::from_request(request, site)).await else {
             let text = "the body did not arrive in time\n";
             return Err((StatusCode::REQUEST_TIMEOUT, text).into_response());
