@@ -11,6 +11,7 @@ use kvd::wire::peer::PeerMessage;
 use crate::driver::freeing::run_as_admin;
 use crate::driver::full_disk::health;
 use crate::driver::history::{cluster, set};
+use crate::driver::make::present_peer_up;
 use crate::driver::world::{World, Write, put};
 
 const SMALL: u64 = 1 << 20;
@@ -164,6 +165,7 @@ fn new_leader_keeps_room_for_an_absent_member_and_names_it() {
     assert!(warnings(&mut world, 2).contains("n3: the data takes"));
 
     world.rejoin(3);
+    world.handle(3, present_peer_up(2));
     tell(&mut world, 3, LARGE, false);
     assert_eq!(put_all(&mut world, 2, 100..110), 10);
 }
