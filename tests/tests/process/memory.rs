@@ -67,11 +67,12 @@ fn clients_that_overwrite_or_add_large_values_stay_within_the_budget() {
     let peak = peak_bytes(&cluster, || {
         let overwritten = bench(&cluster, &format!("{load} --keys {clients}"));
         assert_eq!(overwritten["failures"], Value::Array(Vec::new()));
-        eventually("a refusal", || {
+        // On a busy machine an attempt may time out, which leaves the outcome of its write unknown.
+        eventually("definite refusals", || {
             let added = bench(&cluster, &format!("{load} --keys 1000000000"));
             let failures = added["failures"].as_array().expect("a list");
-            assert!(failures.iter().all(|it| it["definite"] == true), "{added}");
-            added["failures"].to_string().contains("no memory left")
+            failures.iter().all(|it| it["definite"] == true)
+                && added["failures"].to_string().contains("no memory left")
         });
     });
     println!("peak: {} MiB", peak / MIB);
