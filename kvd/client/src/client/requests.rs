@@ -218,6 +218,8 @@ pub(crate) struct Requests {
     deadlines: SortedQueue<(Duration, Ticket)>,
     frames: NumberMap<u64, Ticket>,
     sessions: Vec<Session>,
+    /// Indexes of the sessions of named writes that have ended.
+    vacant: Vec<usize>,
     /// Index of the session for new writes.
     current: usize,
     /// The last write that was sent without a session.
@@ -236,6 +238,7 @@ impl Requests {
             deadlines: SortedQueue::new(),
             frames: NumberMap::default(),
             sessions: vec![Session::new(session_name)],
+            vacant: Vec::new(),
             current: 0,
             bare: None,
             // The hello uses id 0.
@@ -253,8 +256,7 @@ impl Requests {
             Call::NamedWrite { name, .. } => {
                 let mut session = Session::new(*name);
                 let sequence = session.take_sequence();
-                self.sessions.push(session);
-                Some((self.sessions.len() - 1, sequence))
+                Some((self.add_session(session), sequence))
             }
             Call::Write { .. }
             | Call::Read { .. }
@@ -279,6 +281,16 @@ impl Requests {
         self.waiting.insert(ticket);
         self.deadlines.insert((deadline, ticket));
         ticket
+    }
+
+    /// Returns the index of the session.
+    fn add_session(&mut self, session: Session) -> usize {
+        let Some(index) = self.vacant.pop() else {
+            self.sessions.push(session);
+            return self.sessions.len() - 1;
+        };
+        self.sessions[index] = session;
+        index
     }
 
     /// Whether all requests are answered.
@@ -495,6 +507,9 @@ impl Requests {
         }
         if let Some((session, sequence)) = request.place {
             self.sessions[session].unanswered.remove(sequence);
+            if let Call::NamedWrite { .. } = request.call {
+                self.vacant.push(session);
+            }
         }
         Some(request)
     }
@@ -661,5 +676,22 @@ impl Session {
             Some(id) => SessionRef::Id(id),
             None => SessionRef::Named(self.name),
         }
+    }
+
+    #[test]
+    fn named_writes_that_have_ended_leave_no_session_behind() {
+        let mut requests = Requests::new(1, false);
+        let (command, deadline) = (Bytes::from_static(b"command"), Duration::from_secs(1));
+        for name in 2..100 {
+            let command = command.clone();
+            requests.add(Call::NamedWrite { command, name }, deadline);
+            let (frames, _) = requests.take_to_send(Duration::ZERO);
+            let Request::Write { session, .. } = frames[0].body else {
+                panic!("{frames:?}");
+            };
+            assert_eq!(session, SessionRef::Named(name));
+            assert_eq!(requests.expire(deadline).len(), 1);
+        }
+        assert_eq!(requests.sessions.len(), 2);
     }
 }
