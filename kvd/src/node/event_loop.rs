@@ -84,7 +84,10 @@ pub(super) fn run(
     let result = runtime.block_on(async move {
         let event_loop = EventLoop::start(config, machines, controls, &ready).await?;
         drop(ready);
-        event_loop.run(inputs).await
+        // A task is woken through the queue of the runtime. To wake this future would cost two
+        // system calls in each turn.
+        let ended = tokio::spawn(event_loop.run(inputs)).await;
+        ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     });
     // Tasks that still wait for a disk must delay neither a stop nor a crash.
     runtime.shutdown_background();

@@ -17,6 +17,10 @@ const MEASURE_TICKS: u64 = 100 / TICK_MS;
 /// Ticks between two returns of freed memory, while memory is not tight.
 const RELEASE_TICKS: u64 = 1_000 / TICK_MS;
 
+/// A node that applies more entries between two such returns would soon ask for the memory again,
+/// and pay a page fault for each page. The allocator returns what stays unused.
+const BUSY_ENTRIES: u64 = 1_000;
+
 /// Ticks between two readings of the control group, whose limit can change at any time.
 const FIND_TICKS: u64 = 10_000 / TICK_MS;
 
@@ -27,6 +31,8 @@ pub(super) struct Memory {
     found: FoundBudget,
     /// Returns freed memory to the system. Only a node that has its process to itself has one.
     pub(super) release: Option<fn()>,
+    /// The applied index when a return of memory was last due.
+    applied: u64,
     is_exhausted: bool,
     intake: Intake,
     snapshots: SnapshotDir<OsFs>,
@@ -44,6 +50,7 @@ impl Memory {
             setting,
             found,
             release: None,
+            applied: 0,
             is_exhausted: false,
             intake,
             snapshots,
@@ -79,7 +86,8 @@ impl Memory {
             self.follow(FoundBudget::find(self.setting));
         }
         if let Some(release) = self.release {
-            self.measure(release, ticks.is_multiple_of(RELEASE_TICKS));
+            let is_due = ticks.is_multiple_of(RELEASE_TICKS) && self.was_calm(driver);
+            self.measure(release, is_due);
         }
         self.pass_on(driver);
     }
@@ -88,6 +96,12 @@ impl Memory {
     pub(super) fn check(&self, driver: &Driver) -> Result<(), Failure> {
         let fits = self.found.budget.check(driver.store().budgeted_bytes(), 0);
         fits.map_err(Failure::from)
+    }
+
+    /// Whether few entries were applied since the last call.
+    fn was_calm(&mut self, driver: &Driver) -> bool {
+        let applied = driver.store().applied_index();
+        applied.saturating_sub(std::mem::replace(&mut self.applied, applied)) <= BUSY_ENTRIES
     }
 
     fn follow(&mut self, found: FoundBudget) {

@@ -15,9 +15,10 @@ use raft_log::Terms;
 
 /// Default size of the recent entries in memory.
 ///
-/// A follower that is no further behind is brought up to date without reading the disk. 64 MiB is
-/// one segment, and about one second of the fastest log.
-pub const CACHE_BYTES: u64 = 64 << 20;
+/// A follower that is no further behind is brought up to date without reading the log. This is about
+/// a third of a second of the fastest log. A larger cache makes writes slower, because each entry
+/// gets memory that has left the caches of the processor.
+pub const CACHE_BYTES: u64 = 8 << 20;
 
 /// The newest entries, and the terms of all entries.
 ///
