@@ -677,6 +677,11 @@ impl Session {
             None => SessionRef::Named(self.name),
         }
     }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
 
     #[test]
     fn named_writes_that_have_ended_leave_no_session_behind() {
