@@ -17,9 +17,6 @@ const LOOK_TICKS: u64 = 1_000 / TICK_MS;
 /// less than half a millisecond.
 const FREED_PER_TURN: usize = 512;
 
-/// A revision that holds more memory than any single value has replaced or deleted many keys.
-const LARGE_CHANGE_BYTES: u64 = 8 << 20;
-
 /// The upkeep of the history.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -113,23 +110,17 @@ impl History {
 }
 
 impl Replica {
-    /// Notes whether a client's command compacts everything while a disk is full, or after a large
-    /// delete. Clients of etcd expect to watch from the revision that they name, so only a full
-    /// disk takes it from them.
+    /// Notes whether a client's command compacts everything while a disk is full. Watchers expect
+    /// the revision that it names, so nothing else takes it from them.
     pub(super) fn note_compaction(&mut self, command: &Command) {
         if let Command::History(HistoryChange::Compact { revision })
         | Command::Etcd(EtcdChange::Compact { revision }) = command
             && *revision == self.store.revision()
             && self.is_leader()
-            && (self.knows_of_a_full_disk()
-                || matches!(command, Command::History(_)) && self.is_newest_change_large())
+            && self.knows_of_a_full_disk()
         {
             self.compacted_for_room = Some(*revision);
         }
-    }
-
-    fn is_newest_change_large(&self) -> bool {
-        self.store.first_revision_within(LARGE_CHANGE_BYTES) > self.store.revision()
     }
 
     fn has_room_to_compact(&mut self) -> bool {

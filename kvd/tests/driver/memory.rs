@@ -207,7 +207,7 @@ fn older_members_get_no_report_and_the_own_budget_counts() {
 }
 
 #[test]
-fn compaction_after_a_large_delete_drops_the_deleted_values() {
+fn compaction_after_a_large_delete_keeps_its_revision_for_watchers() {
     let mut world = cluster();
     for key in 0..10 {
         set(&mut world, &format!("k{key}"), &"v".repeat(900_000));
@@ -219,5 +219,5 @@ fn compaction_after_a_large_delete_drops_the_deleted_values() {
         Command::History(HistoryChange::Compact { revision }),
     );
     world.run(1);
-    assert_eq!(world.node(2).driver.store().history_bytes(), 0);
+    assert_eq!(world.node(2).driver.store().oldest_change(), revision);
 }

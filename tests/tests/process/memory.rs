@@ -162,6 +162,22 @@ fn node_that_is_too_small_stops_in_replay_at_a_snapshot_and_at_its_start() {
 }
 
 #[test]
+fn node_starts_from_a_snapshot_after_more_overwrites_than_its_budget() {
+    let builder = Cluster::builder().nodes(1);
+    let builder = builder.set("limits", "memory_bytes", "64MiB");
+    let mut cluster = builder.set("snapshot", "every_bytes", "16MiB").build();
+    cluster.leader();
+    let value = vec![b'v'; 900_000];
+    for _ in 0..90 {
+        let words = ["set", "one", "-", "--timeout", "60s"];
+        cluster.kvctl_with(&words, &value).ok();
+    }
+    cluster.nodes[0].stop();
+    cluster.start_all();
+    cluster.kvctl_line("set later 1 --timeout 20s").ok();
+}
+
+#[test]
 fn idle_node_returns_the_memory_of_deleted_values() {
     let builder = Cluster::builder().nodes(1);
     let mut cluster = builder.set("limits", "memory_bytes", "256MiB").build();
@@ -169,6 +185,8 @@ fn idle_node_returns_the_memory_of_deleted_values() {
     fill(&cluster, 48);
     let full = cluster.nodes[0].memory_bytes();
     cluster.kvctl_line("del --prefix b/ --timeout 60s").ok();
+    // A compaction keeps the newest revision.
+    cluster.kvctl_line("set later 1 --timeout 60s").ok();
     cluster.kvctl_line("compact --timeout 60s").ok();
     eventually("less memory", || {
         cluster.nodes[0].memory_bytes() + 40 * MIB < full

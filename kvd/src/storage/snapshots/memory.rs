@@ -13,13 +13,16 @@ impl<F: Fs> SnapshotDir<F> {
         self.state().memory = Some((budget, held_bytes));
     }
 
-    /// Checks the part of a state that was read so far.
+    /// Checks the data that was read so far. The loop checks the whole state afterwards.
     pub(super) fn check_memory(&self, reader: &SnapshotReader) -> Result<(), SnapshotDirError> {
         let (Some((budget, held_bytes)), Some(store)) = (self.state().memory, reader.store())
         else {
             return Ok(());
         };
-        let checked = budget.check(store.budgeted_bytes(), held_bytes);
+        // The size of the history is known only at the end. Until then the store reports all that
+        // the cluster has ever added to it.
+        let data_bytes = store.budgeted_bytes() - store.history_bytes();
+        let checked = budget.check(data_bytes, held_bytes);
         checked.map_err(SnapshotDirError::NoMemory)
     }
 }
