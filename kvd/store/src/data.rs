@@ -132,8 +132,9 @@ fn position(leaf: &Leaf<Key, Tag>, key: &[u8], tag: Tag) -> Option<usize> {
     elements.position(|(its_tag, its_key)| *its_tag == tag && its_key.as_slice() == key)
 }
 
-/// The place of a new key. It compares every eighth key, and then those of one group. The processor
-/// can fetch the records of each round together, which it cannot do in a binary search.
+/// The place of a new key. One pass over every eighth key finds its group, and a second pass finds
+/// the place in that group. The processor can fetch the records of a pass together, which it cannot
+/// do in a binary search.
 fn count_less(keys: &[Key], key: &[u8]) -> usize {
     const GROUP: usize = 8;
     let is_less = |held: &&Key| held.as_slice() < key;

@@ -62,7 +62,7 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
         self.buffer.next_length()
     }
 
-    /// Lets go of the memory of the frames that were received. Otherwise a quiet stream keeps the
+    /// Releases the buffer of the received frames. Without this call, a quiet stream keeps the
     /// memory of its last large frame.
     pub fn shrink(&mut self) {
         self.buffer.shrink();

@@ -31,7 +31,7 @@ pub(super) fn check_file(file: &Path) -> Result<(), Fault> {
     drawing::check(file)
 }
 
-/// `rounds` are those of the report's stores, in the same order.
+/// `rounds` has one element for each store of the report, in the same order.
 pub(super) fn draw(report: &Report, rounds: &[Rounds]) -> String {
     let mut rate = Panel::new("Requests per second", Axis::Linear, "seconds", Axis::Linear);
     let percentiles = Axis::Labelled(&PERCENTILES);

@@ -11,7 +11,7 @@ use crate::document::bench::{
     BenchFailure, BenchLoad, BenchRequests, BenchStore, Benchmark, Spread,
 };
 
-/// `rounds` are those of `stores`, in the same order.
+/// `rounds[i]` belongs to `stores[i]`.
 pub(super) fn of(plan: &Plan, stores: &[Store<'_>], rounds: &[Rounds]) -> Benchmark {
     let results = stores.iter().zip(rounds);
     Benchmark {
