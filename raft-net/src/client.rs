@@ -82,7 +82,7 @@ impl ClientHandle {
 /// # Errors
 ///
 /// See [`ConnectError`]. If the server refuses our certificate, it is [`ConnectError::Rejected`]
-/// with the server's reason.
+/// with the server's reason. A server that is stopping gives [`ConnectError::Lost`].
 pub async fn connect_client(
     address: &str,
     credentials: &Credentials,
@@ -155,14 +155,9 @@ async fn connect_one(
     let connection = connecting.await.map_err(connect_error)?;
     let server = server_identity(&connection, cluster)?;
     let (mut send, mut recv) = connection.open_bi().await.map_err(connect_error)?;
-    send.write_all(&[CLIENT_TAG])
-        .await
-        .map_err(|error| lost_or_rejected(error.into()))?;
+    send.write_all(&[CLIENT_TAG]).await.map_err(write_error)?;
     let mut tag = [0];
-    let answer = recv
-        .read(&mut tag)
-        .await
-        .map_err(|error| lost_or_rejected(error.into()))?;
+    let answer = recv.read(&mut tag).await.map_err(read_error)?;
     if answer != Some(1) || tag != [CLIENT_TAG] {
         connection.close(
             close_code::PROTOCOL.into(),
@@ -244,7 +239,46 @@ pub(crate) fn connect_error(error: quinn::ConnectionError) -> ConnectError {
         | quinn::ConnectionError::Reset
         | quinn::ConnectionError::TimedOut
         | quinn::ConnectionError::LocallyClosed
-        | quinn::ConnectionError::CidsExhausted => lost_or_rejected(error.into()),
+        | quinn::ConnectionError::CidsExhausted => closed_early(error),
+    }
+}
+
+fn write_error(error: quinn::WriteError) -> ConnectError {
+    match error {
+        quinn::WriteError::ConnectionLost(error) => closed_early(error),
+        error => ConnectError::Lost(error.into()),
+    }
+}
+
+fn read_error(error: quinn::ReadError) -> ConnectError {
+    match error {
+        quinn::ReadError::ConnectionLost(error) => closed_early(error),
+        error => ConnectError::Lost(error.into()),
+    }
+}
+
+/// The connection has ended before the server accepted us.
+fn closed_early(error: quinn::ConnectionError) -> ConnectError {
+    match is_unavailable(&error) {
+        true => ConnectError::Lost(error.into()),
+        false => lost_or_rejected(error.into()),
+    }
+}
+
+/// Whether the server is stopping or too busy. That says nothing about our certificate, and a
+/// later attempt may succeed.
+fn is_unavailable(error: &quinn::ConnectionError) -> bool {
+    use quinn::TransportErrorCode as Code;
+    match error {
+        // QUIC hides the code of an application that closes during the TLS handshake.
+        quinn::ConnectionError::ConnectionClosed(close) => {
+            [Code::CONNECTION_REFUSED, Code::APPLICATION_ERROR].contains(&close.error_code)
+        }
+        quinn::ConnectionError::ApplicationClosed(close) => {
+            let codes = [close_code::DONE, close_code::HANDSHAKE_TIMEOUT];
+            codes.map(VarInt::from_u32).contains(&close.error_code)
+        }
+        _ => false,
     }
 }
 

@@ -70,6 +70,7 @@ mod shared;
 mod signals;
 mod slow_disk;
 mod spellings;
+mod stopping;
 mod stress;
 mod timeline;
 mod token;
