@@ -261,3 +261,14 @@ impl<'a, E> Needs<'_, 'a, E> {
         (self.0)(need)
     }
 }
+
+/// All needs of an access, in their order.
+#[cfg(test)]
+pub(crate) fn needs(access: Access<'_>) -> Vec<Need<'_>> {
+    let mut needs = Vec::new();
+    let Ok(()) = access.check_needs(|need| {
+        needs.push(need);
+        Ok::<(), std::convert::Infallible>(())
+    });
+    needs
+}

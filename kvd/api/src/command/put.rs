@@ -40,18 +40,9 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::{Access, Need};
+    use crate::access::needs;
     use crate::command::Op;
     use crate::limits::{self, CommandLimits};
-
-    fn needs(access: Access<'_>) -> Vec<Need<'_>> {
-        let mut needs = Vec::new();
-        let Ok(()) = access.check_needs(|need| {
-            needs.push(need);
-            Ok::<(), std::convert::Infallible>(())
-        });
-        needs
-    }
 
     /// Returns whether the bytes are a put.
     fn compare_with_decode(bytes: &[u8]) -> bool {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::access::Keys;
+use crate::access::{Keys, needs};
 use crate::command::{Command, Compare, Op, RangeQuery, Test, Txn};
 use crate::envelope::SessionRef;
 use crate::golden::every_request;
@@ -66,15 +66,6 @@ fn write(command: &Command) -> Request {
 
 fn key(key: &str) -> Keys<'_> {
     Keys::Key(key.as_bytes())
-}
-
-fn needs(access: Access<'_>) -> Vec<Need<'_>> {
-    let mut needs = Vec::new();
-    let Ok(()) = access.check_needs(|need| {
-        needs.push(need);
-        Ok::<(), std::convert::Infallible>(())
-    });
-    needs
 }
 
 #[test]
