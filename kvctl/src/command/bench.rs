@@ -19,15 +19,17 @@ mod summary;
 mod tally;
 mod work;
 
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use self::clients::Clients;
 use self::plan::Plan;
 use self::progress::Progress;
 use self::report::Report;
 use self::store::Store;
-use self::tally::Rounds;
+use self::tally::{Round, Rounds};
 use self::work::{Stop, Work};
 use crate::cli::{BenchArgs, Global};
 use crate::command::{Answer, drawing};
@@ -37,12 +39,24 @@ use crate::fault::Fault;
 use crate::output::Printer;
 use crate::signals::Signals;
 
+/// Signals that follow the first within this time are the same request to end. `timeout` sends one
+/// to its command and one to the process group, and systemd may send HUP right after TERM.
+const SAME_SIGNAL_WITHIN: Duration = Duration::from_millis(500);
+
 /// One run of the command.
 struct Bench<'a> {
     plan: Plan,
     stores: Vec<Store<'a>>,
     stop: Arc<Stop>,
     printer: Printer,
+}
+
+/// How a run has ended.
+struct Outcome {
+    /// For each store, the rounds that all stores have finished.
+    rounds: Vec<Rounds>,
+    measured: Result<(), Fault>,
+    cleaned: Result<(), Fault>,
 }
 
 pub(crate) async fn run(
@@ -62,62 +76,89 @@ pub(crate) async fn run(
         stop: Arc::default(),
         printer: session.printer,
     };
-    let (measured, cleaned) = bench.until_signal(&mut signals).await;
-    let rounds = measured.map_err(|fault| with_left_keys(fault, &cleaned))?;
-    let report = Report(summary::of(&bench.plan, &bench.stores, &rounds));
-    if bench.printer.is_plain() {
-        bench.printer.note(report.sentences());
-    }
-    let drawn = args.svg.as_ref().map_or(Ok(()), |file| {
-        drawing::save(file, &plot::draw(&report, &rounds), &bench.printer)
-    });
-    if let Err(fault) = cleaned.and(drawn) {
-        bench.printer.print(&report)?;
-        return Err(fault.after_result());
-    }
-    Ok(match report.has_failures() {
-        true => Answer::no(report),
-        false => Answer::done(report),
-    })
+    let outcome = bench.until_signal(&mut signals).await?;
+    bench.report(outcome, args.svg.as_deref())
 }
-
-/// The rounds of each store, and whether the keys were removed.
-type Outcome = (Result<Vec<Rounds>, Fault>, Result<(), Fault>);
 
 impl Bench<'_> {
     /// Measures and cleans up. A signal ends the load, and a second one ends the cleaning too.
-    async fn until_signal(&self, signals: &mut Signals) -> Outcome {
-        let mut work = pin!(async { (self.measure().await, self.clean().await) });
+    async fn until_signal(&self, signals: &mut Signals) -> Result<Outcome, Fault> {
+        let mut work = pin!(self.measure_and_clean());
         let signal = match signals.interrupt(&mut work).await {
-            Ok(outcome) => return outcome,
+            Ok(outcome) => return Ok(outcome),
             Err(signal) => signal,
         };
         // The clients wait for their answers, so that no write comes after the cleaning.
         self.stop.set();
         let mut fault = interrupted(signal.exit_code());
-        match signals.interrupt(work).await {
-            Ok((_, cleaned)) => (Err(fault), cleaned),
-            Err(_) => {
+        tokio::select! {
+            outcome = work => Err(with_left_keys(fault, &outcome.cleaned)),
+            () = second_signal(signals) => {
                 fault.known.extend(self.stores.iter().map(Store::left_keys));
-                (Err(fault), Ok(()))
+                Err(fault)
             }
         }
     }
 
-    async fn measure(&self) -> Result<Vec<Rounds>, Fault> {
+    async fn measure_and_clean(&self) -> Outcome {
+        let mut rounds: Vec<Rounds> = self.stores.iter().map(|_| Rounds::default()).collect();
+        let measured = self.measure(&mut rounds).await;
+        Outcome {
+            rounds,
+            measured,
+            cleaned: self.clean().await,
+        }
+    }
+
+    /// Gives the figures of the finished rounds, also if an error has followed them.
+    fn report(&self, outcome: Outcome, svg: Option<&Path>) -> Result<Answer, Fault> {
+        let rounds = outcome.rounds;
+        let ended = match outcome.measured {
+            Ok(()) => outcome.cleaned,
+            Err(fault) if rounds[0].each.is_empty() => {
+                return Err(with_left_keys(fault, &outcome.cleaned));
+            }
+            Err(fault) => {
+                let (done, planned) = (rounds[0].each.len(), self.plan.rounds);
+                let known = format!("the figures are those of {done} of {planned} rounds");
+                Err(with_left_keys(fault.with_known(known), &outcome.cleaned))
+            }
+        };
+        let report = Report(summary::of(&self.plan, &self.stores, &rounds));
+        if self.printer.is_plain() {
+            self.printer.note(report.sentences());
+        }
+        let drawn = svg.map_or(Ok(()), |file| {
+            drawing::save(file, &plot::draw(&report, &rounds), &self.printer)
+        });
+        if let Err(fault) = ended.and(drawn) {
+            self.printer.print(&report)?;
+            return Err(fault.after_result());
+        }
+        Ok(match report.has_failures() {
+            true => Answer::no(report),
+            false => Answer::done(report),
+        })
+    }
+
+    async fn measure(&self, all: &mut [Rounds]) -> Result<(), Fault> {
         for store in &self.stores {
             store.probe(&self.plan).await?;
         }
         for store in self.stores.iter().filter(|_| self.plan.fill) {
             self.fill(store).await?;
         }
-        let mut all: Vec<Rounds> = self.stores.iter().map(|_| Rounds::default()).collect();
         for number in 1..=self.plan.rounds {
-            for (store, rounds) in self.stores.iter().zip(&mut all) {
-                self.round(store, number, rounds).await?;
+            // The stores are compared round by round, so a round counts when all have had it.
+            let mut finished = Vec::new();
+            for store in &self.stores {
+                finished.push(self.round(store, number).await?);
+            }
+            for (rounds, round) in all.iter_mut().zip(finished) {
+                rounds.add(round);
             }
         }
-        Ok(all)
+        Ok(())
     }
 
     async fn fill(&self, store: &Store<'_>) -> Result<(), Fault> {
@@ -130,17 +171,15 @@ impl Bench<'_> {
     }
 
     /// Each round has new connections, because the leader may have changed.
-    async fn round(&self, store: &Store<'_>, number: u32, all: &mut Rounds) -> Result<(), Fault> {
+    async fn round(&self, store: &Store<'_>, number: u32) -> Result<Round, Fault> {
         let clients = self.connect(store).await?;
         let title = format!("{}, round {number} of {}", store.name, self.plan.rounds);
         let progress = Progress::new(title, self.printer);
         let round = clients.round(&progress).await;
-        let at_leader = clients.are_at_leader();
         clients.close().await;
         self.check_stop()?;
         progress.finish(format_args!("{:.0} requests/s", round.per_second()));
-        all.add(round, at_leader);
-        Ok(())
+        Ok(round)
     }
 
     async fn connect(&self, store: &Store<'_>) -> Result<Clients, Fault> {
@@ -170,9 +209,22 @@ impl Bench<'_> {
             } else if let Err(cause) = store.clean(self.printer).await {
                 let fault = all.err().unwrap_or_else(|| not_cleaned(&cause));
                 all = Err(fault.with_known(store.left_keys()));
+            } else if store.keys.has_unknown_puts() {
+                self.printer.note(store.late_keys());
             }
         }
         all
+    }
+}
+
+/// Waits for a signal that does not merely repeat the one that has just arrived.
+async fn second_signal(signals: &mut Signals) {
+    let first = Instant::now();
+    loop {
+        signals.next().await;
+        if first.elapsed() >= SAME_SIGNAL_WITHIN {
+            return;
+        }
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct BenchLoad {
 /// The results of one store.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct BenchStore {
-    /// `kvd`, `kvd (etcd API)` or `etcd`.
+    /// `kvd`, `kvd (etcd API)` or `etcd`; `etcd API` if it is not known which of the last two.
     pub(crate) name: &'static str,
     /// What the keys of this run begin with, escaped as in plain output.
     pub(crate) prefix: String,
@@ -54,7 +54,7 @@ pub(crate) struct BenchStore {
     pub(crate) rounds: Vec<f64>,
     /// One for each kind of request in the mix.
     pub(crate) requests: Vec<BenchRequests>,
-    /// Why requests failed. Rare reasons may be counted together.
+    /// Why requests failed, also in a warm-up. Rare reasons may be counted together.
     pub(crate) failures: Vec<BenchFailure>,
     /// The processor time of kvctl during the rounds, in percent of one processor.
     pub(crate) own_cpu_percent: f64,

@@ -11,6 +11,10 @@ fn one_node() -> Cluster {
     Cluster::builder().nodes(1).build()
 }
 
+fn with_etcd_api() -> Cluster {
+    Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build()
+}
+
 fn short(cluster: &Cluster, flags: &str) -> Ran {
     cluster.kvctl_line(&format!("{SHORT} {flags}"))
 }
@@ -118,6 +122,60 @@ fn failures_during_a_run_are_counted_with_their_reason() {
     let failure = &store["failures"][0];
     assert_eq!(failure["reason"], "a key that was written is missing");
     assert_eq!(failure["count"], store["requests"][0]["failed"]);
+    let unmeasured = &store["failures"][1]["reason"];
+    assert_eq!(
+        unmeasured,
+        "in the warm-up: a key that was written is missing"
+    );
+}
+
+#[test]
+fn failures_that_differ_only_in_their_key_are_counted_together() {
+    let cluster = one_node();
+    cluster.kvctl_line("auth enable").ok();
+    cluster.kvctl_line("cert issue app --prefix app/").ok();
+    let flags = "--cert app.pem --key app.key --prefix app/ --keep --rate 50 --rounds 10 -o json";
+    let mut bench = start(&cluster, &format!("{SHORT} {flags}"));
+    bench.wait_for_note("round 1 of");
+    bench.send(Signal::STOP);
+    cluster.kvctl_line("role revoke app app/ --prefix").ok();
+    bench.send(Signal::CONT);
+    let result: Value = serde_json::from_str(&bench.line()).unwrap();
+    let store = &result["stores"][0];
+    let failures = store["failures"].as_array().unwrap().iter();
+    let reasons = failures.map(|it| it["reason"].as_str().unwrap());
+    let denials = Vec::from_iter(reasons.filter(|it| it.starts_with("not authorised")));
+    assert_eq!(denials.len(), 1, "{store}");
+}
+
+#[test]
+fn finished_rounds_are_reported_when_the_store_is_gone() {
+    let mut cluster = with_etcd_api();
+    let flags = format!("--etcd-api {} --rate 50 --rounds 1000", cluster.etcd_url(0));
+    let mut bench = start(&cluster, &format!("{SHORT} {flags} -o json"));
+    bench.wait_for_note("round 1 of");
+    cluster.nodes[0].kill();
+    let result: Value = serde_json::from_str(&bench.line()).unwrap();
+    let rounds = result["stores"][0]["rounds"].as_array();
+    assert_eq!(result["load"]["rounds"], rounds.expect("figures").len());
+    bench.wait_for_note("of 1000 rounds");
+    bench.wait_for_note("keeps the keys below");
+    assert_eq!(bench.end(), Some(3));
+}
+
+/// Through the etcd API no put is repeated, so the end of the node leaves an outcome unknown.
+#[test]
+fn the_prefix_is_named_after_a_put_with_unknown_outcome() {
+    let mut cluster = with_etcd_api();
+    let load = "bench --clients 1 --duration 10m --timeout 60s --etcd-api";
+    let mut bench = start(&cluster, &format!("{load} {}", cluster.etcd_url(0)));
+    eventually("its keys", || keys(&cluster).len() > 1);
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    cluster.leader();
+    bench.send(Signal::TERM);
+    assert_eq!(bench.end(), Some(143));
+    bench.wait_for_note("may still get keys below 'kvctl-bench/");
 }
 
 #[test]
@@ -133,6 +191,32 @@ fn a_signal_ends_the_load_and_the_keys_are_removed() {
         assert_eq!(bench.end(), Some(143), "{flags}");
         assert_eq!(keys(&cluster), [""; 0], "{flags}");
     }
+}
+
+/// `timeout` sends TERM twice. Two different signals cannot merge into one on their way.
+#[test]
+fn signals_that_come_together_count_as_one() {
+    let cluster = one_node();
+    let mut bench = start(&cluster, "bench --duration 10m --rate 20 --timeout 60s");
+    eventually("its keys", || keys(&cluster).len() > 1);
+    for signal in [Signal::STOP, Signal::INT, Signal::TERM, Signal::CONT] {
+        bench.send(signal);
+    }
+    assert_eq!(bench.end(), Some(130));
+    assert_eq!(keys(&cluster), [""; 0]);
+}
+
+#[test]
+fn a_later_signal_ends_the_cleaning() {
+    let cluster = one_node();
+    let mut bench = start(&cluster, "bench --duration 10m --rate 20 --timeout 10m");
+    eventually("its keys", || keys(&cluster).len() > 1);
+    cluster.nodes[0].pause();
+    eventually("its end", || {
+        bench.send(Signal::TERM);
+        bench.status().is_some()
+    });
+    bench.wait_for_note("kvd keeps the keys below 'kvctl-bench/");
 }
 
 #[test]

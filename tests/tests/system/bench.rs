@@ -39,6 +39,10 @@ fn rounds_alternate_between_the_leaders_and_etcd_is_cleaned() {
     );
     let left = ctl(&members[0], "get kvctl-bench/ --prefix --keys-only");
     assert_eq!(left.trim(), "kvctl-bench/mine");
+
+    let line = format!("bench --clients 1 --duration 1ms --timeout 60s -o json --etcd-api {urls}");
+    let alone: Value = cluster.kvctl_line(&line).json();
+    assert_eq!(alone["stores"][0]["name"], "etcd");
 }
 
 #[test]

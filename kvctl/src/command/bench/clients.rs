@@ -29,10 +29,6 @@ impl Clients {
         Clients { work, connections }
     }
 
-    pub(super) fn are_at_leader(&self) -> bool {
-        self.connections.at_leader
-    }
-
     pub(super) async fn close(self) {
         self.connections.close().await;
     }
@@ -59,7 +55,9 @@ impl Clients {
 
         let load = Load::start(&self.work, plan.duration, plan.timeout);
         self.drive(&load, || load.show(progress)).await;
-        load.to_round()
+        let mut round = load.to_round(self.connections.at_leader);
+        round.tally.add_reasons_of_warm_up(&warming.tally());
+        round
     }
 
     async fn drive(&self, load: &Arc<Load>, show: impl Fn()) {

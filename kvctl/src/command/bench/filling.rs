@@ -60,9 +60,10 @@ impl Filling {
 
     /// Repeats a put while the store is overloaded, because the gets need every key.
     async fn put(&self, connection: &Connection, key: Bytes) -> Result<(), Failure> {
-        let (plan, began) = (&self.work.plan, Instant::now());
+        let Work { plan, keys, .. } = &*self.work;
+        let began = Instant::now();
         loop {
-            match connection.put(key.clone(), &plan.value).await {
+            match connection.put(keys, key.clone(), &plan.value).await {
                 Err(failure) if failure.is_overload() && began.elapsed() < plan.timeout => {
                     sleep(PAUSE).await;
                 }

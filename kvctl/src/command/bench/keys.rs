@@ -1,6 +1,6 @@
 //! The keys of a run in one store: the prefix, a random name, a slash and a number.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
@@ -23,6 +23,7 @@ pub(super) struct Keys {
     /// Keys that were handed out for puts and for gets.
     puts: AtomicU64,
     gets: AtomicU64,
+    has_unknown_puts: AtomicBool,
 }
 
 impl Keys {
@@ -44,6 +45,7 @@ impl Keys {
             bytes: bytes.unwrap_or(shortest),
             puts: AtomicU64::new(0),
             gets: AtomicU64::new(0),
+            has_unknown_puts: AtomicBool::new(false),
         })
     }
 
@@ -67,6 +69,28 @@ impl Keys {
     /// No put has had an effect.
     pub(super) fn forget_written(&self) {
         self.puts.store(0, Relaxed);
+    }
+
+    /// A put has failed, but may still take effect.
+    pub(super) fn note_unknown_put(&self) {
+        self.has_unknown_puts.store(true, Relaxed);
+    }
+
+    /// Whether keys may appear after they were removed.
+    pub(super) fn has_unknown_puts(&self) -> bool {
+        self.has_unknown_puts.load(Relaxed)
+    }
+
+    /// Replaces the number of each key in a message with dots, so that it fits all keys.
+    pub(super) fn without_numbers(&self, message: &str) -> String {
+        // Messages escape the user's prefix in several ways, but never the name and its slash.
+        let name = String::from_utf8_lossy(&self.prefix[self.prefix.len() - NAME_BYTES - 1..]);
+        let mut parts = message.split(&*name);
+        let start = parts.next().unwrap_or_default().to_owned();
+        parts.fold(start, |text, part| {
+            let rest = part.trim_start_matches(|it: char| it.is_ascii_digit());
+            format!("{text}{name}...{rest}")
+        })
     }
 
     /// Ranges that cover all keys: each is its first key and the key after its last.

@@ -53,16 +53,15 @@ impl Load {
         while let Some((kind, since)) = self.next_request().await {
             let answer = match kind {
                 Kind::Put => {
-                    connection
-                        .put(keys.next_to_put(&mut buffer), &plan.value)
-                        .await
+                    let key = keys.next_to_put(&mut buffer);
+                    connection.put(keys, key, &plan.value).await
                 }
                 Kind::Get => connection.get(keys.next_to_get(&mut buffer)).await,
             };
             match answer {
                 Ok(()) => self.count_answer(kind, since),
                 Err(failure) => {
-                    self.counts().0.fail(kind, failure.reason(kind), 1);
+                    self.counts().0.fail(kind, failure.reason(kind, keys), 1);
                     // A rate bounds the attempts already.
                     if self.pace.is_none() {
                         sleep(PAUSE).await;
@@ -95,13 +94,19 @@ impl Load {
         slots.count(now - self.began);
     }
 
+    /// How the requests that were sent have ended.
+    pub(super) fn tally(&self) -> Tally {
+        self.counts().0.clone()
+    }
+
     /// The result, once all clients have ended.
-    pub(super) fn to_round(&self) -> Round {
+    pub(super) fn to_round(&self, at_leader: bool) -> Round {
         let (mut tally, slots) = self.counts().clone();
         self.count_unsent(&mut tally);
         Round {
             tally,
             slots,
+            at_leader,
             elapsed: self.began.elapsed().max(self.work.plan.duration),
             processor_time: processor_time() - self.processor_before,
         }

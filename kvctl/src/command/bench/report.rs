@@ -78,7 +78,7 @@ impl Report {
 
     fn rows(&self) -> Vec<Vec<String>> {
         let stores = self.0.stores.iter();
-        let rows = stores.flat_map(|store| store.requests.iter().map(|it| row(store, it)));
+        let rows = stores.flat_map(|store| store.requests.iter().map(|it| row(store.name, it)));
         rows.collect()
     }
 
@@ -109,11 +109,14 @@ impl View for Report {
     }
 }
 
-fn row(store: &BenchStore, it: &BenchRequests) -> Vec<String> {
+fn row(store: &str, it: &BenchRequests) -> Vec<String> {
     let times = [it.p50_us, it.p90_us, it.p99_us, it.p999_us, it.max_us];
-    let mut row = vec![store.name.to_owned(), it.request.to_owned()];
+    let mut row = vec![store.to_owned(), it.request.to_owned()];
     row.push(format!("{:.0}", it.per_second));
-    row.extend(times.map(|us| format!("{:.2}", us as f64 / 1e3)));
+    row.extend(times.map(|us| match it.answered {
+        0 => "-".to_owned(),
+        _ => format!("{:.2}", us as f64 / 1e3),
+    }));
     row.push(it.failed.to_string());
     row
 }
@@ -121,9 +124,12 @@ fn row(store: &BenchStore, it: &BenchRequests) -> Vec<String> {
 /// What a reader must know to judge the figures of a store.
 fn remarks(store: &BenchStore) -> Vec<String> {
     let (name, percent) = (store.name, store.own_cpu_percent);
-    let per_request = store.own_cpu_us_per_request;
+    let per_answer = match store.requests.iter().any(|it| it.answered > 0) {
+        true => format!(", {:.1} us for each answer", store.own_cpu_us_per_request),
+        false => String::new(),
+    };
     let mut lines = vec![format!(
-        "{name}: kvctl itself used {percent:.0}% of a processor, {per_request:.1} us for each answer."
+        "{name}: kvctl itself used {percent:.0}% of a processor{per_answer}."
     )];
     if percent >= BUSY_PERCENT {
         lines.push(format!(
@@ -141,4 +147,25 @@ fn remarks(store: &BenchStore) -> Vec<String> {
         lines.push(format!("{name}: {count} failed: {reason}"));
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_an_answer_there_are_no_times() {
+        let requests = BenchRequests {
+            request: "put",
+            answered: 0,
+            failed: 7,
+            per_second: 0.0,
+            p50_us: 0,
+            p90_us: 0,
+            p99_us: 0,
+            p999_us: 0,
+            max_us: 0,
+        };
+        assert_eq!(row("kvd", &requests).join(" "), "kvd put 0 - - - - - 7");
+    }
 }

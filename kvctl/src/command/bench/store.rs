@@ -25,6 +25,8 @@ use crate::output::Printer;
 const KVD: &str = "kvd";
 const KVD_AS_ETCD: &str = "kvd (etcd API)";
 const ETCD: &str = "etcd";
+/// Either of the last two.
+const ETCD_API: &str = "etcd API";
 
 pub(super) struct Store<'a> {
     pub(super) name: &'static str,
@@ -70,7 +72,7 @@ impl<'a> Store<'a> {
             false => {
                 let access = EtcdAccessArgs::default();
                 let api = Etcd::new("--etcd-api", &args.etcd_api, &access, global)?;
-                Store::new(KVD_AS_ETCD, Protocol::Etcd(api), args)?
+                Store::new(name_of_api(&api, session).await?, Protocol::Etcd(api), args)?
             }
         };
         if args.etcd.is_empty() {
@@ -126,7 +128,7 @@ impl<'a> Store<'a> {
 
     async fn probe_over(&self, connection: &Connection, plan: &Plan) -> Result<(), Failure> {
         let key = self.keys.next_to_put(&mut BytesMut::new());
-        let written = connection.put(key.clone(), &plan.value).await;
+        let written = connection.put(&self.keys, key.clone(), &plan.value).await;
         if written.as_ref().is_err_and(Failure::is_definite) {
             self.keys.forget_written();
         }
@@ -169,6 +171,12 @@ impl<'a> Store<'a> {
         let prefix = shown(&self.keys.prefix);
         format!("{} keeps the keys below '{prefix}'", self.name)
     }
+
+    /// Tells where puts with an unknown outcome may leave keys after the cleaning.
+    pub(super) fn late_keys(&self) -> String {
+        let (name, prefix) = (self.name, shown(&self.keys.prefix));
+        format!("note: {name} may still get keys below '{prefix}', from puts with unknown outcome")
+    }
 }
 
 impl Connections {
@@ -178,11 +186,16 @@ impl Connections {
 }
 
 impl Connection {
-    pub(super) async fn put(&self, key: Bytes, value: &Bytes) -> Result<(), Failure> {
-        match self {
-            Connection::Native(it) => Ok(it.put(key, value.clone()).await?),
-            Connection::Etcd(it) => Ok(it.put(key, value.clone()).await?),
+    /// Writes one of `keys`, and tells them if the outcome is unknown.
+    pub(super) async fn put(&self, keys: &Keys, key: Bytes, value: &Bytes) -> Result<(), Failure> {
+        let written = match self {
+            Connection::Native(it) => it.put(key, value.clone()).await.map_err(Failure::Native),
+            Connection::Etcd(it) => it.put(key, value.clone()).await.map_err(Failure::Etcd),
+        };
+        if written.as_ref().is_err_and(|it| !it.is_definite()) {
+            keys.note_unknown_put();
         }
+        written
     }
 
     pub(super) async fn get(&self, key: Bytes) -> Result<(), Failure> {
@@ -227,10 +240,10 @@ impl Failure {
         }
     }
 
-    pub(super) fn reason(self, kind: Kind) -> Reason {
+    pub(super) fn reason(self, kind: Kind, keys: &Keys) -> Reason {
         Reason {
             is_definite: kind == Kind::Get || self.is_definite(),
-            text: self.fault().what,
+            text: keys.without_numbers(&self.fault().what),
         }
     }
 
@@ -253,4 +266,21 @@ impl From<Status> for Failure {
     fn from(status: Status) -> Failure {
         Failure::Etcd(status)
     }
+}
+
+/// What answers at `--etcd-api`. The load needs nothing but that API, so it also runs if the
+/// cluster cannot be asked for its members.
+async fn name_of_api(api: &Etcd, session: &Session) -> Result<&'static str, Fault> {
+    let Some(id) = api.member_id().await? else {
+        return Ok(ETCD_API);
+    };
+    Ok(match native::member_ids(session).await {
+        Ok(members) if members.contains(&id) => KVD_AS_ETCD,
+        Ok(_) => ETCD,
+        Err(fault) => {
+            let note = fault.as_note("it is not known whether --etcd-api leads to the cluster");
+            session.printer.note(note);
+            ETCD_API
+        }
+    })
 }

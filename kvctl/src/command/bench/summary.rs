@@ -15,7 +15,7 @@ use crate::document::bench::{
 pub(super) fn of(plan: &Plan, stores: &[Store<'_>], rounds: &[Rounds]) -> Benchmark {
     let results = stores.iter().zip(rounds);
     Benchmark {
-        load: load(plan, &stores[0]),
+        load: load(plan, &stores[0], &rounds[0]),
         stores: results
             .map(|(it, rounds)| store(plan, it, rounds))
             .collect(),
@@ -23,7 +23,7 @@ pub(super) fn of(plan: &Plan, stores: &[Store<'_>], rounds: &[Rounds]) -> Benchm
     }
 }
 
-fn load(plan: &Plan, store: &Store<'_>) -> BenchLoad {
+fn load(plan: &Plan, store: &Store<'_>, rounds: &Rounds) -> BenchLoad {
     BenchLoad {
         mix: match plan.mix {
             Mix::Put => "put",
@@ -36,7 +36,7 @@ fn load(plan: &Plan, store: &Store<'_>) -> BenchLoad {
         keys: store.keys.count,
         key_bytes: store.keys.bytes,
         value_bytes: plan.value.len(),
-        rounds: plan.rounds,
+        rounds: rounds.each.len() as u32,
         duration_ms: plan.duration.as_millis() as u64,
     }
 }
@@ -58,7 +58,7 @@ fn store(plan: &Plan, store: &Store<'_>, rounds: &Rounds) -> BenchStore {
     BenchStore {
         name: store.name,
         prefix: shown(&store.keys.prefix),
-        at_leader: !rounds.missed_leader,
+        at_leader: rounds.each.iter().all(|round| round.at_leader),
         per_second: spread(rates.clone()),
         rounds: rates,
         requests: plan

@@ -44,6 +44,8 @@ pub(super) struct Slots {
 pub(super) struct Round {
     pub(super) tally: Tally,
     pub(super) slots: Slots,
+    /// All connections began at the leader.
+    pub(super) at_leader: bool,
     /// Until the last answer, and at least as long as planned.
     pub(super) elapsed: Duration,
     /// Of this process.
@@ -55,7 +57,6 @@ pub(super) struct Round {
 pub(super) struct Rounds {
     pub(super) each: Vec<Round>,
     pub(super) total: Tally,
-    pub(super) missed_leader: bool,
 }
 
 impl Tally {
@@ -67,6 +68,17 @@ impl Tally {
     pub(super) fn fail(&mut self, kind: Kind, reason: Reason, count: u64) {
         self.failed[kind as usize] += count;
         self.count_reason(reason, count);
+    }
+
+    /// Lists the failures of a warm-up. They stay out of the figures, as its answers do.
+    pub(super) fn add_reasons_of_warm_up(&mut self, warm_up: &Tally) {
+        for (reason, count) in &warm_up.reasons {
+            let reason = Reason {
+                text: format!("in the warm-up: {}", reason.text),
+                is_definite: reason.is_definite,
+            };
+            self.count_reason(reason, *count);
+        }
     }
 
     pub(super) fn times(&self, kind: Kind) -> &Histogram<u64> {
@@ -133,10 +145,9 @@ impl Round {
 }
 
 impl Rounds {
-    pub(super) fn add(&mut self, round: Round, at_leader: bool) {
+    pub(super) fn add(&mut self, round: Round) {
         self.total.add(&round.tally);
         self.each.push(round);
-        self.missed_leader |= !at_leader;
     }
 }
 
