@@ -24,6 +24,7 @@ mod memory;
 pub(crate) mod observe;
 mod orders;
 mod outlet;
+mod replies;
 mod shared;
 mod tls;
 

@@ -6,6 +6,7 @@
 )]
 
 mod applying;
+mod bursts;
 mod checks;
 mod disk;
 mod durability;

@@ -283,6 +283,12 @@ impl Endpoint {
         })
     }
 
+    /// The bytes that wait in a lane to a peer; `None` without a link.
+    #[must_use]
+    pub fn queued_bytes(&self, peer: u64, lane: Lane) -> Option<usize> {
+        Some(self.shared.link(peer).ok()?.lane(lane).queued_bytes())
+    }
+
     /// Closes the link to a peer and gives it the reason, as if the handshake had ended with it.
     /// Without a link this has no effect.
     pub fn refuse(&self, peer: u64, refusal: Refusal) {

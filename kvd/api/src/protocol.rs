@@ -944,7 +944,7 @@ fn overload(what: &str, limit: u64) -> String {
 fn unit_of(what: &str, limit: u64) -> &'static str {
     let sessions = SessionLimits::default();
     match what {
-        "requests waiting" => " bytes",
+        "requests waiting" | "requests waiting in memory" => " bytes",
         SESSIONS_IN_USE if limit == sessions.total_result_bytes as u64 => " bytes of results",
         "results kept for the session" if limit == sessions.result_bytes as u64 => " bytes",
         _ => "",
@@ -959,6 +959,7 @@ fn setting_of(what: &str) -> &'static str {
         "request" => " (limits.request_bytes)",
         "transaction" => " (limits.txn_ops)",
         "requests waiting" => " (limits.uncommitted_bytes)",
+        "requests waiting in memory" => " (a share of limits.memory_bytes)",
         "watchers" => " (limits.watchers)",
         "HTTP connections" => " (limits.http_clients)",
         "HTTP watchers" => " (limits.http_watchers)",

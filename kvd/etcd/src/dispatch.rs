@@ -17,7 +17,7 @@ use crate::wire::{Answer, Incoming, Sink};
 pub(crate) async fn unary(
     method: Method,
     call: &Call,
-    request: Incoming,
+    mut request: Incoming,
 ) -> Result<Answer, Status> {
     if needs_revision(method) {
         call.wait_for_first_revision().await?;
@@ -28,15 +28,15 @@ pub(crate) async fn unary(
     }
     match method {
         Method::Range => Box::pin(kv::range(call, request.only().await?)).await,
-        Method::Put => kv::put(call, request.only().await?).await,
+        Method::Put => kv::put(call, request.write().await?).await,
         _ => Box::pin(rare(method, call, request)).await,
     }
 }
 
-async fn rare(method: Method, call: &Call, request: Incoming) -> Result<Answer, Status> {
+async fn rare(method: Method, call: &Call, mut request: Incoming) -> Result<Answer, Status> {
     match method {
         Method::DeleteRange => kv::delete(call, request.only().await?).await,
-        Method::Txn => kv::txn(call, request.only().await?).await,
+        Method::Txn => kv::txn(call, request.write().await?).await,
         Method::Compact => kv::compact(call, request.only().await?).await,
 
         Method::LeaseGrant => lease::grant(call, request.only().await?).await,

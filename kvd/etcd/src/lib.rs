@@ -34,7 +34,7 @@ mod wire;
 mod writer;
 
 pub use caller::{Caller, Waiting};
-pub use node::{BoxFuture, Connection, LoginFailure, Node, Standing};
+pub use node::{BoxFuture, Connection, LoginFailure, Node, Share, Standing};
 pub use server::Server;
 
 /// The release of etcd whose answers are given. Clients choose their features by it.

@@ -22,6 +22,14 @@ pub trait Node: Send + Sync + 'static {
         usize::MAX
     }
 
+    /// The most bytes that a client should send ahead in one call.
+    fn window_bytes_max(&self) -> u32 {
+        u32::MAX
+    }
+
+    /// The memory for a large write of this length. It is not taken yet.
+    fn share(&self, bytes: usize) -> Box<dyn Share>;
+
     /// Asks for a view of the node's state.
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>>;
 
@@ -71,6 +79,19 @@ pub enum LoginFailure {
 pub trait Connection: Send + Sync {
     /// Makes a request. If the node stops, the answer is a refusal.
     fn ask(&self, request: Request) -> BoxFuture<'_, Response>;
+}
+
+/// The memory for one large write. It is returned when this is dropped.
+pub trait Share: Send + Sync {
+    /// Takes the memory if that needs no waiting. Returns whether the write has it.
+    fn try_take(&mut self) -> bool;
+
+    /// Waits until the write has the memory.
+    fn take(&mut self) -> BoxFuture<'_, ()>;
+
+    /// Runs while the client is silent after `received` bytes, and returns when the call must end.
+    /// Meanwhile the memory may go to another request, and must then be taken again.
+    fn bear_silence(&mut self, received: usize) -> BoxFuture<'_, ()>;
 }
 
 /// The facts about a node that nearly every call needs.

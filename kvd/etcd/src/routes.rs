@@ -18,7 +18,7 @@ use crate::call::{Call, User};
 use crate::caller::{Caller, Peer};
 use crate::service::{auth, watch};
 use crate::shared::Shared;
-use crate::wire::{self, Answer, Body, Bounds, Encoding, Incoming};
+use crate::wire::{self, Answer, Body, Bounds, Encoding, Incoming, Windows};
 use crate::{dispatch, probes};
 
 /// The refused calls of one connection whose requests are still read.
@@ -34,6 +34,7 @@ const JSON_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasle
 pub(crate) struct Routes {
     shared: Arc<Shared>,
     pub(crate) peer: Arc<Peer>,
+    pub(crate) windows: Windows,
     bounds: Arc<Bounds>,
     before_login: Arc<Bounds>,
     slow_refusals: Arc<Semaphore>,
@@ -41,10 +42,13 @@ pub(crate) struct Routes {
 
 impl Routes {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Routes {
+        let peer = Arc::new(Peer::new(shared.clone(), caller));
+        let windows = Windows::new(&*shared.node, peer.is_known());
         Routes {
-            peer: Arc::new(Peer::new(shared.clone(), caller)),
-            bounds: Arc::new(Bounds::new(&shared)),
-            before_login: Arc::new(Bounds::before_login(&shared)),
+            peer,
+            windows,
+            bounds: Arc::new(Bounds::new(&shared, windows)),
+            before_login: Arc::new(Bounds::before_login(&shared, windows)),
             slow_refusals: Arc::new(Semaphore::new(SLOW_REFUSALS_MAX)),
             shared,
         }

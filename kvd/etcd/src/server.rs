@@ -14,13 +14,10 @@ use crate::node::Node;
 use crate::routes::Routes;
 use crate::shared::Shared;
 use crate::upkeep;
+use crate::wire::Windows;
 
 /// The most calls on one connection. The Go client makes all its calls on one.
 const STREAMS_MAX: u32 = 8_192;
-
-/// The bytes of requests that a client may send ahead, for one call and for all.
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 
 /// The bytes of one answer that may wait for a client.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
@@ -77,12 +74,13 @@ impl Server {
     ) {
         let routes = Arc::new(Routes::new(self.shared.clone(), caller));
         let (peer, is_refused) = (routes.peer.clone(), routes.peer.is_refused());
+        let windows = routes.windows;
         let service = service_fn(move |request| {
             let routes = routes.clone();
             // Boxed, because the state of a call is copied many times on its way into a task.
             Box::pin(async move { Ok::<_, Infallible>(routes.respond(request).await) })
         });
-        let builder = builder(is_refused);
+        let builder = builder(is_refused, windows);
         tokio::select! {
             served = builder.serve_connection(TokioIo::new(io), service) => {
                 if let Err(error) = served {
@@ -95,7 +93,7 @@ impl Server {
     }
 }
 
-fn builder(is_refused: bool) -> Builder<TokioExecutor> {
+fn builder(is_refused: bool, windows: Windows) -> Builder<TokioExecutor> {
     let streams = if is_refused { 4 } else { STREAMS_MAX };
     let mut builder = Builder::new(TokioExecutor::new());
     builder
@@ -109,8 +107,8 @@ fn builder(is_refused: bool) -> Builder<TokioExecutor> {
         .max_concurrent_streams(streams)
         // A client may cancel all its calls at once.
         .max_pending_accept_reset_streams(streams as usize)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .initial_stream_window_size(windows.call_bytes)
+        .initial_connection_window_size(windows.connection_bytes)
         .max_send_buf_size(SEND_BUFFER_BYTES)
         .keep_alive_interval(PING_AFTER)
         .keep_alive_timeout(PING_AFTER);

@@ -6,9 +6,11 @@
 mod answer;
 mod body;
 mod incoming;
+mod large_write;
 mod list;
 mod response;
 mod sink;
+mod windows;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
 use crate::metrics::Metrics;
+use crate::node::Node;
 use crate::shared::Shared;
 
 pub(crate) use answer::Answer;
@@ -27,6 +30,7 @@ pub(crate) use incoming::Incoming;
 pub(crate) use list::{List, Lister, Out};
 pub(crate) use response::{json, refusal, stream, text, typed, unary, wrong_method};
 pub(crate) use sink::Sink;
+pub(crate) use windows::Windows;
 
 /// How long a client may stall in the middle of a large message. The server holds memory or a view
 /// meanwhile.
@@ -88,8 +92,11 @@ impl Field {
 }
 
 /// What bounds the memory of one connection.
-#[derive(Debug)]
 pub(crate) struct Bounds {
+    node: Arc<dyn Node>,
+    windows: Windows,
+    /// The part of the connection's window that writes may fill while they wait for memory.
+    held_up: Semaphore,
     receiving: Arc<Semaphore>,
     /// The same bound for all connections together.
     all_receiving: Arc<Semaphore>,
@@ -98,23 +105,37 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    pub(crate) fn new(shared: &Shared) -> Bounds {
-        Bounds::receiving(RECEIVING_BYTES_MAX, shared)
+    pub(crate) fn new(shared: &Shared, windows: Windows) -> Bounds {
+        Bounds::receiving(RECEIVING_BYTES_MAX, shared, windows)
     }
 
     /// The bounds for the requests of callers who have not proved who they are.
-    pub(crate) fn before_login(shared: &Shared) -> Bounds {
-        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, shared)
+    pub(crate) fn before_login(shared: &Shared, windows: Windows) -> Bounds {
+        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, shared, windows)
     }
 
-    fn receiving(bytes_max: usize, shared: &Shared) -> Bounds {
+    fn receiving(bytes_max: usize, shared: &Shared, windows: Windows) -> Bounds {
         Bounds {
+            node: shared.node.clone(),
+            windows,
+            held_up: Semaphore::new(windows.held_up_bytes_max()),
             receiving: Arc::new(Semaphore::new(bytes_max)),
             large_answers: Arc::new(Semaphore::new(LARGE_ANSWERS_MAX)),
             all_receiving: shared.receiving.clone(),
             metrics: shared.metrics.clone(),
         }
     }
+}
+
+/// Takes bytes from a bound, or refuses the call.
+fn take_bytes(bound: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
+    let bytes = u32::try_from(bytes).expect("a longer message was refused");
+    let taken = bound.clone().try_acquire_many_owned(bytes);
+    taken.map_err(|_| Error::TooManyRequests.into())
+}
+
+fn late() -> Status {
+    Status::deadline_exceeded("kvd: the request did not arrive in time")
 }
 
 /// Waits for a place, but not for longer than its holders may stall.

@@ -244,7 +244,7 @@ impl Writes {
         ticket.origin.answer(ticket.honest(response), replica);
     }
 
-    /// Sends all waiting writes: a leader proposes them, and any other node forwards them to the
+    /// Sends the waiting writes: a leader proposes them, and any other node forwards them to the
     /// leader.
     pub(super) fn route(&mut self, replica: &mut Replica) {
         if self.waiting.is_empty() {
@@ -255,7 +255,7 @@ impl Writes {
             && replica.links.contains(&leader)
             && replica.now >= self.not_before
         {
-            self.forward_all(leader, replica);
+            self.forward(leader, replica);
         } else if replica.is_outside() {
             for ticket in self.waiting.take_if(|_| true) {
                 let refusal = Refusal::NotLeader { leader: None };
@@ -341,9 +341,11 @@ impl Writes {
         if now < self.first_deadline {
             return;
         }
+        let was_full = self.is_forwarding_full();
         for ticket in self.take_if(|ticket| ticket.deadline <= now) {
             let response = match ticket.in_doubt {
                 true => unknown("no quorum has confirmed it in time; it may still take effect"),
+                false if was_full => Response::Refused(forwarding::no_room_to_forward()),
                 false => Response::Refused(never_sent(&ticket, replica)),
             };
             self.finish(ticket, response, replica);

@@ -37,6 +37,7 @@ use super::logins::Logins;
 use super::memory::Memory;
 use super::observe::observer::{Observer, STOPPING};
 use super::orders::Owner;
+use super::replies::Replies;
 use super::shared::Shared;
 use super::tls::certificates::Certificates;
 use super::tls::revocations::Revocations;
@@ -107,6 +108,7 @@ struct EventLoop {
     backups: Backups,
     links: Links,
     commits: CommitNotices,
+    replies: Replies,
     memory: Memory,
     observer: Observer,
     certificates: Certificates,

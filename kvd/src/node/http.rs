@@ -39,7 +39,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use axum::extract::{DefaultBodyLimit, RawQuery};
+use axum::extract::RawQuery;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
@@ -117,7 +117,6 @@ pub(super) async fn serve(
     let address = listener
         .local_addr()
         .map_err(|error| Failure::start(&what, &error))?;
-    let body_limit = body::limit(site.request_bytes);
     let site = Arc::new(site);
     // The connection of a watch keeps its place among the watchers until it is closed.
     let closing = axum::middleware::map_response(|response| async { close(response) });
@@ -154,7 +153,6 @@ pub(super) async fn serve(
         .route("/readyz", get(ready))
         .fallback(no_path)
         .method_not_allowed_fallback(wrong_method)
-        .layer(DefaultBodyLimit::max(body_limit))
         .layer(axum::middleware::from_fn(write_headers::check))
         .layer(axum::middleware::from_fn_with_state(site.clone(), admit))
         .layer(axum::middleware::map_response(shield))

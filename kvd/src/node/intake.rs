@@ -3,22 +3,25 @@
 //! A connection waits for its share before it reads such a request. Meanwhile the window of its
 //! transport holds the client up, so nothing has to be refused. A client leaves a node that is
 //! silent, and then cannot know the outcome of its write. So it gets signs of life until the answer.
+//!
+//! A sender that falls silent must not block the others. Its request is set aside with the bytes
+//! that have arrived, and waits for a share again when the sender goes on.
+
+mod share;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::protocol::{Request, RequestFrame};
 use raft_net::{FrameError, FrameReceiver};
 use tokio::io::AsyncRead;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
+use tokio::sync::Semaphore;
 
+pub(super) use self::share::{Late, Share};
 use super::outlet::WeakOutlet;
 
 /// Shorter requests need no share. The length of the inbox bounds them.
-const LARGE_BYTES: u64 = 8 << 10;
+const LARGE_BYTES: usize = 8 << 10;
 
 /// A frame of this length has made the buffer of its connection grow.
 const OWN_BUFFER_BYTES: usize = 64 << 10;
@@ -26,31 +29,15 @@ const OWN_BUFFER_BYTES: usize = 64 << 10;
 /// The limit is divided into this many parts, so that it can change while shares are taken.
 const PARTS: u32 = 1 << 16;
 
-/// How long a request may take to arrive while it has a share. Others may be waiting for it.
-pub(super) const ARRIVAL_MAX: Duration = Duration::from_secs(30);
-
-/// The time between two signs of life. Clients leave after 300 ms of silence.
-const SIGN_EVERY: Duration = Duration::from_millis(100);
+/// The requests that are set aside may take twice the limit.
+const ASIDE_PARTS: u32 = 2 * PARTS;
 
 /// The memory for large requests. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Intake {
     parts: Arc<Semaphore>,
+    aside: Arc<Semaphore>,
     part_bytes: Arc<AtomicU64>,
-}
-
-/// The memory for one request. It is returned when this is dropped.
-#[derive(Debug, Default)]
-pub(super) struct Share {
-    permit: Option<OwnedSemaphorePermit>,
-    /// Sends signs of life, if the request had to wait.
-    _signs: Option<JoinSet<()>>,
-}
-
-/// Bytes that keep a share until their last user drops them.
-struct Held {
-    bytes: Bytes,
-    _share: Share,
 }
 
 impl Intake {
@@ -59,78 +46,60 @@ impl Intake {
         self.part_bytes.store(part_bytes, Ordering::Relaxed);
     }
 
-    /// Waits for the share of a request. One that exceeds the limit gets all of it. If it has
-    /// to wait, `client` gets signs of life.
-    pub(super) async fn take(&self, bytes: u64, client: Option<&WeakOutlet>) -> Share {
-        if bytes < LARGE_BYTES {
-            return Share::default();
-        }
-        let parts = bytes.div_ceil(self.part_bytes.load(Ordering::Relaxed));
-        let parts = u32::try_from(parts).map_or(PARTS, |parts| parts.min(PARTS));
-        let must_wait = self.parts.available_permits() < parts as usize;
-        let _signs = client.filter(|_| must_wait).cloned().map(send_signs);
-        let permit = self.parts.clone().acquire_many_owned(parts).await;
-        let permit = Some(permit.expect("the semaphore is never closed"));
-        Share { permit, _signs }
+    /// The share of a request of this length, which is not taken yet. While it has to wait, `client`
+    /// gets signs of life.
+    pub(super) fn share(&self, bytes: usize, client: Option<&WeakOutlet>) -> Share {
+        let parts = match bytes < LARGE_BYTES {
+            true => 0,
+            false => self.parts_for(bytes),
+        };
+        Share::new(self.clone(), parts, client.cloned())
     }
 
-    /// As [`FrameReceiver::recv`], with the share of the frame.
+    /// A request that exceeds the limit gets all of it.
+    fn parts_for(&self, bytes: usize) -> u32 {
+        let parts = (bytes as u64).div_ceil(self.part_bytes.load(Ordering::Relaxed));
+        u32::try_from(parts).map_or(PARTS, |parts| parts.min(PARTS))
+    }
+
+    /// As [`FrameReceiver::recv`], with the share of a large frame.
     pub(super) async fn recv<R: AsyncRead + Unpin>(
         &self,
         receiver: &mut FrameReceiver<R>,
         client: &WeakOutlet,
-    ) -> Result<Option<(Bytes, Share)>, FrameError> {
+    ) -> Result<Option<(Bytes, Option<Share>)>, FrameError> {
         let bytes = receiver.next_length().await?.unwrap_or(0);
-        let share = self.take(bytes as u64, Some(client)).await;
-        let frame = match share.permit {
-            None => receiver.recv().await?,
-            Some(_) => {
-                let timely = tokio::time::timeout(ARRIVAL_MAX, receiver.recv()).await;
-                let frame = timely.map_err(|late| FrameError::Io {
-                    kind: std::io::ErrorKind::TimedOut,
-                    reason: late.to_string(),
-                })??;
-                if bytes >= OWN_BUFFER_BYTES {
-                    receiver.shrink();
-                }
-                frame
-            }
-        };
-        Ok(frame.map(|frame| (frame, share)))
+        if bytes < LARGE_BYTES {
+            return Ok(receiver.recv().await?.map(|frame| (frame, None)));
+        }
+        let mut share = self.share(bytes, Some(client));
+        let frame = recv_large(receiver, &mut share).await?;
+        if bytes >= OWN_BUFFER_BYTES {
+            receiver.shrink();
+        }
+        Ok(frame.map(|frame| (frame, Some(share))))
     }
 }
 
-impl Share {
-    /// The same bytes, which keep this share as long as they live.
-    pub(super) fn attach(self, bytes: Bytes) -> Bytes {
-        match self.permit {
-            Some(_) => Bytes::from_owner(Held {
-                bytes,
-                _share: self,
-            }),
-            None => bytes,
+async fn recv_large<R: AsyncRead + Unpin>(
+    receiver: &mut FrameReceiver<R>,
+    share: &mut Share,
+) -> Result<Option<Bytes>, FrameError> {
+    let timed_out = |late: Late| FrameError::Io {
+        kind: std::io::ErrorKind::TimedOut,
+        reason: late.to_string(),
+    };
+    loop {
+        share.take().await;
+        if let Some(frame) = receiver.try_recv()? {
+            return Ok(Some(frame));
+        }
+        let more = share.receive(receiver.buffered_bytes(), receiver.fill());
+        if !more.await.map_err(timed_out)?? {
+            // Reports that the frame is cut.
+            return receiver.recv().await;
         }
     }
-
-    /// A write keeps its share until it is answered. Other requests may wait for hours, and give it
-    /// back at once.
-    pub(super) fn attach_to_write(self, frame: &mut RequestFrame) {
-        if let Request::Write { command, .. } = &mut frame.body {
-            *command = self.attach(std::mem::take(command));
-        }
-    }
-}
-
-/// Sends signs of life until the result is dropped.
-fn send_signs(client: WeakOutlet) -> JoinSet<()> {
-    let mut task = JoinSet::new();
-    task.spawn(async move {
-        tokio::time::sleep(SIGN_EVERY).await;
-        while client.send_sign_of_life() {
-            tokio::time::sleep(SIGN_EVERY).await;
-        }
-    });
-    task
 }
 
 impl Default for Intake {
@@ -138,40 +107,61 @@ impl Default for Intake {
     fn default() -> Intake {
         Intake {
             parts: Arc::new(Semaphore::new(PARTS as usize)),
+            aside: Arc::new(Semaphore::new(ASIDE_PARTS as usize)),
             part_bytes: Arc::new(AtomicU64::new(u64::MAX)),
         }
     }
 }
 
-impl AsRef<[u8]> for Held {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::future::pending;
+
     use kvd_api::protocol::ResponseFrame;
 
     use super::*;
     use crate::node::outlet::Outlet;
 
+    const LIMIT: usize = 1 << 20;
+
+    fn intake() -> Intake {
+        let intake = Intake::default();
+        intake.set_limit(LIMIT as u64);
+        intake
+    }
+
     #[tokio::test]
     async fn request_waits_with_signs_of_life_until_an_earlier_one_is_dropped() {
-        let intake = Intake::default();
-        intake.set_limit(1 << 20);
+        let intake = intake();
         let (outlet, mut answers) = Outlet::new();
         let client = outlet.downgrade();
-        let share = intake.take(4 << 20, Some(&client)).await;
+        let mut share = intake.share(4 * LIMIT, Some(&client));
+        share.take().await;
         let first = share.attach(Bytes::from_static(b"first"));
-        intake.take(LARGE_BYTES - 1, Some(&client)).await;
+        intake.share(LARGE_BYTES - 1, Some(&client)).take().await;
 
-        let mut second = std::pin::pin!(intake.take(LARGE_BYTES, Some(&client)));
+        let mut second = intake.share(LARGE_BYTES, Some(&client));
+        let mut second = std::pin::pin!(second.take());
         tokio::select! {
-            _ = &mut second => panic!("the first request has all the memory"),
+            () = &mut second => panic!("the first request has all the memory"),
             sign = answers.recv() => assert_eq!(sign.unwrap().id, ResponseFrame::SIGN_OF_LIFE),
         }
         drop(first);
         second.await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_request_ends_early_only_if_there_is_no_room_to_set_it_aside() {
+        let intake = intake();
+        let mut silent = Vec::new();
+        for _ in 0..3 {
+            let mut share = intake.share(LIMIT, None);
+            share.take().await;
+            let late = async move { share.receive(LIMIT - 1, pending::<()>()).await.is_err() };
+            silent.push(tokio::spawn(late));
+        }
+        intake.share(LIMIT, None).take().await;
+        assert!(silent.pop().unwrap().await.unwrap());
+        assert!(silent.iter().all(|it| !it.is_finished()));
     }
 }

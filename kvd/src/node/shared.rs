@@ -50,6 +50,11 @@ impl Shared {
         self.confirmed_ms.is_some_and(|at_ms| age(at_ms) < time)
     }
 
+    /// The bytes that wait in the lane for large messages to a peer; `None` without a link.
+    pub(crate) fn queued_bytes(&self, to: NodeId) -> Option<usize> {
+        self.endpoint.queued_bytes(to.0, Lane::Bulk)
+    }
+
     /// Sends a message or drops it. The protocol makes up for lost messages, and a full queue means
     /// that the peer is behind anyway.
     pub(crate) fn send(&self, to: NodeId, message: &PeerMessage) {

@@ -62,6 +62,23 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
         self.buffer.next_length()
     }
 
+    /// Reads once, as much as there is, for a caller that follows the progress of a long frame.
+    /// Returns false at the end of the stream. Cancel-safe.
+    ///
+    /// # Errors
+    ///
+    /// If the stream failed.
+    pub async fn fill(&mut self) -> Result<bool, FrameError> {
+        let read = self.reader.read_buf(self.buffer.space()).await;
+        Ok(read.map_err(frame_error)? > 0)
+    }
+
+    /// Number of bytes that were read from the stream, and not taken as frames.
+    #[must_use]
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
     /// Releases the buffer of the received frames. Without this call, a quiet stream keeps the
     /// memory of its last large frame.
     pub fn shrink(&mut self) {
@@ -88,12 +105,6 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
             self.buffer.check_end()?;
         }
         Ok(more)
-    }
-
-    /// Reads once, as much as there is. Returns false at the end of the stream.
-    async fn fill(&mut self) -> Result<bool, FrameError> {
-        let read = self.reader.read_buf(self.buffer.space()).await;
-        Ok(read.map_err(frame_error)? > 0)
     }
 }
 

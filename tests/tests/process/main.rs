@@ -39,6 +39,7 @@ mod key_files;
 mod kill;
 mod kvctl_commands;
 mod large_deletes;
+mod large_requests;
 mod learner_bundles;
 mod limits;
 mod lineage;

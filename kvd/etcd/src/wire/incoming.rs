@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use http_body_util::BodyExt;
 use kvd_etcd_proto::{Error, json};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::error::Elapsed;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-use super::{Bounds, Encoding, STALL_MAX, Wire};
+use super::large_write::LargeWrite;
+use super::{Bounds, Encoding, STALL_MAX, Wire, late, take_bytes};
 use crate::pace;
 
 /// The largest message of gRPC that is read, as in etcd. Writes have a lower limit.
@@ -20,7 +20,7 @@ const MESSAGE_BYTES_MAX: usize = 2 << 20;
 /// The largest JSON that is read: such a message in base64, with room for names.
 const JSON_BYTES_MAX: usize = 3 << 20;
 
-/// A longer request may take more than a slice to decode.
+/// A longer request may take more than a slice to decode. A longer write needs a share of memory.
 const SHORT_BYTES: usize = 16 << 10;
 
 /// A flag for compression, and the length.
@@ -37,6 +37,9 @@ pub(crate) struct Incoming {
     charge: Option<[OwnedSemaphorePermit; 2]>,
     /// When the message that has begun must be complete.
     complete_by: Option<Instant>,
+    is_write: bool,
+    /// Takes the place of the charge.
+    large_write: Option<Box<LargeWrite>>,
 }
 
 impl Incoming {
@@ -53,11 +56,24 @@ impl Incoming {
             bounds,
             charge: None,
             complete_by: None,
+            is_write: false,
+            large_write: None,
         }
     }
 
     /// The request of a call that has one. In JSON an empty body is the empty request.
     pub(crate) async fn only<T: Wire>(mut self) -> Result<T, Status> {
+        self.whole().await
+    }
+
+    /// As [`Incoming::only`], for a call that ends soon and may write. A large request waits for its
+    /// memory, and has it until `self` is dropped.
+    pub(crate) fn write<T: Wire>(&mut self) -> impl Future<Output = Result<T, Status>> {
+        self.is_write = true;
+        self.whole()
+    }
+
+    async fn whole<T: Wire>(&mut self) -> Result<T, Status> {
         let whole = tokio::time::timeout(STALL_MAX, async {
             let first = self.next_bytes().await?;
             if first.is_some() && self.next_bytes().await?.is_some() {
@@ -65,7 +81,7 @@ impl Incoming {
             }
             Ok(first)
         });
-        match (whole.await.map_err(late)??, self.encoding) {
+        match (whole.await.map_err(|_| late())??, self.encoding) {
             (Some(bytes), _) => {
                 if bytes.len() > SHORT_BYTES {
                     pace::next_slice().await;
@@ -121,9 +137,19 @@ impl Incoming {
             };
             if let Some(data) = frame.data_ref() {
                 self.bounds.metrics.received_bytes.inc_by(data.len() as u64);
-                self.buffer.extend_from_slice(data);
+                self.append(data);
             }
         }
+    }
+
+    fn append(&mut self, data: &[u8]) {
+        if let Some(write) = &mut self.large_write {
+            write.received += data.len();
+            // One allocation for all of it, instead of one for each doubling.
+            let missing = write.bytes.saturating_sub(write.received);
+            self.buffer.reserve(data.len() + missing);
+        }
+        self.buffer.extend_from_slice(data);
     }
 
     /// A stream may be silent between its messages, but not within one.
@@ -132,36 +158,57 @@ impl Incoming {
             Encoding::Protobuf => !self.buffer.is_empty(),
             Encoding::Json => self.scanner.depth > 0,
         };
-        let frame = match has_begun {
-            true => {
+        let frame = self.body.frame();
+        let frame = match &mut self.large_write {
+            // Boxed, so that its state does not make that of every call large.
+            Some(write) => Box::pin(write.receive(frame)).await?,
+            None if has_begun => {
                 let end = self.complete_by.get_or_insert(Instant::now() + STALL_MAX);
-                timeout_at(*end, self.body.frame()).await.map_err(late)?
+                timeout_at(*end, frame).await.map_err(|_| late())?
             }
-            false => self.body.frame().await,
+            None => frame.await,
         };
         let broken = |error: hyper::Error| Status::cancelled(error.to_string());
         frame.transpose().map_err(broken)
     }
 
-    /// Refuses instead of waiting: waiting calls would use up the window of the connection, and the
-    /// others could never finish.
+    /// Accounts for the unfinished message. Only a [`LargeWrite`] waits; other calls are refused.
     fn charge(&mut self) -> Result<(), Status> {
         self.charge = None;
-        if self.buffer.is_empty() {
+        let received = self.buffer.len();
+        if received == 0 {
             // A stream must not keep the memory of its largest message.
             self.buffer = BytesMut::new();
             return Ok(());
         }
-        let bytes = u32::try_from(self.buffer.len()).expect("a longer message was refused");
-        let take = |bound: &Arc<Semaphore>| {
-            let taken = bound.clone().try_acquire_many_owned(bytes);
-            taken.map_err(|_| Error::TooManyRequests)
-        };
+        if self.large_write.is_some() {
+            return Ok(());
+        }
+        let bytes = self.expected_bytes();
+        if self.is_write && bytes > SHORT_BYTES {
+            let write = LargeWrite::new(self.bounds.clone(), bytes, received);
+            self.large_write = Some(Box::new(write));
+            return Ok(());
+        }
         self.charge = Some([
-            take(&self.bounds.receiving)?,
-            take(&self.bounds.all_receiving)?,
+            take_bytes(&self.bounds.receiving, received)?,
+            take_bytes(&self.bounds.all_receiving, received)?,
         ]);
         Ok(())
+    }
+
+    /// The length of the unfinished message. Long JSON that announces none counts as the largest.
+    fn expected_bytes(&self) -> usize {
+        let received = self.buffer.len();
+        match (self.encoding, self.body.size_hint().exact()) {
+            (Encoding::Protobuf, _) => match self.buffer.get(1..PREFIX_BYTES) {
+                Some(mut length) => PREFIX_BYTES + length.get_u32() as usize,
+                None => received,
+            },
+            (Encoding::Json, Some(left)) => received + left.min(JSON_BYTES_MAX as u64) as usize,
+            (Encoding::Json, None) if received > SHORT_BYTES => JSON_BYTES_MAX,
+            (Encoding::Json, None) => received,
+        }
     }
 
     /// What is left at the end of the body. The decoder of JSON says what is wrong with it.
@@ -174,10 +221,6 @@ impl Incoming {
             Encoding::Json => Ok(Some(rest).filter(|rest| !rest.trim_ascii().is_empty())),
         }
     }
-}
-
-fn late(_: Elapsed) -> Status {
-    Status::deadline_exceeded("kvd: the request did not arrive in time")
 }
 
 /// Takes the first message, if it is complete. A large one is refused before it arrives.

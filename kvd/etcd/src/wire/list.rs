@@ -14,6 +14,9 @@ use crate::pace::Pace;
 /// The bytes of lists that one answer may hold encoded. Also the size of a slice.
 pub(super) const SLICE_BYTES: usize = 48 << 10;
 
+/// The value of a [`KeyValue`].
+const VALUE: Field = Field::single(5, "value");
+
 /// The elements of a field.
 pub(crate) trait List: Send + Sync + 'static {
     /// Passes the elements to `out`, the same ones each time. Returns whether a limit has cut the
@@ -27,6 +30,12 @@ pub(crate) trait Element: Json + Sync {
     fn size(&self) -> usize;
 
     fn write_protobuf(&self, out: &mut Vec<u8>);
+
+    /// If the element has a value that fills a slice: its protobuf without that value, which comes
+    /// last, and the value.
+    fn split_protobuf(&self) -> Option<(Vec<u8>, Bytes)> {
+        None
+    }
 }
 
 macro_rules! elements {
@@ -43,7 +52,25 @@ macro_rules! elements {
     )*};
 }
 
-elements!(KeyValue, Event, LeaseId);
+elements!(Event, LeaseId);
+
+impl Element for KeyValue {
+    fn size(&self) -> usize {
+        self.encoded_len()
+    }
+
+    fn write_protobuf(&self, out: &mut Vec<u8>) {
+        self.encode(out).expect("a vector grows");
+    }
+
+    fn split_protobuf(&self) -> Option<(Vec<u8>, Bytes)> {
+        let mut rest = (self.value.len() >= SLICE_BYTES).then(|| self.clone())?;
+        let value = std::mem::take(&mut rest.value);
+        let mut head = rest.encode_to_vec();
+        VALUE.announce(value.len(), &mut head);
+        Some((head, value))
+    }
+}
 
 impl Element for Bytes {
     fn size(&self) -> usize {
@@ -162,6 +189,17 @@ impl<'a> Out<'a> {
                 self.pace.long_step().await;
             }
             Target::Measure { .. } | Target::Send(_) => {}
+        }
+        if let (Encoding::Protobuf, Target::Send(slices)) = (self.encoding, &self.target)
+            && let Some((head, value)) = element.split_protobuf()
+        {
+            // The value is shared with the store, so many readers cost no more than one.
+            self.field.announce(size, self.buffer);
+            self.buffer.extend_from_slice(&head);
+            slices.send(std::mem::take(self.buffer)).await?;
+            slices.send(value).await?;
+            self.pace.long_step().await;
+            return Ok(());
         }
         match self.encoding {
             Encoding::Protobuf => {

@@ -95,19 +95,25 @@ pub(super) struct Slices<'a> {
 
 /// A slice keeps the place of its message until the connection has written it. So a client that
 /// never reads runs out of places, however often its calls are ended.
-struct Slice {
-    bytes: Vec<u8>,
+struct Slice<B> {
+    bytes: B,
     _place: Arc<OwnedSemaphorePermit>,
 }
 
-impl AsRef<[u8]> for Slice {
+impl<B: AsRef<[u8]>> AsRef<[u8]> for Slice<B> {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        self.bytes.as_ref()
     }
 }
 
 impl Slices<'_> {
-    pub(super) async fn send(&self, bytes: Vec<u8>) -> Result<(), Status> {
+    pub(super) async fn send(
+        &self,
+        bytes: impl AsRef<[u8]> + Send + 'static,
+    ) -> Result<(), Status> {
+        if bytes.as_ref().is_empty() {
+            return Ok(());
+        }
         let _place = self.place.clone();
         let sending = self
             .sink

@@ -28,10 +28,11 @@ impl Writes {
         }
         let limit = replica.waiting_bytes_max();
         if self.count >= replica.options.waiting_count || self.bytes >= limit {
-            return Err(Refusal::Overloaded {
-                what: "requests waiting".into(),
-                limit,
-            });
+            let what = match limit < replica.options.waiting_bytes {
+                true => "requests waiting in memory".into(),
+                false => "requests waiting".into(),
+            };
+            return Err(Refusal::Overloaded { what, limit });
         }
         if command_crc(&write.command) != write.crc {
             return Err(Refusal::CommandCorrupt);

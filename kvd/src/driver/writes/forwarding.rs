@@ -10,9 +10,17 @@ use crate::driver::replica::Replica;
 use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
 use crate::tick::TICK_MS;
 
+/// No write is forwarded while this many bytes of earlier ones are unanswered. The link drops what
+/// exceeds its queue of 16 MiB, and nothing would send it again. A leader has as many bytes on their
+/// way to a follower, so more would not be faster.
+const FORWARDED_BYTES_MAX: u64 = 4 << 20;
+
 impl Writes {
-    pub(super) fn forward_all(&mut self, leader: NodeId, replica: &mut Replica) {
-        while let Some(ticket) = self.waiting.in_order().pop_front() {
+    /// Forwards the waiting writes in their order, as far as there is room.
+    pub(super) fn forward(&mut self, leader: NodeId, replica: &mut Replica) {
+        while !self.is_forwarding_full()
+            && let Some(ticket) = self.waiting.in_order().pop_front()
+        {
             if let Some(refusal) = refusal(&ticket, leader, replica) {
                 self.finish(ticket, Response::Refused(refusal), replica);
                 continue;
@@ -21,6 +29,11 @@ impl Writes {
             replica.send(leader, message);
             self.forwarded.push(leader, ticket);
         }
+    }
+
+    /// Whether further writes must wait for answers of the leader.
+    pub(super) fn is_forwarding_full(&self) -> bool {
+        self.forwarded.bytes() >= FORWARDED_BYTES_MAX
     }
 
     /// The leader's answer to a forwarded write.
@@ -58,6 +71,14 @@ impl Writes {
         for ticket in self.forwarded.take_if(|to, _| to == peer) {
             self.retry_if_harmless(ticket, replica);
         }
+    }
+}
+
+/// The refusal of a write whose time was over before there was room to forward it.
+pub(super) fn no_room_to_forward() -> Refusal {
+    Refusal::Overloaded {
+        what: "bytes on their way to the leader".into(),
+        limit: FORWARDED_BYTES_MAX,
     }
 }
 

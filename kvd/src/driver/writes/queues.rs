@@ -83,29 +83,41 @@ impl Proposed {
 
 /// Tickets that were sent to another node, each with that node, in the order of their ids.
 #[derive(Debug, Default)]
-pub(super) struct Forwarded(VecDeque<(NodeId, Ticket)>);
+pub(super) struct Forwarded {
+    tickets: VecDeque<(NodeId, Ticket)>,
+    bytes: u64,
+}
 
 impl Forwarded {
     pub(super) fn push(&mut self, to: NodeId, ticket: Ticket) {
-        insert_sorted(&mut self.0, (to, ticket), |(_, ticket)| ticket.id);
+        self.bytes += ticket.bytes();
+        insert_sorted(&mut self.tickets, (to, ticket), |(_, ticket)| ticket.id);
     }
 
     pub(super) fn tickets(&self) -> impl Iterator<Item = &Ticket> {
-        self.0.iter().map(|(_, ticket)| ticket)
+        self.tickets.iter().map(|(_, ticket)| ticket)
+    }
+
+    /// The size of the tickets in the log.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Takes a ticket, if it was last sent to this node.
     pub(super) fn take(&mut self, id: u64, node: NodeId) -> Option<Ticket> {
-        let at = self.0.binary_search_by_key(&id, |(_, it)| it.id).ok()?;
-        if self.0[at].0 != node {
+        let at = self.tickets.binary_search_by_key(&id, |it| it.1.id).ok()?;
+        if self.tickets[at].0 != node {
             return None;
         }
-        self.0.remove(at).map(|(_, ticket)| ticket)
+        let (_, ticket) = self.tickets.remove(at)?;
+        self.bytes -= ticket.bytes();
+        Some(ticket)
     }
 
     /// Takes the tickets that match, given the node that they were sent to.
     pub(super) fn take_if(&mut self, matches: impl Fn(NodeId, &Ticket) -> bool) -> Vec<Ticket> {
-        let taken = extract(&mut self.0, |(to, ticket)| matches(*to, ticket));
+        let taken = extract(&mut self.tickets, |(to, ticket)| matches(*to, ticket));
+        self.bytes -= taken.iter().map(|(_, ticket)| ticket.bytes()).sum::<u64>();
         taken.into_iter().map(|(_, ticket)| ticket).collect()
     }
 }

@@ -84,7 +84,9 @@ async fn next_request<R: AsyncRead + Unpin>(
     let received = intake.recv(receiver, outlet).await.map_err(Ended::Broken)?;
     let (bytes, share) = received.ok_or(Ended::Closed)?;
     let mut frame = RequestFrame::decode(&bytes).map_err(Ended::Invalid)?;
-    share.attach_to_write(&mut frame);
+    if let Some(share) = share {
+        share.attach_to_write(&mut frame);
+    }
     Ok(frame)
 }
 

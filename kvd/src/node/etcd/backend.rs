@@ -14,9 +14,11 @@ use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
 use raft_net::Endpoint;
 
+use crate::config::Budget;
 use crate::driver::Driver;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
+use crate::node::intake::Share;
 use crate::node::logins::{LoginError, Logins};
 use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
 
@@ -26,7 +28,7 @@ pub(in crate::node) struct Backend {
     pub(in crate::node) logins: Logins,
     pub(in crate::node) metrics: Arc<Metrics>,
     pub(in crate::node) endpoint: Arc<Endpoint>,
-    pub(in crate::node) receiving_bytes_max: u64,
+    pub(in crate::node) budget: Budget,
 }
 
 /// Where the loop posts the standing of the node, so that a call need not ask for it.
@@ -69,7 +71,15 @@ impl kvd_etcd::Node for Backend {
     }
 
     fn receiving_bytes_max(&self) -> usize {
-        usize::try_from(self.receiving_bytes_max).unwrap_or(usize::MAX)
+        usize::try_from(self.budget.etcd_bytes()).unwrap_or(usize::MAX)
+    }
+
+    fn window_bytes_max(&self) -> u32 {
+        u32::try_from(self.budget.client_window_bytes()).unwrap_or(u32::MAX)
+    }
+
+    fn share(&self, bytes: usize) -> Box<dyn kvd_etcd::Share> {
+        Box::new(self.asker.connector.intake().share(bytes, None))
     }
 
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>> {
@@ -131,6 +141,20 @@ impl From<LoginError> for LoginFailure {
             LoginError::Refused(refusal) => LoginFailure::Refused(refusal),
             LoginError::System(why) => LoginFailure::System(why),
         }
+    }
+}
+
+impl kvd_etcd::Share for Share {
+    fn try_take(&mut self) -> bool {
+        Share::try_take(self)
+    }
+
+    fn take(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(Share::take(self))
+    }
+
+    fn bear_silence(&mut self, received: usize) -> BoxFuture<'_, ()> {
+        Box::pin(Share::bear_silence(self, received))
     }
 }
 

@@ -4,12 +4,13 @@ use std::time::Instant;
 
 use kvd_api::protocol::ResponseFrame;
 use kvd_store::store::ApplyRefusal;
-use raft_core::LogIndex;
+use raft_core::{LogIndex, NodeId};
 
 use super::EventLoop;
 use crate::driver::{ClientId, Note, Output};
 use crate::exit::{ExitCode, Failure};
 use crate::node::observe::names;
+use crate::peers::wire::peer::PeerMessage;
 
 impl EventLoop {
     /// Carries out effects in order; true when the driver has nothing left to do.
@@ -18,11 +19,7 @@ impl EventLoop {
         let now = Instant::now();
         for effect in effects {
             match effect {
-                Output::Send { to, message } => {
-                    for message in self.commits.pass(to, message, now).into_iter().flatten() {
-                        self.shared.send(to, &message);
-                    }
-                }
+                Output::Send { to, message } => self.send(to, message, now),
                 Output::Log(job) => {
                     self.observer.tally.note_job(&job);
                     self.disk.log.push(job);
@@ -63,10 +60,29 @@ impl EventLoop {
                 Output::Halt { index, refusal } => return Err(not_applicable(index, &refusal)),
             }
         }
+        self.send_due(now);
+        Ok(stopped)
+    }
+
+    /// Sends a message, unless it is held back.
+    fn send(&mut self, to: NodeId, message: PeerMessage, now: Instant) {
+        let queued = |to| self.shared.queued_bytes(to);
+        for message in self.commits.pass(to, message, now).into_iter().flatten() {
+            if let Some(message) = self.replies.pass(to, message, now, queued) {
+                self.shared.send(to, &message);
+            }
+        }
+    }
+
+    /// Sends the messages that need not be held back any longer.
+    fn send_due(&mut self, now: Instant) {
         for (to, notice) in self.commits.take_due(now) {
             self.shared.send(to, &notice);
         }
-        Ok(stopped)
+        let queued = |to| self.shared.queued_bytes(to);
+        while let Some((to, reply)) = self.replies.take_due(now, queued) {
+            self.shared.send(to, &reply);
+        }
     }
 
     pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) {

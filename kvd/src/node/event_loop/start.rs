@@ -31,6 +31,7 @@ use crate::node::observe::metrics::Metrics;
 use crate::node::observe::observer::Observer;
 use crate::node::observe::recent::Recent;
 use crate::node::orders::Owner;
+use crate::node::replies::Replies;
 use crate::node::shared::Shared;
 use crate::node::tls::certificates::Certificates;
 use crate::node::tls::revocations::Revocations;
@@ -111,7 +112,7 @@ impl EventLoop {
         let backend = Backend {
             asker: asker.clone(),
             board: Board::default(),
-            receiving_bytes_max: found.budget.etcd_bytes(),
+            budget: found.budget,
             logins: logins.clone(),
             metrics: metrics.clone(),
             endpoint: endpoint.clone(),
@@ -174,6 +175,7 @@ impl EventLoop {
             backups,
             links,
             commits: CommitNotices::default(),
+            replies: Replies::default(),
             memory,
             observer,
             certificates,
