@@ -45,6 +45,13 @@ impl Budget {
         self.0 - self.buffer_bytes()
     }
 
+    /// The largest past state that a restart may pass through on its way to one of `present_bytes`.
+    /// It fits into this budget, and into every budget that allows the present state.
+    pub(crate) fn replay_bytes_max(self, present_bytes: u64) -> u64 {
+        let of_any = Budget(BUDGET_BYTES_MIN).state_bytes_max();
+        of_any.max(2 * present_bytes).min(self.state_bytes_max())
+    }
+
     /// Checks that a node can hold a state of this size, beside one of `held_bytes`.
     pub(crate) fn check(self, needed: u64, held_bytes: u64) -> Result<(), TooSmall> {
         let limit = self

@@ -23,7 +23,7 @@ use crate::tick::TICK_MS;
 /// Keys that the entries of one turn may change or compare: about 10 ms of work.
 pub const TURN_APPLY_KEYS: u64 = 4096;
 
-/// Ticks after which an entry on the helper thread counts as slow.
+/// Ticks after which the entries behind a heavy one count as held up.
 const SLOW_TICKS: u64 = 100 / TICK_MS;
 
 /// An entry that is to be applied outside the event loop.
@@ -48,16 +48,23 @@ pub(super) struct Helper {
     /// The keys of one turn; `None` if the shell has no such thread.
     pub(super) turn_keys: Option<u64>,
     job: Option<Job>,
+    backlog: Backlog,
     /// Stores that the shell is to drop.
     discarded: Vec<Store>,
 }
 
 #[derive(Debug)]
 struct Job {
-    /// The tick of the order.
-    since: u64,
     /// The store was changed since it was cloned.
     is_stale: bool,
+}
+
+/// The entries that were committed when a heavy one began. Further heavy ones may be among them.
+#[derive(Debug, Default)]
+struct Backlog {
+    /// The tick of the order.
+    since: u64,
+    last: LogIndex,
 }
 
 impl ApplyOrder {
@@ -81,12 +88,6 @@ impl Helper {
     /// Whether a heavy entry is being applied.
     pub(super) fn is_busy(&self) -> bool {
         self.job.is_some()
-    }
-
-    /// Whether a heavy entry has been holding up the others for a noticeable time.
-    pub(super) fn is_slow(&self, now: u64) -> bool {
-        let job = self.job.as_ref();
-        job.is_some_and(|job| job.since + SLOW_TICKS < now)
     }
 
     /// Must be called when the state changes other than by an entry.
@@ -115,12 +116,21 @@ impl Helper {
 }
 
 impl Replica {
+    /// Whether heavy entries have been holding up the others for a noticeable time.
+    pub(super) fn is_held_up(&self) -> bool {
+        let Backlog { since, last } = self.helper.backlog;
+        self.store.applied_index() < last.0 && since + SLOW_TICKS < self.now
+    }
+
     /// Hands the next entry to the helper thread.
     pub(super) fn order_apply(&mut self, entry: &Entry) {
-        self.helper.job = Some(Job {
-            since: self.now,
-            is_stale: false,
-        });
+        self.helper.job = Some(Job { is_stale: false });
+        if self.helper.backlog.last < entry.index {
+            self.helper.backlog = Backlog {
+                since: self.now,
+                last: self.node.commit_index(),
+            };
+        }
         self.effects.push(Output::Apply(Box::new(ApplyOrder {
             store: self.store.clone(),
             index: entry.index,

@@ -424,6 +424,11 @@ fn propose_change(
     let change = ConfigurationChange::new(changes.iter().copied());
     let planned = replica.node.plan_configuration(&change);
     let planned = planned.map_err(|error| refusal_of(&error, replica))?;
+    for change in changes {
+        if let raft_core::MemberChange::Promote(learner) = change {
+            replica.check_memory_to_vote(*learner)?;
+        }
+    }
     // Learners do not affect the quorum. They are in the table by now, so a refusal would leave
     // them half added.
     if planned.is_joint() || planned.voters != replica.node.configuration().voters {

@@ -4,6 +4,7 @@
 //! the leader admits (`memory/admission.rs`), and how much history it keeps.
 
 pub(super) mod admission;
+mod learners;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -61,13 +62,14 @@ impl Replica {
     /// The reports of the members that can hold the data.
     ///
     /// An absent member counts, so that it can return. One that is too small for the data stops
-    /// anyway, and must not block the others.
+    /// anyway, and must not block the others. Nor must a learner that is too small to be promoted.
     fn counted_reports(&self) -> impl Iterator<Item = (NodeId, MemoryReport)> {
         let data_bytes = data_bytes(&self.store);
         let reports = self.memory.reports.iter().map(|(id, it)| (*id, *it));
         reports.filter(move |(id, report)| {
             let holds_data = data_bytes <= Budget(report.budget_bytes).state_bytes_max();
-            *id == self.id || holds_data && self.node.configuration().contains(*id)
+            let is_member = self.node.configuration().contains(*id);
+            *id == self.id || holds_data && is_member && self.too_small_to_vote(*id).is_none()
         })
     }
 
@@ -85,7 +87,12 @@ impl Replica {
         Some(Budget(report.budget_bytes))
     }
 
-    pub(super) fn note_own_memory(&mut self, report: MemoryReport) {
+    pub(super) fn note_own_memory(&mut self, budget_bytes: u64, is_exhausted: bool) {
+        let report = MemoryReport {
+            budget_bytes,
+            is_exhausted,
+            applied: 0,
+        };
         if self.memory.reports.insert(self.id, report) != Some(report) {
             let cache_bytes = CACHE_BYTES.min(self.budget().cache_bytes());
             self.node.storage_mut().set_limit(cache_bytes);
@@ -113,7 +120,14 @@ impl Replica {
         if let Some(report) = self.memory.reports.get(&self.id)
             && self.speaks(peer, MEMORY_VERSION)
         {
-            self.send(peer, PeerMessage::Memory(*report));
+            let applied = match self.stopping {
+                None => self.store.applied_index(),
+                Some(_) => 0,
+            };
+            self.send(
+                peer,
+                PeerMessage::Memory(MemoryReport { applied, ..*report }),
+            );
         }
     }
 

@@ -1,7 +1,6 @@
 //! Stores settings and facts about the surroundings.
 
 use super::{Driver, Note};
-use crate::peers::wire::memory::MemoryReport;
 
 impl Driver {
     pub(super) fn handle_note(&mut self, note: Note) {
@@ -25,10 +24,7 @@ impl Driver {
             Note::Memory {
                 budget_bytes,
                 is_exhausted,
-            } => replica.note_own_memory(MemoryReport {
-                budget_bytes,
-                is_exhausted,
-            }),
+            } => replica.note_own_memory(budget_bytes, is_exhausted),
             Note::HasReserve => replica.reserve.exists = true,
             Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,

@@ -188,7 +188,7 @@ impl Replica {
     /// An entry of the previous leader may be applied after the election, with a time far ahead of
     /// the entries before it. The clock goes on from there.
     pub(super) fn advance_clock(&mut self) {
-        if self.can_renew() && !self.helper.is_slow(self.now) {
+        if self.can_renew() && !self.is_held_up() {
             self.clock_ms = self.log_time_ms() + TICK_MS;
         }
         if self.stamp.0 != self.store.log_time_ms() {
@@ -293,7 +293,7 @@ impl Replica {
         if let Some(detail) = self.bootstrap_text() {
             return Refusal::NoLeader { detail };
         }
-        if self.leader.is_some() && self.helper.is_slow(self.now) {
+        if self.leader.is_some() && self.is_held_up() {
             return Refusal::NoLeader {
                 detail: "this node is applying a large command".into(),
             };

@@ -59,6 +59,8 @@ pub(super) struct Snapshots {
     has_shrunk: bool,
     /// The largest size of the state since it last shrank.
     peak_bytes: u64,
+    /// The most memory that the state took since the newest snapshot, that one included.
+    replay_bytes: u64,
     /// The log is damaged at this entry. A snapshot should cover it, so that the log can be purged
     /// up to there.
     instead_of: Option<LogIndex>,
@@ -86,6 +88,7 @@ impl Snapshots {
             writes_only_one: false,
             has_shrunk: false,
             peak_bytes: 0,
+            replay_bytes: 0,
             instead_of: None,
             not_before: 0,
             offered: None,
@@ -166,6 +169,15 @@ impl Snapshots {
         }
     }
 
+    /// A restart and a new member pass through every state since the newest snapshot. Wants a
+    /// snapshot if those need too much memory, compared with the present one.
+    fn watch_memory(&mut self, replica: &Replica) {
+        let present = replica.store.budgeted_bytes();
+        self.replay_bytes = self.replay_bytes.max(present);
+        let limit = replica.budget().replay_bytes_max(present);
+        self.wanted |= present <= limit && limit < self.replay_bytes;
+    }
+
     /// Orders a snapshot when one is due.
     ///
     /// A snapshot covers only entries that are synced here, so that the log continues from it. The
@@ -178,6 +190,7 @@ impl Snapshots {
         }
         let state_bytes = replica.store.snapshot_bytes();
         self.watch_size(state_bytes, replica);
+        self.watch_memory(replica);
         // A full log blocks all writes, so the count of applied bytes never triggers a snapshot. If
         // the disk is full for another reason, a snapshot makes no room. So only one is written,
         // not one after each entry.
@@ -220,6 +233,7 @@ impl Snapshots {
         self.wants_room = false;
         self.writes_only_one = std::mem::take(&mut self.wants_only_one);
         self.bytes_since = 0;
+        self.replay_bytes = replica.store.budgeted_bytes();
         replica
             .effects
             .push(Output::WriteSnapshot(Box::new(SnapshotOrder {
@@ -284,6 +298,7 @@ impl Snapshots {
         replica.replace_store(staged.store, id.term);
         self.newest = id.index;
         self.bytes_since = 0;
+        self.replay_bytes = 0;
         Some(id.index)
     }
 }

@@ -188,6 +188,26 @@ fn lease_outlasts_a_heavy_entry_that_holds_up_its_renewal() {
 }
 
 #[test]
+fn lease_outlasts_a_series_of_short_heavy_entries() {
+    let mut world = cluster();
+    let (count, ticks_of_each) = (60, 50 / TICK_MS);
+    for _ in 0..count {
+        write(&mut world, Op::Range(RangeQuery::new(KeyRange::All)));
+    }
+    let (id, timeout_ms) = (LEASE, 60_000);
+    let renewal = world.ask(1, Request::KeepLease { id, timeout_ms });
+    for _ in 0..count {
+        world.run(ticks_of_each);
+        help(&mut world, 1);
+    }
+    let kept = Response::LeaseKept { ttl_ms: TTL_MS };
+    assert_eq!(world.answer(renewal), Some(&kept));
+    world.run(TTL_MS / TICK_MS / 2);
+    assert!(world.node(1).heavy.is_none(), "the lease ends");
+    assert_eq!(keys(&world, 1), KEYS);
+}
+
+#[test]
 fn requests_that_time_out_behind_a_heavy_entry_get_honest_answers() {
     let mut world = cluster();
     let deletion = Write::named(5, 1, delete("d/")).within(2 * ET);

@@ -1,6 +1,6 @@
 //! The leader keeps the state within the smallest memory budget of the members.
 
-use kvd::driver::Note;
+use kvd::driver::{Note, TICK_MS};
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, KeyRange, Op};
 use kvd::kv::history::HistoryChange;
@@ -12,6 +12,7 @@ use crate::driver::freeing::run_as_admin;
 use crate::driver::full_disk::health;
 use crate::driver::history::{cluster, set};
 use crate::driver::make::present_peer_up;
+use crate::driver::members::{add, ids, promote};
 use crate::driver::world::{World, Write, put};
 
 const SMALL: u64 = 1 << 20;
@@ -176,6 +177,65 @@ fn member_that_cannot_hold_the_data_does_not_block_the_others() {
     assert_eq!(put_all(&mut world, 1, 0..80), 80);
     tell(&mut world, 3, SMALL, false);
     assert_eq!(put_all(&mut world, 1, 100..110), 10);
+}
+
+/// Adds n4 with the small budget to a cluster of large ones that holds this many values.
+fn with_small_learner(values: usize) -> World {
+    let mut world = cluster();
+    (1..=3).for_each(|id| tell(&mut world, id, LARGE, false));
+    assert_eq!(put_all(&mut world, 1, 0..values), values);
+    world.change(1, vec![add(4)]);
+    world.settle();
+    world.start_later(4, 3);
+    for other in 1..=3 {
+        world.handle(4, present_peer_up(other));
+        world.handle(other, present_peer_up(4));
+    }
+    tell(&mut world, 4, SMALL, false);
+    world
+}
+
+#[test]
+fn learner_that_is_too_small_gets_no_vote_and_blocks_no_write() {
+    let mut world = with_small_learner(2 * VALUES);
+    world.run(3_000 / TICK_MS);
+    assert_eq!(world.voters(1), ids([1, 2, 3]));
+    assert!(warnings(&mut world, 1).contains("n4: it stays a learner"));
+    let refusal = world.refused(1, vec![promote(4)]).to_string();
+    assert!(refusal.contains("limits.memory_bytes"), "{refusal}");
+    assert_eq!(put_all(&mut world, 1, 100..101), 1);
+
+    tell(&mut world, 4, LARGE, false);
+    world.run(3);
+    assert_eq!(world.voters(1), ids([1, 2, 3, 4]));
+}
+
+#[test]
+fn smaller_learner_gets_its_vote_after_it_has_applied_the_log() {
+    let mut world = with_small_learner(1);
+    world.run(300 / TICK_MS);
+    assert!(world.value(4, "k000").is_some());
+    assert_eq!(world.voters(1), ids([1, 2, 3]), "it has not said so");
+    world.run(1_000 / TICK_MS);
+    assert_eq!(world.voters(1), ids([1, 2, 3, 4]));
+}
+
+#[test]
+fn snapshot_follows_when_a_restart_would_pass_through_more_than_the_budget() {
+    let mut world = cluster();
+    assert_eq!(put_all(&mut world, 1, 0..80), 80);
+    run_as_admin(&mut world, delete_all());
+    set(&mut world, "later", "1");
+    let revision = world.node(1).driver.store().revision();
+    let compact = Command::History(HistoryChange::Compact { revision });
+    run_as_admin(&mut world, compact);
+    let before = world.node(3).orders.len();
+    tell(&mut world, 3, SMALL, false);
+    world.run(1);
+    assert_eq!(world.node(3).orders.len(), before + 1);
+    world.snapshot_written(3, None);
+    set(&mut world, "later", "2");
+    assert_eq!(world.node(3).orders.len(), before + 1);
 }
 
 #[test]

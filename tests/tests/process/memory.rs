@@ -178,6 +178,41 @@ fn node_starts_from_a_snapshot_after_more_overwrites_than_its_budget() {
 }
 
 #[test]
+fn node_starts_with_a_budget_that_only_its_past_exceeds() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    cluster.leader();
+    fill(&cluster, 60);
+    cluster.kvctl_line("del --prefix b/ --timeout 60s").ok();
+    cluster.kvctl_line("set later 1 --timeout 60s").ok();
+    cluster.kvctl_line("compact --timeout 60s").ok();
+    eventually("a snapshot", || {
+        let metrics = cluster.nodes[0].get("/metrics").unwrap().text();
+        let written = "kvd_snapshot_duration_seconds_count{op=\"write\"}";
+        value(&metrics, written) > Some(0.0)
+    });
+    cluster.nodes[0].stop();
+    set_budget(&cluster, 0, "64MiB");
+    cluster.start_all();
+    assert_eq!(cluster.kvctl_line("get later").ok().trim(), "1");
+}
+
+#[test]
+fn delete_of_many_small_keys_above_the_limit_does_not_stop_the_node() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    cluster.leader();
+    let fill = "bench --fill --keep --prefix b/ --keys 200000 --value-bytes 10 --mix get";
+    let fill = format!("{fill} --duration 1ms --timeout 60s");
+    cluster.kvctl_line(&fill).ok();
+    cluster.kvctl_line("set later 1 --timeout 60s").ok();
+    cluster.kvctl_line("compact --timeout 60s").ok();
+    set_budget(&cluster, 0, "64MiB");
+    cluster.kvctl_line("node reload").ok();
+    cluster.kvctl_line("del --prefix b/ -y --timeout 60s").ok();
+    let words = ["set", "after", "1", "--timeout", "60s"];
+    eventually("room", || cluster.kvctl(&words).code == 0);
+}
+
+#[test]
 fn idle_node_returns_the_memory_of_deleted_values() {
     let builder = Cluster::builder().nodes(1);
     let mut cluster = builder.set("limits", "memory_bytes", "256MiB").build();

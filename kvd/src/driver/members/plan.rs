@@ -360,6 +360,11 @@ fn plan_one(
         MemberRequest::Remove { name } => plan_remove(table, name, plan, replica),
         MemberRequest::Promote { name } => {
             let id = NodeId(named(table, name)?);
+            // A learner that only lags is waited for.
+            if let Err(refusal @ Refusal::MembersRefused { .. }) = replica.check_memory_to_vote(id)
+            {
+                return Err(refusal);
+            }
             if !replica.node.configuration().voters.contains(&id) {
                 plan.configuration
                     .push(raft_core::MemberChange::Promote(id));

@@ -75,6 +75,7 @@ impl Members {
                 record.state == MemberState::Learner && replica.links.contains(&NodeId(*id))
             })
             .filter(|(id, _)| !tokens.contains_key(id))
+            .filter(|(id, _)| replica.check_memory_to_vote(NodeId(*id)).is_ok())
             .map(|(id, record)| (id, record.replaces))
             .collect();
         let mut changes = Vec::new();

@@ -7,7 +7,8 @@ use crate::config::{Budget, mebibytes};
 use crate::driver::replica::Replica;
 
 impl Replica {
-    /// A node speaks for itself, and a leader also for an absent member that limits the cluster.
+    /// A node speaks for itself, and a leader also for an absent member that limits the cluster,
+    /// and for a learner that is too small.
     pub(in crate::driver) fn memory_warnings(&self) -> Vec<Concern> {
         let data_bytes = data_bytes(&self.store);
         let own = self.memory.reports.get(&self.id);
@@ -23,7 +24,13 @@ impl Replica {
             Some(Concern { member, text })
         };
         let warnings = [(self.id, own), (member, absent)];
-        warnings.into_iter().filter_map(concern).collect()
+        let learners = self.node.configuration().learners.iter();
+        let learners = learners.filter(|_| self.is_leader()).map(|id| {
+            let budget = self.too_small_to_vote(*id);
+            (*id, budget.map(|it| self.why_no_vote(it)))
+        });
+        let warnings = warnings.into_iter().chain(learners);
+        warnings.filter_map(concern).collect()
     }
 }
 

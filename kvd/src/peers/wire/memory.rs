@@ -9,4 +9,6 @@ pub struct MemoryReport {
     pub budget_bytes: u64,
     /// Its process uses nearly all of that, whatever the size of the state.
     pub is_exhausted: bool,
+    /// It has applied the log up to this index and can go on. A member that stops reports 0.
+    pub applied: u64,
 }

@@ -193,6 +193,7 @@ fn samples() -> Vec<PeerMessage> {
     samples.push(PeerMessage::Memory(MemoryReport {
         budget_bytes: 300,
         is_exhausted: true,
+        applied: 9,
     }));
     samples
 }
