@@ -246,14 +246,19 @@ pub(crate) fn connect_error(error: quinn::ConnectionError) -> ConnectError {
 fn write_error(error: quinn::WriteError) -> ConnectError {
     match error {
         quinn::WriteError::ConnectionLost(error) => closed_early(error),
-        error => ConnectError::Lost(error.into()),
+        quinn::WriteError::Stopped(_)
+        | quinn::WriteError::ClosedStream
+        | quinn::WriteError::ZeroRttRejected => ConnectError::Lost(error.into()),
     }
 }
 
 fn read_error(error: quinn::ReadError) -> ConnectError {
     match error {
         quinn::ReadError::ConnectionLost(error) => closed_early(error),
-        error => ConnectError::Lost(error.into()),
+        quinn::ReadError::Reset(_)
+        | quinn::ReadError::ClosedStream
+        | quinn::ReadError::IllegalOrderedRead
+        | quinn::ReadError::ZeroRttRejected => ConnectError::Lost(error.into()),
     }
 }
 
@@ -278,7 +283,12 @@ fn is_unavailable(error: &quinn::ConnectionError) -> bool {
             let codes = [close_code::DONE, close_code::HANDSHAKE_TIMEOUT];
             codes.map(VarInt::from_u32).contains(&close.error_code)
         }
-        _ => false,
+        quinn::ConnectionError::VersionMismatch
+        | quinn::ConnectionError::TransportError(_)
+        | quinn::ConnectionError::Reset
+        | quinn::ConnectionError::TimedOut
+        | quinn::ConnectionError::LocallyClosed
+        | quinn::ConnectionError::CidsExhausted => false,
     }
 }
 
