@@ -1,19 +1,20 @@
-//! Runs the models of the rules that keep old and copied disks out.
+//! Runs the models of the rules that keep old and copied disks out. They take minutes and do not
+//! depend on the programs, so they belong to the long forms.
 
 use std::path::Path;
 use std::process::Command;
 
-use kvd_tests::{long, run_build};
-use test_tier::{need_programs, skip};
+use kvd_tests::run_build;
+use test_tier::{need_long, need_programs, skip};
 
 fn assert_expected_results(model: &str) {
-    if let Err(missing) = need_programs(&["python3"]) {
+    if let Err(missing) = need_long().and_then(|()| need_programs(&["python3"])) {
         return skip(&missing);
     }
     let models = Path::new(env!("CARGO_MANIFEST_DIR")).join("model");
     let mut python = Command::new("python3");
     python.arg(models.join(model));
-    let printed = run_build(python.args(long().then_some("--full")));
+    let printed = run_build(python.arg("--full"));
     assert!(printed.contains("\n0 unexpected results"), "{printed}");
 }
 

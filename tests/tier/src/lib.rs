@@ -15,6 +15,17 @@ pub fn long() -> bool {
     is_set("KVD_TEST_LONG")
 }
 
+/// Checks that the long forms are selected.
+///
+/// # Errors
+/// They are not.
+pub fn need_long() -> Result<(), Missing> {
+    let why = "it runs only with KVD_TEST_LONG=1";
+    long()
+        .then_some(())
+        .ok_or_else(|| Missing::Capability(why.to_owned()))
+}
+
 fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| value == "1")
 }

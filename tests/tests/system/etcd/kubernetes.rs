@@ -10,7 +10,8 @@ use super::{script, tools};
 #[test]
 fn control_plane_works_and_outlives_the_leader() {
     let needs = ["micromamba", "openssl", "python3"];
-    if let Err(missing) = tools::need_long().and_then(|()| tools::install("kubernetes", &needs)) {
+    if let Err(missing) = test_tier::need_long().and_then(|()| tools::install("kubernetes", &needs))
+    {
         return skip(&missing);
     }
     let mut cluster = Cluster::builder().etcd(EtcdAccess::Tls).build();

@@ -24,7 +24,7 @@ fn primary_outlives_the_leader_and_fails_over() {
 
 /// Installs Patroni, and returns the directory with the programs of PostgreSQL.
 fn prepare() -> Result<PathBuf, Missing> {
-    tools::need_long()?;
+    test_tier::need_long()?;
     need_programs(&["unshare"])?;
     need_success(&mut not_as_root("true"))?;
     let programs = postgres_programs().ok_or_else(|| Missing::Program("postgresql".to_owned()))?;

@@ -40,7 +40,7 @@ fn all_tests_of_etcd3gw_pass() {
 #[test]
 fn tests_of_aetcd_pass() {
     let needs = || {
-        tools::need_long()?;
+        test_tier::need_long()?;
         RealEtcd::installed()?;
         tools::install_with_pip("aetcd")?;
         tools::install_with_pip("aetcd-tests")
@@ -58,7 +58,7 @@ fn tests_of_aetcd_pass() {
 
 #[test]
 fn tests_of_etcd_client_pass() {
-    let needs = || tools::need_long().and_then(|()| tools::install("etcd-client", &["protoc"]));
+    let needs = || test_tier::need_long().and_then(|()| tools::install("etcd-client", &["protoc"]));
     with_namespaces(needs, || {
         let _cluster = node_at_the_usual_port();
         add_root();

@@ -2,18 +2,10 @@
 
 use std::path::PathBuf;
 
-use kvd_tests::{build_tool, long, run_build, target_dir};
+use kvd_tests::{build_tool, run_build, target_dir};
 use test_tier::{Missing, need_programs};
 
 const INSTALLER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/etcd-clients");
-
-/// Checks that the long forms are selected.
-pub(super) fn need_long() -> Result<(), Missing> {
-    let why = "it runs only with KVD_TEST_LONG=1";
-    long()
-        .then_some(())
-        .ok_or_else(|| Missing::Capability(why.to_owned()))
-}
 
 /// Installs a client into its [`directory`], if the programs exist that this `needs`.
 pub(super) fn install(name: &str, needs: &[&str]) -> Result<(), Missing> {
