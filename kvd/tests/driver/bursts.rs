@@ -21,6 +21,7 @@ fn writes_beyond_the_room_on_the_link_wait_in_order_and_expire_without_effect() 
     let mut writes = Vec::from_iter((0..6).map(|_| world.write(2, large_put())));
     let hasty = world.write(2, Write::bare(put("hasty", "")).within(1));
     writes.push(world.write(2, Write::bare(put("k", "last"))));
+    world.settle();
     world.run(3);
     assert_eq!(world.wire.iter().filter(|it| is_forward(it)).count(), 5);
     let refusal = world.refusal(hasty);
