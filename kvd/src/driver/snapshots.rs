@@ -172,7 +172,7 @@ impl Snapshots {
     /// A restart and a new member pass through every state since the newest snapshot. Wants a
     /// snapshot if those need too much memory, compared with the present one.
     fn watch_memory(&mut self, replica: &Replica) {
-        let present = replica.store.budgeted_bytes();
+        let present = replica.store.needed_bytes();
         self.replay_bytes = self.replay_bytes.max(present);
         let limit = replica.budget().replay_bytes_max(present);
         self.wanted |= present <= limit && limit < self.replay_bytes;
@@ -233,7 +233,7 @@ impl Snapshots {
         self.wants_room = false;
         self.writes_only_one = std::mem::take(&mut self.wants_only_one);
         self.bytes_since = 0;
-        self.replay_bytes = replica.store.budgeted_bytes();
+        self.replay_bytes = replica.store.needed_bytes();
         replica
             .effects
             .push(Output::WriteSnapshot(Box::new(SnapshotOrder {

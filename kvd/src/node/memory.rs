@@ -70,11 +70,11 @@ impl Memory {
     ) -> Result<(), String> {
         let found = FoundBudget::find(setting);
         let store = driver.store();
-        if let Err(why) = found.budget.check(store.budgeted_bytes(), 0) {
+        if let Err(why) = found.budget.check(store.needed_bytes(), 0) {
             let history = mebibytes(store.history_bytes());
             return Err(format!(
-                "limits.memory_bytes: {why}; {history} of that are past revisions, which `kvctl \
-                 compact` drops"
+                "limits.memory_bytes: {why}; past revisions take up to {history} of that, and \
+                 `kvctl compact` drops them"
             ));
         }
         self.setting = setting;
@@ -99,30 +99,9 @@ impl Memory {
     }
 
     /// Checks that the node can go on with its state.
-    ///
-    /// A deleted key counts more in the history than it did as data, although it takes no more. So
-    /// the history ends a node only if the process is short of memory too.
     pub(super) fn check(&self, driver: &Driver) -> Result<(), Failure> {
-        let (budget, store) = (self.found.budget, driver.store());
-        let Err(too_small) = budget.check(store.budgeted_bytes(), 0) else {
-            return Ok(());
-        };
-        let data_bytes = store.budgeted_bytes() - store.history_bytes();
-        match budget.check(data_bytes, 0).is_ok() && self.has_room() {
-            true => Ok(()),
-            false => Err(too_small.into()),
-        }
-    }
-
-    /// Whether a fresh measurement shows that the process is not exhausted.
-    fn has_room(&self) -> bool {
-        let limit = self.found.budget.exhausted_bytes();
-        let is_below = || anonymous_bytes().is_some_and(|used| used <= limit);
-        is_below()
-            || self.release.is_some_and(|release| {
-                release();
-                is_below()
-            })
+        let fits = self.found.budget.check(driver.store().needed_bytes(), 0);
+        fits.map_err(Failure::from)
     }
 
     /// Whether few entries were applied since the last call.

@@ -239,6 +239,20 @@ fn snapshot_follows_when_a_restart_would_pass_through_more_than_the_budget() {
 }
 
 #[test]
+fn delete_adds_nothing_to_the_memory_that_a_node_needs() {
+    for value_bytes in [0, 1, 7, 8, 10, 100, 1000] {
+        let mut world = cluster();
+        (0..10).for_each(|key| set(&mut world, &format!("k{key}"), &"v".repeat(value_bytes)));
+        let before = world.node(1).driver.store().needed_bytes();
+        world.write(1, Write::bare(delete_all()));
+        world.settle();
+        let store = world.node(1).driver.store();
+        assert_eq!(store.key_count(), 0);
+        assert!(store.needed_bytes() <= before, "{value_bytes}");
+    }
+}
+
+#[test]
 fn exhausted_member_stops_puts_only_while_it_runs() {
     let mut world = with_small_n3();
     assert_eq!(put_all(&mut world, 1, 0..1), 1);

@@ -57,6 +57,6 @@ impl Replica {
         let newest = self.node.configuration_at(LogIndex(u64::MAX));
         let joined = newest.map_or(0, |(index, _)| index.0);
         let limit = Budget(report.budget_bytes).state_bytes_max();
-        report.applied >= joined.max(1) && self.store.budgeted_bytes() <= limit
+        report.applied >= joined.max(1) && self.store.needed_bytes() <= limit
     }
 }

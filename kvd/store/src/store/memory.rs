@@ -19,6 +19,8 @@ const LEASE_BYTES: u64 = 160;
 const SESSION_BYTES: u64 = 320;
 /// What a budget sets aside for each key, because a delete needs memory before it frees any.
 const DELETE_BYTES: u64 = 64;
+/// By how much [`CHANGE_BYTES`] at least exceeds the memory of a past record.
+const PAST_EXCESS_BYTES: u64 = 88;
 /// The longest decimal 64-bit integer.
 const NUMBER_BYTES: usize = 20;
 
@@ -43,6 +45,13 @@ impl Store {
     /// keys.
     pub fn budgeted_bytes(&self) -> u64 {
         self.memory_bytes() + self.data.len() as u64 * DELETE_BYTES
+    }
+
+    /// The memory without which a node cannot hold this state. Unlike [`Store::budgeted_bytes`], it
+    /// does not grow when keys are deleted. It may differ a little between replicas.
+    pub fn needed_bytes(&self) -> u64 {
+        let past = self.history.as_ref().map_or(0, |it| it.past.len() as u64);
+        self.budgeted_bytes() - self.history_bytes().min(past * PAST_EXCESS_BYTES)
     }
 
     /// The most that a command adds to [`Store::budgeted_bytes`]; 0 if it only reads or removes.
