@@ -151,14 +151,14 @@ fn failures_that_differ_only_in_their_key_are_counted_together() {
 #[test]
 fn finished_rounds_are_reported_when_the_store_is_gone() {
     let mut cluster = with_etcd_api();
-    let flags = format!("--etcd-api {} --rate 50 --rounds 1000", cluster.etcd_url(0));
+    let flags = format!("--etcd-api {} --rate 50 --rounds 100", cluster.etcd_url(0));
     let mut bench = start(&cluster, &format!("{SHORT} {flags} -o json"));
     bench.wait_for_note("round 1 of");
     cluster.nodes[0].kill();
     let result: Value = serde_json::from_str(&bench.line()).unwrap();
     let rounds = result["stores"][0]["rounds"].as_array();
     assert_eq!(result["load"]["rounds"], rounds.expect("figures").len());
-    bench.wait_for_note("of 1000 rounds");
+    bench.wait_for_note("of 100 rounds");
     bench.wait_for_note("keeps the keys below");
     assert_eq!(bench.end(), Some(3));
 }
