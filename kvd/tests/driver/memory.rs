@@ -2,7 +2,7 @@
 
 use kvd::driver::{Note, TICK_MS};
 use kvd::kv::auth::{Principal, Role};
-use kvd::kv::command::{Command, KeyRange, Op};
+use kvd::kv::command::{Command, KeyRange, Op, RangeQuery};
 use kvd::kv::history::HistoryChange;
 use kvd::kv::lease::LeaseChange;
 use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
@@ -211,6 +211,15 @@ fn learner_that_is_too_small_gets_no_vote_and_blocks_no_write() {
 }
 
 #[test]
+fn small_voter_that_has_stopped_gets_no_small_learner_promoted() {
+    let mut world = with_small_learner(3 * VALUES);
+    tell(&mut world, 3, SMALL, false);
+    world.isolate(3);
+    world.run(3_000 / TICK_MS);
+    assert_eq!(world.voters(1), ids([1, 2, 3]));
+}
+
+#[test]
 fn smaller_learner_gets_its_vote_after_it_has_applied_the_log() {
     let mut world = with_small_learner(1);
     world.run(300 / TICK_MS);
@@ -250,6 +259,23 @@ fn delete_adds_nothing_to_the_memory_that_a_node_needs() {
         assert_eq!(store.key_count(), 0);
         assert!(store.needed_bytes() <= before, "{value_bytes}");
     }
+}
+
+#[test]
+fn kept_result_adds_next_to_nothing_to_the_memory_that_a_node_needs() {
+    let mut world = cluster();
+    assert_eq!(put_all(&mut world, 1, 0..10), 10);
+    let sizes = |world: &World| {
+        let store = world.node(1).driver.store();
+        (store.budgeted_bytes(), store.needed_bytes())
+    };
+    let before = sizes(&world);
+    let read = Op::Range(RangeQuery::new(KeyRange::All));
+    world.write(1, Write::named(5, 1, read));
+    world.settle();
+    let after = sizes(&world);
+    assert!(after.0 > before.0 + 10 * VALUE_BYTES as u64);
+    assert!(after.1 < before.1 + 1_000);
 }
 
 #[test]

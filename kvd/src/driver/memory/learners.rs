@@ -1,6 +1,6 @@
 //! Keeps a learner from becoming a voter if it would then stop for want of memory.
 //!
-//! A learner with as much memory as a voter is never held back, so that a full cluster can replace
+//! A learner with as much memory as a running voter is never held back, so that a full cluster can replace
 //! its members.
 
 use kvd_api::protocol::Refusal;
@@ -41,12 +41,14 @@ impl Replica {
         )
     }
 
-    /// The report of a learner that has less memory than every voter.
+    /// The report of a learner that has less memory than every running voter. An absent one may
+    /// have stopped for want of memory, so it proves nothing.
     fn report_of_small_learner(&self, id: NodeId) -> Option<&MemoryReport> {
         let (configuration, reports) = (self.node.configuration(), &self.memory.reports);
         let report = reports.get(&id);
         let report = report.filter(|_| configuration.learners.contains(&id))?;
-        let mut voters = configuration.voters.iter().filter_map(|it| reports.get(it));
+        let running = configuration.voters.iter().filter(|it| self.reaches(**it));
+        let mut voters = running.filter_map(|it| reports.get(it));
         let is_smallest = voters.all(|voter| report.budget_bytes < voter.budget_bytes);
         is_smallest.then_some(report)
     }

@@ -21,8 +21,7 @@ impl<F: Fs> SnapshotDir<F> {
         };
         // The size of the history is known only at the end. Until then the store reports all that
         // the cluster has ever added to it.
-        let data_bytes = store.budgeted_bytes() - store.history_bytes();
-        let checked = budget.check(data_bytes, held_bytes);
+        let checked = budget.check(store.needed_data_bytes(), held_bytes);
         checked.map_err(SnapshotDirError::NoMemory)
     }
 }

@@ -48,10 +48,19 @@ impl Store {
     }
 
     /// The memory without which a node cannot hold this state. Unlike [`Store::budgeted_bytes`], it
-    /// does not grow when keys are deleted. It may differ a little between replicas.
+    /// does not grow by a command that only reads or deletes. It may differ a little between replicas.
     pub fn needed_bytes(&self) -> u64 {
         let past = self.history.as_ref().map_or(0, |it| it.past.len() as u64);
-        self.budgeted_bytes() - self.history_bytes().min(past * PAST_EXCESS_BYTES)
+        self.needed_data_bytes()
+            + self
+                .history_bytes()
+                .saturating_sub(past * PAST_EXCESS_BYTES)
+    }
+
+    /// The part of [`Store::needed_bytes`] that no compaction frees. It leaves out the results that
+    /// sessions keep, because the leader drops those when they take too much.
+    pub fn needed_data_bytes(&self) -> u64 {
+        self.budgeted_bytes() - self.history_bytes() - self.sessions.kept_bytes()
     }
 
     /// The most that a command adds to [`Store::budgeted_bytes`]; 0 if it only reads or removes.
