@@ -29,6 +29,7 @@ fn deny_files_hold_throughout_and_are_replicated_after_the_last_upgrade() {
         cluster.nodes[2].stop();
         cluster.kvctl_line("cert revoke bob").expect_code(1);
         cluster.nodes[2].start();
+        cluster.nodes[2].wait_listening();
         cluster.programs = binaries().clone();
 
         let load = Load::writing(&cluster, 2, "upgrade");
