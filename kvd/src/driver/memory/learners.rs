@@ -1,7 +1,7 @@
 //! Keeps a learner from becoming a voter if it would then stop for want of memory.
 //!
-//! A learner with as much memory as a running voter is never held back, so that a full cluster can replace
-//! its members.
+//! A learner with as much memory as a running voter is never held back, so that a full cluster can
+//! replace its members.
 
 use kvd_api::protocol::Refusal;
 use raft_core::{LogIndex, NodeId};

@@ -48,7 +48,8 @@ impl Store {
     }
 
     /// The memory without which a node cannot hold this state. Unlike [`Store::budgeted_bytes`], it
-    /// does not grow by a command that only reads or deletes. It may differ a little between replicas.
+    /// does not grow when keys are deleted or results are kept. It may differ a little between
+    /// replicas.
     pub fn needed_bytes(&self) -> u64 {
         let past = self.history.as_ref().map_or(0, |it| it.past.len() as u64);
         self.needed_data_bytes()
