@@ -121,6 +121,7 @@ mod role;
 mod status;
 mod step;
 mod storage;
+pub mod testing;
 mod types;
 
 #[doc = include_str!("../docs/rules.md")]

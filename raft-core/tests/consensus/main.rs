@@ -21,4 +21,5 @@ mod scripts;
 mod serialised;
 mod snapshots;
 mod storm;
+mod test_kit;
 mod traits;
