@@ -28,8 +28,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let node = run(&PathBuf::from(dir), name, address).await?;
     tokio::signal::ctrl_c().await?;
-    node.shutdown();
-    Ok(node.join()?)
+    Ok(node.stop()?)
 }
 
 /// Adds a node to the cluster of a directory, starts it, and waits until it votes.
@@ -53,13 +52,9 @@ pub(crate) async fn run(dir: &Path, name: &str, address: &str) -> Result<Node, B
 
 /// A client with the administrator's certificate. It finds the members by way of the first node.
 fn administrator(dir: &Path) -> Result<Client, Box<dyn Error>> {
-    let first = Bundle::read_file(&bootstrap::bundle_file(&dir.join("keys"), "n1"))?;
+    let first = Config::below(&dir.join("n1"))?;
     Ok(Client::new(ClientOptions {
-        endpoints: first
-            .members
-            .into_iter()
-            .map(|member| member.address)
-            .collect(),
+        endpoints: vec![first.node.listen.to_string()],
         credentials: Some(bootstrap::load_admin(&dir.join("keys"))?),
         timeout: Duration::from_secs(10),
         ..ClientOptions::default()

@@ -1,35 +1,23 @@
 //! A bank on three nodes in one process, whose leader dies. With a directory as argument they stay
 //! there and run until Ctrl-C.
 
-mod bank;
+pub(crate) mod bank;
 
-use std::{error::Error, path::Path, time::Duration};
+use std::{error::Error, time::Duration};
 
 use bank::{Bank, Order, Overdrawn};
 use kvd::machine::SubmitError;
-use kvd::{bootstrap::NewCluster, config::Config, join::join, node::Node};
+use kvd::node::Node;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let Some(dir) = std::env::args_os().nth(1) else {
         let dir = tempfile::tempdir()?;
-        return run(start(dir.path())?).await;
+        return run(Node::open_cluster(&dir, 3, Bank)?).await;
     };
-    let nodes = start(dir.as_ref())?;
+    let nodes = Node::open_cluster(dir, 3, Bank)?;
     tokio::signal::ctrl_c().await?;
-    stop(nodes)
-}
-
-/// Starts the nodes of a directory; founds their cluster first if there is none.
-pub(crate) fn start(dir: &Path) -> Result<Vec<Node>, Box<dyn Error>> {
-    let keys = dir.join("keys");
-    if !keys.exists() {
-        for bundle in NewCluster::on_loopback("bank", 3)?.write(&keys)? {
-            join(&bundle, Some(&dir.join(&bundle.node)))?;
-        }
-    }
-    let node = |name| Ok(Node::start_with(Config::below(&dir.join(name))?, Bank)?);
-    ["n1", "n2", "n3"].into_iter().map(node).collect()
+    Ok(Node::stop_all(nodes)?)
 }
 
 /// Uses the bank by way of one node, whichever leads, and takes the leader away.
@@ -57,11 +45,5 @@ pub(crate) async fn run(mut nodes: Vec<Node>) -> Result<(), Box<dyn Error>> {
     let bank = nodes[1].client(Duration::from_secs(30)).machine::<Bank>();
     assert_eq!(bank.submit(&order(Some("bob"), "ann", 1)).await?, 41);
     println!("bob has {}", bank.ask(&"bob".to_owned()).await?);
-    stop(nodes)
-}
-
-/// Stops all nodes at once: one after the other, the last would wait for a quorum that is gone.
-pub(crate) fn stop(nodes: Vec<Node>) -> Result<(), Box<dyn Error>> {
-    nodes.iter().for_each(Node::shutdown);
-    Ok(nodes.into_iter().try_for_each(Node::join)?)
+    Ok(Node::stop_all(nodes)?)
 }

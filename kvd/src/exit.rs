@@ -78,7 +78,7 @@ impl fmt::Display for ExitCode {
 /// Why `kvd` ends with another code than [`ExitCode::Clean`].
 ///
 /// Its text is the last line of the log: code, reason, and file, offset and index if there are any.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The exit code.
     pub code: ExitCode,
@@ -160,6 +160,13 @@ impl fmt::Display for Failure {
             write!(f, " help: {help}")?;
         }
         Ok(())
+    }
+}
+
+/// The same text, because `main` prints the error that it returns in this form.
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 

@@ -9,14 +9,17 @@
 //! - [`kv`] has the commands and their results, and the store that executes them.
 //! - [`contexts`] reads the addresses and keys that `kvctl` has saved.
 //!
-//! To run nodes in your program, in the order of use:
+//! To run nodes in your program:
 //!
 //! - [`machine`] lets you replicate a state machine of your own beside the keys.
+//! - [`node`] opens or creates a node, gives a client of it, and stops it.
+//! - [`exit`] has the error with which a node fails to start, or stops.
+//!
+//! To make clusters and nodes step by step:
+//!
 //! - [`bootstrap`] makes the keys of a new cluster, and a [`bundle`] for each node.
 //! - [`join`] makes the files of a node from its bundle.
 //! - [`config`] loads and checks the settings of a node.
-//! - [`node`] starts and stops a node, and gives a client of it.
-//! - [`exit`] has the error with which a node fails to start, or stops.
 //!
 //! After a disaster:
 //!
@@ -32,7 +35,7 @@
 //! # #[cfg(feature = "node")] {
 //! use std::time::Duration;
 //! use kvd::machine::{Never, State, StateMachine, View};
-//! use kvd::{bootstrap::NewCluster, join::join, node::Node};
+//! use kvd::node::Node;
 //!
 //! struct Counter;
 //!
@@ -56,15 +59,11 @@
 //! }
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let dir = std::path::Path::new("/tmp/counter");
-//! let mut nodes = Vec::new();
-//! for bundle in NewCluster::on_loopback("counter", 3)?.write(&dir.join("keys"))? {
-//!     let config = join(&bundle, Some(&dir.join(&bundle.node)))?.config; // Once; later: Config::below.
-//!     nodes.push(Node::start_with(config, Counter)?);
-//! }
+//! let nodes = Node::open_cluster("counter", 3, Counter)?;
 //! let counter = nodes[2].client(Duration::from_secs(5)).machine::<Counter>();
-//! assert_eq!(counter.submit(&7).await?, 7); // On a majority's disks, once, whoever leads.
-//! assert_eq!(counter.ask(&()).await?, 7); // Linearizable.
+//! let sum = counter.submit(&7).await?; // On a majority's disks, once, whoever leads.
+//! assert_eq!(counter.ask(&()).await?, sum); // Linearizable.
+//! Node::stop_all(nodes)?;
 //! # Ok(())
 //! # }
 //! # }

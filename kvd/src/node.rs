@@ -22,6 +22,7 @@ mod lobby;
 mod logins;
 mod memory;
 pub(crate) mod observe;
+mod open;
 mod orders;
 mod outlet;
 mod replies;
@@ -50,8 +51,15 @@ pub use observe::names::name_ids;
 
 /// A running node: its threads, and a way to talk to it in the same process.
 ///
+/// ```no_run
+/// let node = kvd::node::Node::open("data")?;
+/// println!("{} serves at {}", node.name(), node.address());
+/// node.stop()?;
+/// # Ok::<(), kvd::exit::Failure>(())
+/// ```
+///
 /// Dropping the handle stops the node as a crash would: nothing is flushed and no peer is informed.
-/// [`Node::shutdown`] hands leadership over first.
+/// [`Node::stop`] hands leadership over first.
 pub struct Node {
     name: String,
     asker: Asker,
@@ -172,6 +180,14 @@ impl Node {
     /// Each call takes at most `timeout`, including retries. Clones share one session, so make one
     /// client and clone it.
     ///
+    /// ```no_run
+    /// # async fn example(node: kvd::node::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let client = node.client(std::time::Duration::from_secs(5));
+    /// client.kv().put("color", "red").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Panics
     /// Outside of a tokio runtime.
     #[must_use]
@@ -240,6 +256,13 @@ impl Node {
 
     /// Stops the node between two steps, as a crash would: nothing is flushed and no peer is
     /// informed.
+    ///
+    /// ```no_run
+    /// # use kvd::{machine::Machines, node::Node};
+    /// let nodes = Node::open_cluster("data", 3, Machines::new())?;
+    /// nodes[0].crash(); // The other two go on.
+    /// # Node::stop_all(nodes)
+    /// ```
     pub fn crash(&self) {
         let _ = self.orders.send(Control::Crash);
     }

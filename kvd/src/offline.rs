@@ -3,5 +3,6 @@
 
 pub(crate) mod join;
 pub(crate) mod kept_rights;
+pub(crate) mod local;
 pub(crate) mod lost_quorum;
 pub(crate) mod restore;

@@ -8,6 +8,7 @@
 mod asker;
 mod examples;
 mod nodes;
+mod opening;
 mod restored;
 mod stops;
 mod support;

@@ -355,6 +355,16 @@ impl Client {
     }
 
     /// Returns a typed handle to a state machine of the cluster.
+    ///
+    /// ```
+    /// # use kvd_store::machine::StateMachine;
+    /// # async fn example<Counter>(client: kvd_client::Client) -> Result<(), Box<dyn std::error::Error>>
+    /// # where Counter: StateMachine<Question = (), Reply = u64> {
+    /// let counter = client.machine::<Counter>();
+    /// println!("the sum is {}", counter.ask(&()).await?);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn machine<M: StateMachine>(&self) -> Handle<M> {
         Handle::new(self.clone())

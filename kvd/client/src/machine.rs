@@ -104,6 +104,21 @@ impl<M: StateMachine> Handle<M> {
     /// Works with any node. The client retries through elections and lost connections until its
     /// timeout. The command takes effect at most once.
     ///
+    /// ```
+    /// # use kvd_store::machine::StateMachine;
+    /// # async fn example<Counter>(counter: kvd_client::machine::Handle<Counter>) -> Result<(), Box<dyn std::error::Error>>
+    /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
+    /// use kvd_client::machine::SubmitError;
+    ///
+    /// match counter.submit(&7).await {
+    ///     Ok(sum) => println!("the sum is {sum}"),
+    ///     Err(SubmitError::Rejected(why)) => println!("nothing was added: {why}"),
+    ///     Err(other) => return Err(other.into()),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// See [`SubmitError`]. After [`SubmitError::Unknown`] the command may have taken effect.
     pub async fn submit(
@@ -131,6 +146,16 @@ impl<M: StateMachine> Handle<M> {
 
     /// Queries the state machine. The reply includes the effect of every command that was answered
     /// before.
+    ///
+    /// ```
+    /// # use kvd_store::machine::StateMachine;
+    /// # async fn example<Counter>(counter: kvd_client::machine::Handle<Counter>) -> Result<(), Box<dyn std::error::Error>>
+    /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
+    /// let sum = counter.submit(&7).await?;
+    /// assert!(counter.ask(&()).await? >= sum);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// See [`AskError`].

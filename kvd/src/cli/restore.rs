@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kvd_api::limits::StoreLimits;
 use kvd_api::wording::counted;
 use kvd_client::backup::{BackupError, BackupHeader, Front};
-use kvd_client::bootstrap::{self, BootstrapError, Extras, NewCluster, NewNode};
+use kvd_client::bootstrap::{self, Extras, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
 use kvd_store::{SnapshotReader, Store};
 
@@ -45,11 +45,11 @@ pub(crate) fn run_with(args: &RestoreArgs, extras: Extras) -> Result<String, Fai
     };
     let (header, old) = read(&args.file)?;
     let name = args.name.as_ref().unwrap_or(&header.cluster_name);
-    let cluster = NewCluster::of(name, nodes, args.days).map_err(failure_of)?;
-    let cluster = cluster.with_extras(extras).map_err(failure_of)?;
+    let cluster = NewCluster::of(name, nodes, args.days)?;
+    let cluster = cluster.with_extras(extras)?;
     let (keys, revision) = (old.key_count(), old.revision());
     let first = FirstState::of(old, SystemTime::now());
-    first.write(&cluster, &args.dir).map_err(failure_of)?;
+    first.write(&cluster, &args.dir)?;
     let context = context_file.map(|file| add_context(&file, name, &args.dir, cluster.nodes()));
     let context = context.transpose()?;
     let made = UNIX_EPOCH + Duration::from_millis(header.made_unix_ms);
@@ -130,20 +130,6 @@ fn bundle_name(node: &NewNode) -> String {
     format!("{}.kvd", node.name)
 }
 
-fn failure_of(error: BootstrapError) -> Failure {
-    match &error {
-        BootstrapError::Name { .. }
-        | BootstrapError::Address { .. }
-        | BootstrapError::Http { .. }
-        | BootstrapError::Extra { .. }
-        | BootstrapError::Repeated { .. } => usage(error),
-        BootstrapError::NotEmpty { .. } => usage(error)
-            .with_help("the keys of a cluster are never overwritten: choose another --dir"),
-        BootstrapError::Io { file, source } => Failure::storage(file, source),
-        _ => Failure::new(ExitCode::CannotStart, error),
-    }
-}
-
 /// The nodes with their ids and addresses.
 fn plan(members: &[String], http: &[String]) -> Result<Vec<NewNode>, Failure> {
     let members = members.iter().map(|text| named("--member", text));
@@ -156,7 +142,7 @@ fn plan(members: &[String], http: &[String]) -> Result<Vec<NewNode>, Failure> {
         Ok((name.to_owned(), listen))
     });
     let listeners = listeners.collect::<Result<_, Failure>>()?;
-    bootstrap::plan_nodes(members, listeners).map_err(failure_of)
+    Ok(bootstrap::plan_nodes(members, listeners)?)
 }
 
 fn named<'a>(option: &str, text: &'a str) -> Result<(&'a str, &'a str), Failure> {

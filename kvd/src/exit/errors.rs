@@ -1,6 +1,7 @@
 //! Maps the errors of the lower layers to exit codes and advice.
 
 use kvd_api::DecodeError;
+use kvd_client::bootstrap::BootstrapError;
 use kvd_client::bundle::BundleError;
 use kvd_client::node_dir::NodeDirError;
 use raft_log::{
@@ -135,6 +136,22 @@ impl From<CredentialError> for Failure {
             return failure.in_file(path);
         }
         failure
+    }
+}
+
+impl From<BootstrapError> for Failure {
+    fn from(error: BootstrapError) -> Failure {
+        match &error {
+            BootstrapError::Name { .. }
+            | BootstrapError::Address { .. }
+            | BootstrapError::Http { .. }
+            | BootstrapError::Extra { .. }
+            | BootstrapError::Repeated { .. } => Failure::new(ExitCode::Usage, error),
+            BootstrapError::NotEmpty { .. } => Failure::new(ExitCode::Usage, error)
+                .with_help("the keys of a cluster are never overwritten: choose another --dir"),
+            BootstrapError::Io { file, source } => Failure::storage(file, source),
+            _ => Failure::new(ExitCode::CannotStart, error),
+        }
     }
 }
 

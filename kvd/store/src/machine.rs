@@ -59,7 +59,7 @@
 //!
 //! # Running a state machine
 //!
-//! Start every node of the cluster with it: `Node::start_with(config, Bank)` in package `kvd`. A
+//! Start every node of the cluster with it: `Node::open_with(dir, Bank)` in package `kvd`. A
 //! program calls `client.machine::<Bank>()` of `kvd-client` and submits typed commands and queries.
 //!
 //! # Rules
@@ -96,7 +96,36 @@ pub use state::{State, View};
 pub(crate) use erased::{Erased, MachineError, Outcome};
 pub(crate) use state::{Context, Items, Read, Write};
 
-/// A replicated state machine. See the [module](self) for an example and for the rules.
+/// A replicated state machine. See the [module](self) for the rules.
+///
+/// ```
+/// use kvd_store::machine::{Alone, Never, State, StateMachine, View};
+///
+/// struct Counter;
+///
+/// impl StateMachine for Counter {
+///     const NAME: &'static str = "counter";
+///     type Command = u64;
+///     type Answer = ();
+///     type Rejection = Never;
+///     type Question = ();
+///     type Reply = u64;
+///
+///     fn apply(&self, state: &mut State<'_>, add: u64) -> Result<(), Never> {
+///         let sum: u64 = state.load("sum").unwrap_or(0);
+///         state.store("sum", &sum.saturating_add(add));
+///         Ok(())
+///     }
+///
+///     fn query(&self, view: &View<'_>, (): ()) -> u64 {
+///         view.load("sum").unwrap_or(0)
+///     }
+/// }
+///
+/// let mut counter = Alone::new(Counter);
+/// assert!(counter.submit(&7).is_ok());
+/// assert_eq!(counter.ask(()), 7);
+/// ```
 pub trait StateMachine: Send + Sync + 'static {
     /// The name of the state machine, with at most [`NAME_BYTES_MAX`] bytes. It is part of each
     /// command and of snapshots, and must never change.

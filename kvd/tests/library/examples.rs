@@ -2,6 +2,10 @@
 
 use std::net::SocketAddr;
 
+use kvd::node::Node;
+
+use self::three_nodes::bank::Bank;
+
 #[path = "../../examples/join.rs"]
 #[expect(
     dead_code,
@@ -18,24 +22,24 @@ mod three_nodes;
 #[tokio::test]
 async fn three_nodes_bear_the_death_of_their_leader() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = three_nodes::start(dir.path()).unwrap();
+    let nodes = Node::open_cluster(&dir, 3, Bank).unwrap();
     three_nodes::run(nodes).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_node_joins_by_command_and_comes_back_as_the_same() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = three_nodes::start(dir.path()).unwrap();
+    let mut nodes = Node::open_cluster(&dir, 3, Bank).unwrap();
     let free: SocketAddr = kvd::bootstrap::free_addresses(1).unwrap()[0];
     for _ in 0..2 {
         let joined = join::run(dir.path(), "n4", &free.to_string())
             .await
             .unwrap();
         nodes.push(joined);
-        three_nodes::stop(nodes).unwrap();
-        nodes = three_nodes::start(dir.path()).unwrap();
+        Node::stop_all(nodes).unwrap();
+        nodes = Node::open_cluster(&dir, 3, Bank).unwrap();
     }
-    three_nodes::stop(nodes).unwrap();
+    Node::stop_all(nodes).unwrap();
 }
 
 #[test]

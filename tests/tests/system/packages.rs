@@ -27,7 +27,7 @@ const LIBRARIES: [(&str, [&str; 2]); 10] = [
     ("kvd-etcd-proto", ["color 5", "color 5"]),
     ("kvd-etcd", ["etcd 3.6", "etcd 3.6"]),
     ("kvd-client", ["red, version 1", "red, version 2"]),
-    ("kvd", ["red, version 1", "red, version 2"]),
+    ("kvd", ["bob gets ticket 2", "bob gets ticket 4"]),
 ];
 
 /// The short form builds only the first two programs. The others are compiled as documentation tests.

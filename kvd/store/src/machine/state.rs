@@ -36,12 +36,25 @@ pub(crate) struct Context {
 /// It is an ordered map of bytes that belongs to this state machine alone: clients and other state
 /// machines have no access. A key has 1 byte to 64 KiB, and a value at most 8 MiB. A command that
 /// exceeds these limits is undone, and its client receives an error.
+///
+/// ```
+/// fn visit(state: &mut kvd_store::machine::State<'_>) {
+///     let visits: u64 = state.load("visits").unwrap_or(0);
+///     state.store("visits", &(visits + 1));
+/// }
+/// ```
 pub struct State<'a> {
     tree: &'a mut dyn Write,
     context: Context,
 }
 
 /// The state of a state machine between two commands, for reading.
+///
+/// ```
+/// fn total(view: &kvd_store::machine::View<'_>) -> u64 {
+///     view.load_prefix::<u64>("account/").map(|(_, balance)| balance).sum()
+/// }
+/// ```
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     tree: &'a dyn Read,
@@ -71,6 +84,12 @@ impl<'a> View<'a> {
     }
 
     /// Decodes the value that [`State::store`] wrote for this key.
+    ///
+    /// ```
+    /// # fn example(view: &kvd_store::machine::View<'_>) {
+    /// let owner: Option<String> = view.load("ticket/7");
+    /// # }
+    /// ```
     ///
     /// # Panics
     /// The value cannot be decoded as `T`.
@@ -136,6 +155,12 @@ impl<'a> State<'a> {
 
     /// Decodes the value that [`State::store`] wrote for this key.
     ///
+    /// ```
+    /// # fn example(state: &kvd_store::machine::State<'_>) {
+    /// let sold: u32 = state.load("sold").unwrap_or(0);
+    /// # }
+    /// ```
+    ///
     /// # Panics
     /// The value cannot be decoded as `T`.
     pub fn load<T: DeserializeOwned>(&self, key: impl AsRef<[u8]>) -> Option<T> {
@@ -174,6 +199,13 @@ impl<'a> State<'a> {
     }
 
     /// Encodes a value and sets the key to it.
+    ///
+    /// ```
+    /// # fn example(state: &mut kvd_store::machine::State<'_>) {
+    /// state.store("guests", &vec!["ann", "bob"]);
+    /// assert_eq!(state.load::<Vec<String>>("guests").map(|it| it.len()), Some(2));
+    /// # }
+    /// ```
     ///
     /// # Panics
     /// The `Serialize` implementation fails, or needs something that postcard does not support.
