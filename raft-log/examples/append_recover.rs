@@ -6,8 +6,7 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use raft_log::record::payload_checksum;
-use raft_log::{Binding, CreateError, EntryRef, Options, OsFs, Wal};
+use raft_log::{Binding, Options, OsFs, Wal};
 
 const BINDING: Binding = Binding {
     cluster: 0x00c0_ffee,
@@ -25,13 +24,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         max_bytes: 64 << 20,
         ..Options::default()
     };
-    match Wal::create(&OsFs, &dir, BINDING, &options) {
-        Ok(()) => println!("created {}", dir.display()),
-        Err(CreateError::Exists { .. }) => println!("using {}", dir.display()),
-        Err(error) => return Err(error.into()),
-    }
-
-    let (mut wal, opened) = Wal::open(&OsFs, &dir, BINDING, options.clone())?;
+    println!("using {}", dir.display());
+    let (mut wal, opened) = Wal::open_or_create(&OsFs, &dir, BINDING, options.clone())?;
     println!(
         "found entries {}..={}, {:?}",
         opened.first_index, opened.last_index, opened.tail
@@ -69,19 +63,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn append_batch(wal: &mut Wal<OsFs>) -> Result<(), raft_log::WalError> {
-    let first = wal.last_index() + 1;
-    let payloads: Vec<Vec<u8>> = (first..first + BATCH)
-        .map(|index| vec![index as u8; 256])
-        .collect();
-    let entries: Vec<EntryRef<'_>> = (first..)
-        .zip(&payloads)
-        .map(|(index, payload)| EntryRef {
-            index,
-            term: 1,
-            kind: 2,
-            payload,
-            payload_crc: payload_checksum(BINDING.cluster, payload),
-        })
-        .collect();
-    wal.append(&entries)
+    for number in 0..BATCH {
+        wal.append_payload(&[number as u8; 256])?;
+    }
+    Ok(())
 }

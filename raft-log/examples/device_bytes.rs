@@ -7,8 +7,7 @@ use std::error::Error;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use raft_log::record::payload_checksum;
-use raft_log::{Binding, EntryRef, Options, OsFs, Wal};
+use raft_log::{Binding, Options, OsFs, Wal};
 
 const BINDING: Binding = Binding {
     cluster: 0x0f1e_2d3c,
@@ -37,18 +36,10 @@ fn measure(dir: &Path, group_bytes: usize) -> Result<f64, Box<dyn Error>> {
     let (mut wal, _) = Wal::open(&OsFs, dir, BINDING, options)?;
     while wal.preparer().prepare_spare()? {}
     let payload = vec![0x5a; PAYLOAD_BYTES];
-    let payload_crc = payload_checksum(BINDING.cluster, &payload);
     let before = device_bytes(dir)?;
     for _ in 0..TOTAL_BYTES / group_bytes {
         for _ in 0..group_bytes >> 10 {
-            let index = wal.last_index() + 1;
-            wal.append(&[EntryRef {
-                index,
-                term: 1,
-                kind: 1,
-                payload: &payload,
-                payload_crc,
-            }])?;
+            wal.append_payload(&payload)?;
         }
         wal.sync()?;
     }

@@ -7,8 +7,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use raft_log::{
-    Binding, CreateError, Group, GroupError, GroupOptions, Options, OsFs, PreparerThread, Wal,
-    WalError,
+    Binding, Group, GroupError, GroupOptions, Options, OsFs, PreparerThread, Wal, WalError,
 };
 
 const BINDING: Binding = Binding {
@@ -30,11 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         max_bytes: 256 << 20,
         ..Options::default()
     };
-    match Wal::create(&OsFs, &dir, BINDING, &options) {
-        Ok(()) | Err(CreateError::Exists { .. }) => {}
-        Err(error) => return Err(error.into()),
-    }
-    let (wal, opened) = Wal::open(&OsFs, &dir, BINDING, options)?;
+    let (wal, opened) = Wal::open_or_create(&OsFs, &dir, BINDING, options)?;
     let spares = PreparerThread::start(wal.preparer(), complain)?;
     let group = Group::new(wal, BINDING, spares, GroupOptions::default());
 

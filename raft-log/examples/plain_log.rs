@@ -5,17 +5,13 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use raft_log::record::payload_checksum;
-use raft_log::{Binding, EntryRef, Options, OsFs, Wal, WalError};
+use raft_log::{Binding, Options, OsFs, Wal};
 
 /// The owner of the log. A log of another application is refused.
 const BINDING: Binding = Binding {
     cluster: 0x0f1e_2d3c,
     node: 1,
 };
-/// One term and one kind are enough where no leaders follow each other.
-const TERM: u64 = 1;
-const KIND: u8 = 1;
 
 fn main() -> Result<(), Box<dyn Error>> {
     match std::env::args().nth(1) {
@@ -35,17 +31,19 @@ pub(crate) fn run(dir: &Path) -> Result<(), Box<dyn Error>> {
         max_bytes: 16 << 20,
         ..Options::default()
     };
-    Wal::create(&OsFs, dir, BINDING, &options)?;
-    let (mut wal, _) = Wal::open(&OsFs, dir, BINDING, options.clone())?;
+    let (mut wal, _) = Wal::open_or_create(&OsFs, dir, BINDING, options.clone())?;
+    if wal.last_index() > 0 {
+        return Err(format!("{} holds entries already", dir.display()).into());
+    }
 
     for line in ["first", "second", "third", "fourth", "fifth"] {
-        append(&mut wal, line.as_bytes())?;
+        wal.append_payload(line.as_bytes())?;
     }
     wal.sync()?; // All five, with one sync.
 
     wal.truncate_suffix(5)?; // The fifth is gone for good.
-    wal.purge_prefix(1, TERM)?; // The first is not needed any more.
-    let last = append(&mut wal, b"another fifth")?;
+    wal.purge_prefix(1, wal.last_term())?; // The first is not needed any more.
+    let last = wal.append_payload(b"another fifth")?;
     wal.close()?;
 
     let (wal, opened) = Wal::open(&OsFs, dir, BINDING, options)?;
@@ -58,17 +56,4 @@ pub(crate) fn run(dir: &Path) -> Result<(), Box<dyn Error>> {
         );
     }
     Ok(())
-}
-
-/// Appends a payload and returns its number. It is durable after the next `sync`.
-fn append(wal: &mut Wal<OsFs>, payload: &[u8]) -> Result<u64, WalError> {
-    let index = wal.last_index() + 1;
-    wal.append(&[EntryRef {
-        index,
-        term: TERM,
-        kind: KIND,
-        payload,
-        payload_crc: payload_checksum(BINDING.cluster, payload),
-    }])?;
-    Ok(index)
 }

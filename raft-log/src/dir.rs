@@ -10,6 +10,7 @@ use crate::fs::{File, Fs};
 pub(crate) const CONTROL: &str = "control";
 pub(crate) const HARD_STATE: &str = "hard-state";
 pub(crate) const LOCK: &str = "lock";
+pub(crate) const SNAPSHOT: &str = "snapshot";
 
 const SEGMENT_PREFIX: &str = "segment-";
 const SPARE_PREFIX: &str = "spare-";
@@ -28,7 +29,7 @@ pub(crate) enum Name {
     Repair(u64),
     /// An unfinished file that an interrupted start or preparation left.
     Temporary,
-    /// The control file, the hard state, the lock, or a file that does not belong to the log.
+    /// The control file, the hard state, the lock, the snapshot, or a file of another owner.
     Other,
 }
 

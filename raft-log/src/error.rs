@@ -199,6 +199,18 @@ impl OpenError {
     }
 }
 
+/// Why a snapshot could not be loaded.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum SnapshotError {
+    /// The file cannot be read, is damaged, or belongs to another log.
+    #[error(transparent)]
+    Read(#[from] OpenError),
+    /// The entries that the snapshot replaces could not be removed.
+    #[error(transparent)]
+    Log(#[from] WalError),
+}
+
 /// Why a change of the log was refused or failed.
 #[derive(Debug, Error)]
 #[non_exhaustive]

@@ -11,6 +11,7 @@ use crate::options::Binding;
 
 mod mirrored;
 mod seal;
+mod snapshot;
 mod stored;
 
 pub(crate) use self::mirrored::{
@@ -21,6 +22,8 @@ pub(crate) use self::seal::{
     Footer, SEAL_FOOTER_BYTES, SEAL_LINE_BYTES, SEAL_PAGE_BYTES, SealLine, footer_offset,
     records_end,
 };
+pub use self::snapshot::Snapshot;
+pub(crate) use self::snapshot::{decode_snapshot, encode_snapshot};
 pub(crate) use self::stored::{
     ALIGN, BadRecord, HEAD_BYTES, Names, PREFIX_BYTES, Prefix, Stored, StoredHead, bind,
     decode_head, decode_stored, stored_bytes,
@@ -55,7 +58,7 @@ pub enum Check {
     Preamble,
     /// The eight bytes that identify the kind of a file.
     Magic,
-    /// Checksum of a segment header, a control slot or one copy of a mirrored file.
+    /// Checksum of a segment header, a control slot, a snapshot or one copy of a mirrored file.
     BlockChecksum,
     /// Length of a file.
     FileLength,

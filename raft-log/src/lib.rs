@@ -24,13 +24,14 @@
 //! Records are written with `pwrite` and `fdatasync` into blocks that were zeroed before, so that a
 //! sync writes no metadata, and are read through a read-only mapping. The directory also holds
 //! `control` (watermark, generation, cut and floor in two slots), `hard-state` (term and vote, in
-//! two copies), `lock`, and `repair-N` if damaged entries were repaired.
+//! two copies), `lock`, `repair-N` if damaged entries were repaired, and `snapshot` after
+//! [`Wal::save_snapshot`].
 //!
 //! # What is durable
 //!
 //! - Entries: when [`Wal::sync`] returns. [`Wal::append`] alone promises nothing.
 //! - Term and vote: when [`Wal::set_hard_state`] returns, in two copies.
-//! - A truncation, purge, reset or repair: when the call returns.
+//! - A truncation, purge, reset, repair or snapshot: when the call returns.
 //! - Everything that [`Wal::open`] reports. It writes again what may have been in memory only.
 //!
 //! # Torn writes and corruption
@@ -54,24 +55,21 @@
 //! # Example
 //!
 //! ```
-//! use raft_log::{record::payload_checksum, Binding, EntryRef, Options, OsFs, Wal};
+//! use raft_log::{Binding, Options, OsFs, Wal};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let temporary = tempfile::tempdir()?;
-//! # let dir = temporary.path().join("log");
+//! # let dir = tempfile::tempdir()?;
 //! let binding = Binding { cluster: 0x00c0_ffee, node: 1 };
 //! let options = Options { segment_bytes: 1 << 20, max_bytes: 16 << 20, ..Options::default() };
-//! Wal::create(&OsFs, &dir, binding, &options)?;
 //!
-//! let (mut wal, _) = Wal::open(&OsFs, &dir, binding, options.clone())?;
+//! let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options.clone())?;
 //! wal.set_hard_state(1, Some(1))?;
 //! let payload = b"set x 1";
-//! let payload_crc = payload_checksum(binding.cluster, payload);
-//! wal.append(&[EntryRef { index: 1, term: 1, kind: 2, payload, payload_crc }])?;
+//! wal.append_payload(payload)?;
 //! wal.sync()?; // from here on entry 1 may be acknowledged
 //! wal.close()?;
 //!
-//! let (wal, opened) = Wal::open(&OsFs, &dir, binding, options)?;
+//! let (wal, opened) = Wal::open_or_create(&OsFs, &dir, binding, options)?;
 //! assert_eq!((opened.term, opened.vote, opened.last_index), (1, Some(1), 1));
 //! let entries = wal.reader().entries(1..2, u64::MAX)?;
 //! assert_eq!(&entries[0].payload[..], payload);
@@ -125,9 +123,10 @@ mod view;
 mod wal;
 
 pub use error::{
-    Corruption, CreateError, IoFault, MirroredFileError, OpenError, ReadError, WalError,
+    Corruption, CreateError, IoFault, MirroredFileError, OpenError, ReadError, SnapshotError,
+    WalError,
 };
-pub use format::Check;
+pub use format::{Check, Snapshot};
 pub use fs::{Fs, OsFs};
 pub use group::{Group, GroupError, GroupOptions};
 pub use mirrored::{MirroredFile, Report};

@@ -21,9 +21,11 @@ use crate::view::{Listed, Places, Shared};
 
 mod large;
 mod open;
+mod plain;
 mod repair;
 mod reserve;
 mod shrink;
+mod snapshot;
 
 pub use open::{Depth, FaultyEntry, Inspection, Opened, SegmentInfo, Tail, inspect};
 pub(crate) use reserve::Headroom;

@@ -85,6 +85,48 @@ pub enum Tail {
 }
 
 impl<F: Fs> Wal<F> {
+    /// Opens the log in `dir`, and first creates an empty one if there is none. A damaged log is
+    /// never replaced.
+    ///
+    /// A lost directory looks like a first start. A member of a cluster would then forget its vote
+    /// and its entries. To notice that, call [`create`](Wal::create) once and [`open`](Wal::open)
+    /// at each start.
+    ///
+    /// ```
+    /// use raft_log::{Binding, Options, OsFs, Wal};
+    ///
+    /// # let dir = tempfile::tempdir()?;
+    /// let binding = Binding { cluster: 1, node: 1 };
+    /// let (wal, opened) = Wal::open_or_create(&OsFs, &dir, binding, Options::default())?;
+    /// assert_eq!((opened.first_index, opened.last_index), (1, 0));
+    /// wal.close()?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`open`](Wal::open). A disk that is too full for a new log gives [`OpenError::Io`].
+    pub fn open_or_create(
+        fs: &F,
+        dir: impl AsRef<Path>,
+        binding: Binding,
+        options: Options,
+    ) -> Result<(Wal<F>, Opened), OpenError> {
+        let dir = dir.as_ref();
+        match Wal::open(fs, dir, binding, options.clone()) {
+            Err(OpenError::NotCreated { .. }) => {}
+            result => return result,
+        }
+        match create(fs, dir, binding) {
+            // Another process may have created it meanwhile.
+            Ok(()) | Err(CreateError::Exists { .. }) => Wal::open(fs, dir, binding, options),
+            Err(CreateError::Locked { dir }) => Err(OpenError::Locked { dir }),
+            Err(CreateError::Io(fault)) => Err(fault.into()),
+            Err(error @ (CreateError::Options(_) | CreateError::NoSpace { .. })) => {
+                unreachable!("only Wal::create reports this: {error}")
+            }
+        }
+    }
+
     /// Creates an empty log in `dir`. After a crash in between, `open` reports that there is no
     /// log, and another `create` completes it.
     ///

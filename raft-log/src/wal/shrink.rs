@@ -121,7 +121,7 @@ impl<F: Fs> Wal<F> {
     }
 
     /// Whether the log is synced up to this entry, and holds it or may have held it.
-    fn may_end_at(&self, index: u64, term: u64) -> bool {
+    pub(super) fn may_end_at(&self, index: u64, term: u64) -> bool {
         let view = self.shared.view();
         let is_unknown = view
             .faulty

@@ -25,6 +25,7 @@ mod reserve;
 mod scrub;
 mod seal;
 mod sim;
+mod snapshot;
 #[path = "../support/mod.rs"]
 mod support;
 mod waldump;
