@@ -4,57 +4,18 @@
 //! `cargo run --release -p raft-net --example lane_bench`
 
 use std::error::Error;
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::sync::mpsc as blocking;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use raft_net::pki::Authority;
-use raft_net::{
-    AdmitAll, ClusterId, Credentials, Endpoint, EndpointOptions, Hello, Lane, NetEvent,
-    PeerAddress, SendError,
-};
+use raft_net::{ClusterId, Credentials, Endpoint, Lane, NetEvent, SendError};
 use tokio::sync::mpsc;
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 const CLUSTER: ClusterId = ClusterId(1);
-
-fn credentials(authority: &Authority, id: u64) -> Outcome<Credentials> {
-    let issued = authority.issue_node(&format!("n{id}"), id, 1, &[])?;
-    let (ca, cert, key) = (authority.ca_pem(), issued.cert_pem, issued.key_pem);
-    Ok(Credentials::from_pem(
-        ca.as_bytes(),
-        cert.as_bytes(),
-        key.as_bytes(),
-    )?)
-}
-
-fn bind(credentials: Credentials, id: u64) -> Outcome<(Endpoint, mpsc::Receiver<NetEvent>)> {
-    let hello = Hello {
-        cluster: CLUSTER,
-        node: id,
-        boot_counter: 1,
-        boot_id: 1,
-        cluster_epoch: 0,
-        version: 1,
-    };
-    let options = EndpointOptions::new("127.0.0.1:0".parse()?);
-    Ok(Endpoint::bind(
-        options,
-        credentials,
-        hello,
-        Arc::new(AdmitAll),
-    )?)
-}
-
-fn address(endpoint: &Endpoint, id: u64) -> PeerAddress {
-    PeerAddress {
-        id,
-        name: format!("n{id}"),
-        address: endpoint.local_addr().to_string(),
-    }
-}
 
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread()
@@ -65,13 +26,13 @@ fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
 /// Node 2 returns every urgent message, and sends one count for each turn of bulk messages.
 fn echo(
     credentials: Credentials,
-    tell: &blocking::Sender<PeerAddress>,
-    peer: &blocking::Receiver<PeerAddress>,
+    tell: &blocking::Sender<SocketAddr>,
+    peer: &blocking::Receiver<SocketAddr>,
 ) -> Outcome<()> {
     runtime()?.block_on(async {
-        let (endpoint, mut events) = bind(credentials, 2)?;
-        tell.send(address(&endpoint, 2))?;
-        endpoint.set_peers(vec![peer.recv()?]);
+        let (endpoint, mut events) = Endpoint::open("127.0.0.1:0".parse()?, credentials)?;
+        tell.send(endpoint.local_addr())?;
+        endpoint.add_peer(1, peer.recv()?);
         let (mut batch, mut bulk) = (Vec::new(), 0_u64);
         while events.recv_many(&mut batch, 4096).await > 0 {
             let before = bulk;
@@ -169,14 +130,17 @@ impl Bench {
 
 fn main() -> Outcome<()> {
     let authority = Authority::create(CLUSTER, "bench", 1)?;
-    let (one, two) = (credentials(&authority, 1)?, credentials(&authority, 2)?);
+    let (one, two) = (
+        authority.node_credentials(1)?,
+        authority.node_credentials(2)?,
+    );
     let (tell_one, hear_one) = blocking::channel();
     let (tell_two, hear_two) = blocking::channel();
     let other = std::thread::spawn(move || echo(two, &tell_two, &hear_one));
     runtime()?.block_on(async {
-        let (endpoint, events) = bind(one, 1)?;
-        tell_one.send(address(&endpoint, 1))?;
-        endpoint.set_peers(vec![hear_two.recv()?]);
+        let (endpoint, events) = Endpoint::open("127.0.0.1:0".parse()?, one)?;
+        tell_one.send(endpoint.local_addr())?;
+        endpoint.add_peer(2, hear_two.recv()?);
         let mut bench = Bench {
             endpoint,
             events,

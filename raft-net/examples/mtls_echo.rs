@@ -3,23 +3,12 @@
 //! `cargo run -p raft-net --example mtls_echo`
 
 use std::error::Error;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_net::pki::{Authority, IssuedCertificate};
+use raft_net::pki::Authority;
 use raft_net::{
-    AdmitAll, ClientOptions, ClientStream, ClusterId, Credentials, Endpoint, EndpointOptions,
-    FrameError, Hello, NetEvent, connect_client,
+    ClientOptions, ClientStream, ClusterId, Endpoint, FrameError, NetEvent, connect_client,
 };
-
-fn load(authority: &Authority, own: &IssuedCertificate) -> Result<Credentials, Box<dyn Error>> {
-    let ca = authority.ca_pem().as_bytes();
-    Ok(Credentials::from_pem(
-        ca,
-        own.cert_pem.as_bytes(),
-        own.key_pem.as_bytes(),
-    )?)
-}
 
 /// Answers all frames that arrived together with one write.
 async fn shout(mut client: ClientStream) -> Result<(), FrameError> {
@@ -35,21 +24,11 @@ async fn shout(mut client: ClientStream) -> Result<(), FrameError> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let cluster = ClusterId(0xc0ff_ee42);
-    let authority = Authority::create(cluster, "example", 1)?;
-    let server = load(&authority, &authority.issue_node("n1", 1, 1, &[])?)?;
-    let client = load(&authority, &authority.issue_client("ops", 1)?)?;
+    let authority = Authority::create(ClusterId(0xc0ff_ee42), "example", 1)?;
+    let server = authority.node_credentials(1)?;
+    let client = authority.client_credentials("ops")?;
 
-    let hello = Hello {
-        cluster,
-        node: 1,
-        boot_counter: 1,
-        boot_id: 42,
-        cluster_epoch: 0,
-        version: 1,
-    };
-    let options = EndpointOptions::new("127.0.0.1:0".parse()?);
-    let (endpoint, mut events) = Endpoint::bind(options, server, hello, Arc::new(AdmitAll))?;
+    let (endpoint, mut events) = Endpoint::open("127.0.0.1:0".parse()?, server)?;
     let address = endpoint.local_addr().to_string();
     tokio::spawn(async move {
         while let Some(event) = events.recv().await {
@@ -80,7 +59,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     connection.handle.close().await;
 
     // A client with a node's certificate is refused.
-    let node = load(&authority, &authority.issue_node("n2", 2, 1, &[])?)?;
+    let node = authority.node_credentials(2)?;
     match connect_client(&address, &node, None, &ClientOptions::default()).await {
         Ok(_) => return Err("served with the wrong role".into()),
         Err(error) => println!("client: {error}"),

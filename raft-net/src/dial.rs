@@ -26,7 +26,6 @@ use crate::endpoint::Shared;
 use crate::error::HandshakeError;
 use crate::event::NetEvent;
 use crate::handshake::close_code;
-use crate::identity::node_dns_name;
 use crate::limits::{DIAL_ANSWER_TIMEOUT, HINT_LOOKUP_TIMEOUT, PATIENT_DIAL_EVERY, YOUNG_LINK};
 use crate::link;
 use crate::peer::{Peer, close};
@@ -139,7 +138,7 @@ async fn dial(
         true => shared.options.handshake_timeout,
         false => DIAL_ANSWER_TIMEOUT,
     };
-    let name = node_dns_name(&peer.target().name);
+    let name = peer.dns_name();
     let dialled = first_success(
         addresses,
         |error| *error == HandshakeError::Stopping,
@@ -226,7 +225,7 @@ async fn addresses_of(shared: &Shared, peer: &Peer) -> Result<Vec<SocketAddr>, H
 /// verified.
 pub(crate) async fn answers(shared: &Shared, peer: &Peer, address: &str) -> bool {
     let addresses = resolve(address).await.unwrap_or_default();
-    let name = node_dns_name(&peer.target().name);
+    let name = peer.dns_name();
     let patience = shared.options.handshake_timeout;
     let look = |remote| {
         // Not from our own port: a firewall or NAT device may pass that only because of the
@@ -241,8 +240,11 @@ pub(crate) async fn answers(shared: &Shared, peer: &Peer, address: &str) -> bool
     };
     match first_success(addresses, |_| false, look).await {
         Ok(connection) => {
+            // Any node passes the TLS handshake for a peer without a name.
+            let is_peer =
+                !peer.target().name.is_empty() || link::peer_id(shared, &connection) == Ok(peer.id);
             close(&connection, close_code::DONE, "");
-            true
+            is_peer
         }
         Err(_) => false,
     }

@@ -1,5 +1,7 @@
 //! The endpoint: one UDP port for peers and clients, in both directions.
 
+mod open;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -209,17 +211,21 @@ impl Endpoint {
             }
             stays
         });
-        for (id, target) in wanted {
-            if id == self.shared.hello.node {
-                continue;
-            }
-            match known.get(&id) {
-                Some(peer) => peer.set_target(target),
-                None => {
-                    let peer = Arc::new(Peer::new(target));
-                    tokio::spawn(dial::keep_link(self.shared.clone(), peer.clone()));
-                    known.insert(id, peer);
-                }
+        for target in wanted.into_values() {
+            self.put_peer(&mut known, target);
+        }
+    }
+
+    fn put_peer(&self, known: &mut BTreeMap<u64, Arc<Peer>>, target: PeerAddress) {
+        if target.id == self.shared.hello.node {
+            return;
+        }
+        match known.get(&target.id) {
+            Some(peer) => peer.set_target(target),
+            None => {
+                let peer = Arc::new(Peer::new(target));
+                tokio::spawn(dial::keep_link(self.shared.clone(), peer.clone()));
+                known.insert(peer.id, peer);
             }
         }
     }

@@ -132,6 +132,15 @@ impl Identity {
         }
     }
 
+    /// The id of the node; `None` for a client or an administrator.
+    #[must_use]
+    pub fn node_id(&self) -> Option<u64> {
+        match self {
+            Identity::Node { id, .. } => Some(*id),
+            Identity::Client { .. } | Identity::Admin { .. } => None,
+        }
+    }
+
     /// `node`, `client` or `admin`.
     #[must_use]
     pub fn role(&self) -> &'static str {

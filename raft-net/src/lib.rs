@@ -15,7 +15,8 @@
 //! - A message is attributed to the identity in the sender's certificate, and to the
 //!   **incarnation** (boot counter and boot id) in that node's [`Hello`]. Once a newer incarnation
 //!   of a node was admitted, no message of an older one is delivered. The application's
-//!   [`Admission`] is asked before the first message of each link.
+//!   [`Admission`] is asked before the first message of each link. An endpoint of
+//!   [`Endpoint::open`] does not compare incarnations: the newest link counts.
 //! - All messages of a link arrive between its [`NetEvent::PeerUp`] and the matching
 //!   [`NetEvent::PeerDown`].
 //!
@@ -58,57 +59,9 @@
 //! across an await, and nothing blocks. `examples/lane_bench.rs` measures the speed on your
 //! machine.
 //!
-//! # Example
+//! # Examples
 //!
-//! ```
-//! use std::sync::Arc;
-//! use bytes::Bytes;
-//! use raft_net::{pki::Authority, *};
-//!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let cluster = ClusterId(0xc0ff_ee42);
-//! let authority = Authority::create(cluster, "example", 1)?;
-//! let mut nodes = Vec::new();
-//! for id in [1, 2] {
-//!     let own = authority.issue_node(&format!("n{id}"), id, 1, &[])?;
-//!     let (ca, certificate) = (authority.ca_pem().as_bytes(), own.cert_pem.as_bytes());
-//!     let credentials = Credentials::from_pem(ca, certificate, own.key_pem.as_bytes())?;
-//!     let hello = Hello {
-//!         cluster,
-//!         node: id,
-//!         boot_counter: 1,
-//!         boot_id: 7,
-//!         cluster_epoch: 0,
-//!         version: 1,
-//!     };
-//!     let options = EndpointOptions::new("127.0.0.1:0".parse()?);
-//!     nodes.push(Endpoint::bind(options, credentials, hello, Arc::new(AdmitAll))?);
-//! }
-//! let address_of = |(id, (endpoint, _)): (u64, &(Endpoint, _))| PeerAddress {
-//!     id,
-//!     name: format!("n{id}"),
-//!     address: endpoint.local_addr().to_string(),
-//! };
-//! let peers: Vec<PeerAddress> = [1, 2].into_iter().zip(&nodes).map(address_of).collect();
-//! for (endpoint, _) in &nodes {
-//!     endpoint.set_peers(peers.clone());
-//! }
-//! let (second, mut events) = nodes.pop().unwrap();
-//! let (first, mut first_events) = nodes.pop().unwrap();
-//! while !matches!(first_events.recv().await, Some(NetEvent::PeerUp { .. })) {}
-//! first.send(2, Lane::Urgent, vec![Bytes::from_static(b"hello "), Bytes::from_static(b"n2")])?;
-//! loop {
-//!     if let Some(NetEvent::Message { from, payload, .. }) = events.recv().await {
-//!         assert_eq!((from, &payload[..]), (1, &b"hello n2"[..]));
-//!         break;
-//!     }
-//! }
-//! first.close("done").await;
-//! second.close("done").await;
-//! # Ok(())
-//! # }
-//! ```
+//! [`Endpoint::open`] shows two linked nodes. `examples/mtls_echo.rs` has a node and a client.
 //!
 //! # Features
 //!

@@ -23,6 +23,7 @@ use crate::endpoint::Shared;
 use crate::error::HandshakeError;
 use crate::event::{Lane, NetEvent};
 use crate::handshake::{Hello, Refusal, close_code};
+use crate::identity::{ANY_NODE_NAME, node_dns_name};
 use crate::lane::LaneQueue;
 use crate::limits::{DELIVER_AT_ONCE, YOUNG_LINK};
 
@@ -31,7 +32,7 @@ use crate::limits::{DELIVER_AT_ONCE, YOUNG_LINK};
 pub struct PeerAddress {
     /// Node id.
     pub id: u64,
-    /// Node name; dialled as `NAME.node.kvd`.
+    /// Node name; dialled as `NAME.node.kvd`. If it is empty, only the id is checked.
     pub name: String,
     /// Host and port. A name is looked up at each dial, and all its addresses are tried.
     pub address: String,
@@ -176,6 +177,14 @@ impl Peer {
 
     pub(crate) fn target(&self) -> PeerAddress {
         lock(&self.target).clone()
+    }
+
+    /// The name that its certificate must have. The handshake checks the id.
+    pub(crate) fn dns_name(&self) -> String {
+        match lock(&self.target).name.as_str() {
+            "" => ANY_NODE_NAME.to_owned(),
+            name => node_dns_name(name),
+        }
     }
 
     pub(crate) fn set_target(&self, target: PeerAddress) {

@@ -1,6 +1,7 @@
 //! Makes the certificates of a cluster: an Ed25519 authority, and the certificates that it signs
 //! for the P-256 keys of nodes and clients.
 
+mod credentials;
 mod facts;
 mod hosts;
 mod key;
@@ -130,6 +131,15 @@ impl Authority {
     /// Creates an authority, named after the cluster, which is valid for `days` (usually
     /// [`AUTHORITY_DAYS`]).
     ///
+    /// ```
+    /// use raft_net::ClusterId;
+    /// use raft_net::pki::{AUTHORITY_DAYS, Authority};
+    ///
+    /// let authority = Authority::create(ClusterId(0xc0ff_ee42), "example", AUTHORITY_DAYS)?;
+    /// assert!(authority.ca_pem().starts_with("-----BEGIN CERTIFICATE-----"));
+    /// # Ok::<(), raft_net::pki::PkiError>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// If the library refuses, for example because no certificate can hold the name.
@@ -255,16 +265,19 @@ impl Authority {
     /// Loads the new certificate as its owner will. This finds an authority whose key does not
     /// belong to its certificate.
     fn check(&self, issued: &IssuedCertificate) -> Result<(), PkiError> {
-        let loaded = Credentials::from_pem(
-            self.ca_pem.as_bytes(),
-            issued.cert_pem.as_bytes(),
-            issued.key_pem.as_bytes(),
-        );
-        match loaded {
+        match self.load(issued) {
             Ok(_) => Ok(()),
             Err(CredentialError::Expired { .. } | CredentialError::NotYetValid { .. }) => Ok(()),
             Err(error) => Err(PkiError::Authority(error)),
         }
+    }
+
+    fn load(&self, issued: &IssuedCertificate) -> Result<Credentials, CredentialError> {
+        Credentials::from_pem(
+            self.ca_pem.as_bytes(),
+            issued.cert_pem.as_bytes(),
+            issued.key_pem.as_bytes(),
+        )
     }
 }
 

@@ -190,6 +190,27 @@ impl IncomingSnapshot {
         }
     }
 
+    /// Receives all remaining bytes, for a snapshot that fits into memory.
+    ///
+    /// # Errors
+    ///
+    /// As for [`chunk`](IncomingSnapshot::chunk), and [`FrameError::TooLarge`] in
+    /// [`TransferError::Protocol`] if there are more than `bytes_max`.
+    pub async fn read_to_end(&mut self, bytes_max: usize) -> Result<Bytes, TransferError> {
+        let mut data = Vec::new();
+        while let Some(chunk) = self.chunk().await? {
+            let (bytes, limit) = ((data.len() + chunk.len()) as u64, bytes_max as u64);
+            if bytes > limit {
+                return Err(TransferError::Protocol(FrameError::TooLarge {
+                    bytes,
+                    limit,
+                }));
+            }
+            data.extend_from_slice(&chunk);
+        }
+        Ok(data.into())
+    }
+
     /// Acknowledges the snapshot. Call it when the snapshot is durable here.
     ///
     /// # Errors

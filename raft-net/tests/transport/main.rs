@@ -9,6 +9,7 @@ mod admission;
 mod common;
 mod credentials;
 mod links;
+mod open;
 mod questions;
 mod reconnect;
 mod renewal;
