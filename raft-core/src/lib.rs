@@ -75,7 +75,7 @@
 //!         }
 //!     }
 //!     if round == 0 {
-//!         node.propose(vec![Proposal { payload: "hello".into(), checksum: 0x3610_a686 }])?;
+//!         node.propose([Proposal::new("hello")])?;
 //!     } else {
 //!         break;
 //!     }

@@ -146,7 +146,8 @@ pub enum FetchPurpose {
 pub struct Proposal {
     /// The command. The core does not interpret it.
     pub payload: Bytes,
-    /// Checksum of the payload, stored and sent with it; 0 for an empty payload.
+    /// Checksum of the payload, stored and sent with it; 0 for an empty payload. The core only
+    /// carries it, so a caller that needs none uses [`Proposal::new`].
     pub checksum: u32,
 }
 
@@ -157,6 +158,21 @@ pub enum SnapshotOutcome {
     Delivered,
     /// The receiver does not have the data. The core tries again when it hears the follower.
     Failed,
+}
+
+impl Proposal {
+    /// A proposal without a checksum, for a log and a transport that protect the bytes themselves.
+    ///
+    /// ```
+    /// let proposal = raft_core::Proposal::new("set x 1");
+    /// assert_eq!(proposal.payload, "set x 1");
+    /// ```
+    pub fn new(payload: impl Into<Bytes>) -> Proposal {
+        Proposal {
+            payload: payload.into(),
+            checksum: 0,
+        }
+    }
 }
 
 impl fmt::Display for Persist {

@@ -179,7 +179,6 @@ impl<M: StateMachine> Server<M> {
     }
 
     fn apply_command(&mut self, entry: &Entry) -> M::Answer {
-        assert_eq!(entry.checksum, checksum(&entry.payload), "{entry}");
         // A server must not skip a command that it does not know: its state would then differ from
         // that of the others.
         let command = M::Command::decode(&entry.payload).expect("a command that we know");
@@ -240,7 +239,7 @@ impl<M: StateMachine> Server<M> {
     /// Proposes a command. Its outcome comes from [`Server::take_outcome`], unless this server
     /// crashes before.
     pub(crate) fn propose(&mut self, command: &M::Command) -> Result<EntryId, ProposeError> {
-        let id = self.node.propose(vec![proposal(command.encode())])?;
+        let id = self.node.propose([Proposal::new(command.encode())])?;
         self.proposed.push(id);
         Ok(id)
     }
@@ -260,7 +259,8 @@ impl<M: StateMachine> Server<M> {
     }
 
     fn propose_configuration(&mut self, next: &Configuration) -> Result<EntryId, ChangeError> {
-        self.node.propose_configuration(proposal(next.encode()))
+        self.node
+            .propose_configuration(Proposal::new(next.encode()))
     }
 
     /// Begins a linearizable read, on a leader or on a follower.
@@ -284,18 +284,4 @@ impl<M: StateMachine> Server<M> {
         self.node.storage_mut().purge(meta.id.index);
         meta
     }
-}
-
-fn proposal(payload: Vec<u8>) -> Proposal {
-    Proposal {
-        checksum: checksum(&payload),
-        payload: payload.into(),
-    }
-}
-
-/// A checksum that is made when a command is proposed and checked when it is applied; the core only
-/// carries it. A real server uses a CRC. An empty payload has checksum 0, as the core requires.
-fn checksum(payload: &[u8]) -> u32 {
-    let mix = |sum: u32, byte: &u8| sum.wrapping_add(u32::from(*byte) + 1).wrapping_mul(31);
-    payload.iter().fold(0, mix)
 }
