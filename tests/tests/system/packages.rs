@@ -11,7 +11,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const ARCHIVE_BYTES_MAX: u64 = 500 << 10;
 /// The sources of the daemon alone take 500 KiB.
 const DAEMON_ARCHIVE_BYTES_MAX: u64 = 600 << 10;
-const UNPUBLISHED: [&str; 3] = ["kvd-sim", "kvd-tests", "test-tier"];
+const UNPUBLISHED: [&str; 4] = ["kvd-sim", "kvd-tests", "raft-service", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.
 const LIBRARIES: [(&str, [&str; 2]); 10] = [

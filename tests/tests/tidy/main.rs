@@ -163,6 +163,7 @@ fn only_one_file_switches_that_lint_off() {
 fn every_crate_forbids_or_denies_unsafe_code() {
     let crates = [
         "raft-core",
+        "raft-core/service",
         "raft-log",
         "raft-log/fuzz",
         "raft-net",
