@@ -1,6 +1,8 @@
 //! Simulated clients. Each has one request in flight, retries it through other nodes until it is
 //! answered, and records requests and answers.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -94,12 +96,18 @@ pub(super) struct Client {
     stopped: bool,
     /// The value that it last saw in each register, for compare-and-set.
     seen: Vec<Option<Bytes>>,
+    /// The commands that it has yet to send; `None` if it draws its own requests.
+    script: Option<VecDeque<Command>>,
     calls: Vec<Call>,
     waits: bool,
 }
 
 impl Client {
-    pub(super) fn new(number: usize, scenario: &Scenario) -> Client {
+    pub(super) fn new(
+        number: usize,
+        scenario: &Scenario,
+        script: Option<VecDeque<Command>>,
+    ) -> Client {
         let seed = scenario.seed ^ (number as u64 + 1) << 40;
         let mut rng = StdRng::seed_from_u64(seed);
         let name = rng.random();
@@ -117,6 +125,7 @@ impl Client {
             open: 0,
             stopped: false,
             seen: vec![None; scenario.keys.max(1) as usize],
+            script,
             calls: Vec::new(),
             waits: false,
         }
@@ -140,6 +149,7 @@ impl Client {
         match &self.attempt {
             Some(attempt) => Some(attempt.until),
             None if self.stopped => None,
+            None if self.script.as_ref().is_some_and(VecDeque::is_empty) => None,
             None => Some(self.rests_until),
         }
     }
@@ -168,7 +178,8 @@ impl Client {
 
     fn begin(&mut self, now: Us) {
         self.made += 1;
-        let asked = self.draw();
+        let given = self.script.as_mut().and_then(VecDeque::pop_front);
+        let asked = given.map_or_else(|| self.draw(), Asked::Write);
         self.calls.push(Call {
             client: self.number,
             session: (self.name, self.sequence),

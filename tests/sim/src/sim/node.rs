@@ -8,6 +8,7 @@ use kvd::driver::{Driver, DriverOptions, Note};
 use kvd::identity::{NewIdentity, NodeIdentity};
 use kvd::kv::limits::CommandLimits;
 use kvd::log_worker::{LogReport, LogWorker};
+use kvd::machine::Machines;
 use kvd::recover::{RecoverOptions, Recovered, recover};
 use kvd::snapshots::SnapshotDir;
 use kvd::wire::client::MemberAddress;
@@ -243,6 +244,7 @@ impl SimNode {
         config.heartbeat_ticks = HEARTBEAT_TICKS;
         let core = raft_core::Node::new(config, cache).map_err(text)?;
         let options = self.driver_options(boot_counter, scenario);
+        let store = store.with_machines(scenario.machines.clone());
         let mut driver = Driver::start(options, core, store, &space, suspect);
         if let turn_keys @ 1.. = scenario.turn_keys {
             driver.step(Note::HasHelper { turn_keys }.into());
@@ -305,8 +307,9 @@ impl SimNode {
 }
 
 /// Settings of the scenario for each start of a node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Starting {
+    pub(super) machines: Machines,
     pub(super) snapshot_bytes: u64,
     pub(super) turn_keys: u64,
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::etcd::EtcdCounts;
+use super::guest::Guest;
 use super::promises::LeaseCounts;
 use super::scenario::Scenario;
 use super::timeline::Timeline;
@@ -172,7 +173,26 @@ pub fn run(scenario: &Scenario, timeline: Timeline) -> Outcome {
     }
 }
 
-fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
+/// As [`run`], for the state machine of a user. The checkers of histories do not know its commands,
+/// so only the watchers run, and the nodes are compared at the end.
+pub(crate) fn run_guest(scenario: &Scenario, guest: Guest) -> (World, Result<(), Violation>) {
+    let mut world = World::with_guest(scenario, Timeline::of_events(), Some(guest));
+    let played = catch_unwind(AssertUnwindSafe(|| {
+        world.run_to(scenario.ms * 1_000)?;
+        settle(&mut world)?;
+        super::verdict::check_stores(&world)
+    }));
+    let result = played.unwrap_or_else(|panic| {
+        Err(Violation {
+            rule: "no panic",
+            text: text_of(panic.as_ref()),
+        })
+    });
+    (world, result)
+}
+
+/// The message of a panic.
+pub(crate) fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().cloned();
     let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).into()));
     text.unwrap_or_else(|| "a panic without a message".into())

@@ -52,6 +52,11 @@ impl Timeline {
         self.records.is_empty()
     }
 
+    /// The records of the nodes, without the faults and the other notes about the whole cluster.
+    pub(crate) fn of_nodes(&self) -> impl Iterator<Item = &Record> {
+        self.records.iter().filter(|record| record.node != CLUSTER)
+    }
+
     fn push(&mut self, at: Us, node: String, event: Event) {
         if self.records.len() == RECORDS_MAX {
             self.records.pop_front();

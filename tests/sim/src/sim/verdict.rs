@@ -39,7 +39,7 @@ pub(super) fn check_answers(world: &World) -> Result<(), Violation> {
 
 /// Checks that the state of all nodes, including the sessions, is that of a replay of all committed
 /// entries.
-fn check_stores(world: &World) -> Result<(), Violation> {
+pub(super) fn check_stores(world: &World) -> Result<(), Violation> {
     let expected = snapshot_bytes(world.replayed());
     for place in world.sound_members() {
         let store = world.store(place).expect("all members run at the end");

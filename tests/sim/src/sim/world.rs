@@ -47,6 +47,7 @@ use self::transfers::Transfers;
 use self::twins::Twins;
 use super::actor::Actor;
 use super::client::{Call, Client};
+use super::guest::Guest;
 use super::network::Network;
 use super::node::{self, CLUSTER, SimNode, Starting};
 use super::past::Past;
@@ -163,6 +164,8 @@ pub struct World {
     visits: Visits,
     transfers: Transfers,
     clients: Vec<Client>,
+    /// The state machine of a user, whose commands the clients send instead of their own.
+    guest: Option<Guest>,
     /// When each client acts next.
     client_wakes: Vec<Option<Us>>,
     /// Watchers, and the programs that use leases.
@@ -195,6 +198,17 @@ pub struct World {
 impl World {
     /// A new cluster, whose processes all start at once.
     pub fn new(scenario: &Scenario, timeline: Timeline) -> World {
+        World::with_guest(scenario, timeline, None)
+    }
+
+    pub(super) fn with_guest(
+        scenario: &Scenario,
+        timeline: Timeline,
+        guest: Option<Guest>,
+    ) -> World {
+        let replayed =
+            Store::new(StoreLimits::default()).with_machines(Guest::machines(guest.as_ref(), None));
+        let script = |number| guest.as_ref().map(|it| it.script(number, scenario.clients));
         let mut rng = StdRng::seed_from_u64(scenario.seed);
         let members = node::members(scenario.nodes);
         // If identity files take no time, founding the cluster is not simulated.
@@ -217,14 +231,14 @@ impl World {
             visits: Visits::new(),
             transfers: Transfers::default(),
             clients: (0..scenario.clients)
-                .map(|number| Client::new(number, scenario))
+                .map(|number| Client::new(number, scenario, script(number)))
                 .collect(),
             client_wakes: vec![None; scenario.clients],
             actors: actors::of(scenario),
             records: (scenario.owners + scenario.contenders > 0).then(Records::new),
             probes: Probes::default(),
             answers_lost_until: 0,
-            watchers: Watchers::new(ReplayedStore(Store::new(StoreLimits::default()))),
+            watchers: Watchers::new(ReplayedStore(replayed)),
             leaders: BTreeMap::new(),
             timeline,
             recorders: Vec::new(),
@@ -232,6 +246,7 @@ impl World {
             may_differ: false,
             is_replicated: false,
             scenario: scenario.clone(),
+            guest,
         };
         for place in 0..scenario.nodes {
             world.plan(0, Due::Start { place });
@@ -443,8 +458,16 @@ impl World {
         self.handle(to, Input::Peer { from, message })
     }
 
+    fn starting(&self, place: Place) -> Starting {
+        Starting {
+            machines: Guest::machines(self.guest.as_ref(), Some(place)),
+            snapshot_bytes: self.scenario.snapshot_bytes,
+            turn_keys: self.scenario.turn_keys,
+        }
+    }
+
     fn start(&mut self, place: Place) -> Result<(), Violation> {
-        let node = &mut self.nodes[place];
+        let node = &self.nodes[place];
         if node.is_live() || self.now < node.back_at {
             return Ok(());
         }
@@ -453,10 +476,8 @@ impl World {
         } else {
             self.rng.random()
         };
-        let starting = Starting {
-            snapshot_bytes: self.scenario.snapshot_bytes,
-            turn_keys: self.scenario.turn_keys,
-        };
+        let starting = self.starting(place);
+        let node = &mut self.nodes[place];
         match node.start(seed, &starting) {
             Ok(true) => {}
             Ok(false) => {

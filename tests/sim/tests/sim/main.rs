@@ -5,5 +5,6 @@
 mod campaigns;
 mod cases;
 mod check;
+mod machines;
 mod seeds;
 mod why;

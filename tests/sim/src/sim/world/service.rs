@@ -1,6 +1,8 @@
 //! Records for the checkers of leases what the cluster could do at each moment, and when each entry
 //! was committed. The clock of the log is not consulted.
 
+use std::sync::atomic::Ordering;
+
 use raft_core::{LogIndex, Role, Storage as _, Term};
 
 use super::World;
@@ -62,6 +64,9 @@ impl World {
             self.records = Some(records);
         }
         self.now = until;
+        if let Some(guest) = &self.guest {
+            guest.clock.store(until, Ordering::Relaxed);
+        }
     }
 
     fn service(&self, records: &mut Records) -> Service {

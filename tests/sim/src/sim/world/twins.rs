@@ -12,7 +12,7 @@ use rand::RngExt;
 
 use super::door::Visit;
 use super::{Due, World};
-use crate::sim::node::{self, SimNode, Starting};
+use crate::sim::node::{self, SimNode};
 use crate::sim::past::Past;
 use crate::sim::{Place, Us};
 use crate::watch::Violation;
@@ -92,10 +92,7 @@ impl World {
         };
         let before = self.twins.machines.get(&place);
         twin.process_number = before.map_or(0, |before| before.process_number);
-        let starting = Starting {
-            snapshot_bytes: self.scenario.snapshot_bytes,
-            turn_keys: self.scenario.turn_keys,
-        };
+        let starting = self.starting(original);
         let started = twin.start(self.chance.random(), &starting);
         started.map_err(|why| Violation {
             rule: "starts again",
