@@ -51,7 +51,7 @@ impl Cluster {
 
     fn start(&mut self, member: usize) {
         let (disk, id) = (&self.disks[member], member as u64 + 1);
-        let config = Config::new(NodeId(id), disk.calls() + id);
+        let config = Config::new(NodeId(id), 3 * disk.calls() + id); // Equal seeds would tie.
         match open(disk, id).and_then(|store| Member::start(config, store)) {
             Ok(started) => self.members[member] = Some(started),
             Err(error) => assert!(disk.is_stopped(), "n{id} does not start: {error}"),
