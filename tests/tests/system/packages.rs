@@ -16,11 +16,8 @@ const UNPUBLISHED: [&str; 4] = ["kvd-sim", "kvd-tests", "raft-service", "test-ti
 /// Each library, with a part of what its program prints at the first and at the second run.
 const LIBRARIES: [(&str, [&str; 2]); 10] = [
     ("raft-core", ["hello", "hello"]),
-    ("raft-log", ["1: set x 1", "2: set x 1"]),
-    (
-        "raft-net",
-        ["ann says Some(b\"hello", "ann says Some(b\"hello"],
-    ),
+    ("raft-log", ["stored run 1", "found run 1\nstored run 2"]),
+    ("raft-net", ["node 1 says hello", "node 1 says hello"]),
     ("kvd-api", ["Ok(Op(Put", "Ok(Op(Put"]),
     ("kvd-store", ["0 keys", "0 keys"]),
     ("kvd-timeline", ["n1", "n1"]),
