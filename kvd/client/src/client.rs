@@ -12,19 +12,20 @@
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! // The context that `kvctl init prod ...` has created.
 //! let client = kvd_client::Client::from_context("prod")?;
-//! client.put("color", "red").await?;
-//! let found = client.get("color").await?;
-//! println!("{found:?}");
+//! println!("{:?}", client.member_list().await?);
+//! client.kv().put("color", "red").await?;
 //! client.close().await;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! [`Client::watch`] reports changes, [`Client::lock`] excludes others, and [`Client::txn`] changes
-//! several keys at once. [`Client::read`] and [`Client::write`] are the general calls.
+//! [`Kv`] has the calls for keys, watches, leases and locks, and [`blocking::Kv`] has them for
+//! programs without a runtime. [`Client`] manages the cluster. Its [`read`](Client::read) and
+//! [`write`](Client::write) are the general calls.
 
 mod address_book;
 mod backups;
+pub mod blocking;
 mod certificate_files;
 mod certificates;
 mod cluster_status;
@@ -37,11 +38,14 @@ mod error;
 mod events;
 mod find_members;
 mod health;
+mod keeper;
 mod keys;
+mod kv;
 mod leases;
 mod link;
 mod lock;
 mod pages;
+mod pause;
 mod pulse;
 mod requests;
 mod rights;
@@ -53,17 +57,14 @@ mod watch;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use kvd_api::command::{Command, CommandResult, Custom, RangeQuery, RangeResult};
+use kvd_api::command::{Command, CommandResult, Custom, RangeResult};
 use kvd_api::protocol::{
-    Consistency, Member, MemberLine, MemberRequest, Outcome, Quorum, Refusal, Request, Response,
-    ScrubReport,
+    Member, MemberLine, MemberRequest, Outcome, Quorum, Request, Response, ScrubReport,
 };
 use kvd_store::machine::StateMachine;
-use raft_net::Credentials;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::contexts::{self, Context, ContextError};
+use crate::contexts::{self, Context};
 use crate::machine::Handle;
 
 pub use backups::BackupStream;
@@ -74,11 +75,23 @@ pub use direct::NodeError;
 pub use error::{ClientError, Evidence, Finding, Reachability};
 pub use health::ClusterHealth;
 pub use keys::TransactionBuilder;
+pub use kv::{
+    Change, Election, Entries, Entry, Error, Kv, KvTransaction, Lease, Mirror, Observer, Snapshot,
+    TransactionResult,
+};
 pub use link::{Farewell, Link};
 pub use lock::Lock;
 pub use pages::Pages;
 pub use seeds::Seeds;
 pub use watch::{Revision, Watch};
+
+pub use crate::contexts::ContextError;
+#[doc(no_inline)]
+pub use bytes::Bytes;
+pub use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
+pub use kvd_api::history::KeyChange;
+pub use kvd_api::protocol::{Consistency, Refusal};
+pub use raft_net::{CredentialError, Credentials};
 
 use address_book::AddressBook;
 
@@ -93,7 +106,7 @@ pub const IN_FLIGHT_MAX: usize = 512;
 /// The most time of a call that is reserved for finding out why it fails.
 const DIAGNOSIS_MAX: Duration = Duration::from_millis(500);
 
-/// How to reach a cluster.
+/// How to reach a cluster. [`Kv::new`] has an example.
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
     /// `host:port` of nodes, or `unix:/path` of an admin socket. One that answers is enough.
@@ -135,7 +148,7 @@ pub struct ReadAnswer {
     pub local: bool,
 }
 
-/// A connection to a cluster.
+/// A connection to a cluster, with the calls that manage it. [`Client::kv`] has the everyday calls.
 #[derive(Clone)]
 pub struct Client {
     engine: mpsc::UnboundedSender<EngineRequest>,
@@ -244,7 +257,7 @@ impl Client {
     /// ```no_run
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
     /// let client = kvd_client::Client::from_context("prod")?;
-    /// client.put("color", "red").await?;
+    /// client.kv().put("color", "red").await?;
     /// # Ok(())
     /// # }
     /// ```

@@ -11,6 +11,7 @@ mod exported;
 mod known;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -53,7 +54,9 @@ pub struct Context {
 }
 
 /// Why contexts cannot be read or changed.
-#[derive(Debug, thiserror::Error)]
+///
+/// `Debug` prints a sentence too, because a program prints that form when `main` returns the error.
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ContextError {
     /// The file could not be read or written.
@@ -90,6 +93,17 @@ pub enum ContextError {
     /// There is no directory for the file: neither variable nor `$HOME` is set.
     #[error("there is no home directory; set KVCTL_CONFIG to a file")]
     NoPlace,
+}
+
+impl fmt::Debug for ContextError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")?;
+        f.write_str(match self {
+            ContextError::Unknown { name } if name == "demo" => "; start `kvd dev`, which adds it",
+            ContextError::Unknown { .. } => "; `kvctl context list` shows the contexts",
+            _ => "",
+        })
+    }
 }
 
 /// The path of the contexts file; `None` without a home directory.

@@ -1,7 +1,18 @@
 //! The client of kvd, and the files that create a cluster and describe how to reach it.
 //!
-//! - [`Client`] finds a node that answers, keeps one connection, and retries unanswered requests in
-//!   a way that no write takes effect twice.
+//! ```no_run
+//! # async fn example() -> Result<(), kvd_client::Error> {
+//! let kv = kvd_client::Kv::from_context("demo")?;
+//! kv.put("color", "red").await?;
+//! assert_eq!(kv.get_text("color").await?.as_deref(), Some("red"));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! - [`Kv`] reads, writes and watches keys, and has leases, locks and elections. It finds a node
+//!   that answers, and retries unanswered requests in a way that no write takes effect twice.
+//! - [`blocking::Kv`] has the same calls for programs without a runtime.
+//! - [`Client`] manages the cluster: its members, users, certificates and backups.
 //! - [`machine`] sends commands and queries to your own state machines.
 //! - [`bootstrap`] creates a cluster. [`bundle`] is the file with which one node joins it.
 //! - [`contexts`] is the file in which `kvctl` stores how to reach each cluster.
@@ -25,7 +36,15 @@ pub mod text;
 
 mod sealed;
 
-pub use client::{Client, ClientError, ClientOptions};
+#[doc(no_inline)]
+pub use bytes::Bytes;
+#[doc(inline)]
+pub use client::{
+    CertificateFiles, Change, Client, ClientError, ClientOptions, Consistency, ContextError,
+    CredentialError, Credentials, Election, Entries, Entry, Error, KeyChange, KeyRange, KeyValue,
+    Kv, KvTransaction, Lease, Lock, Mirror, Observer, RangeQuery, Refusal, Revision, Snapshot,
+    TransactionResult, Watch, blocking,
+};
 /// Commands, answers and limits.
 pub use kvd_api as api;
 

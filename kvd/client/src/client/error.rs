@@ -8,7 +8,10 @@ use kvd_api::protocol::Refusal;
 use kvd_api::status::NodeRole;
 
 /// Why a call failed. `kvctl` has an exit code for each variant.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+///
+/// `Display` prints the cause. `Debug` adds the result at each endpoint and what to do next, because
+/// a program prints that form when `main` returns the error.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
     /// No node could be reached. Nothing was sent, so nothing was written.
@@ -64,6 +67,23 @@ impl ClientError {
             | ClientError::NotAuthorised { evidence, .. } => Some(evidence),
             ClientError::Refused(_) | ClientError::Interrupted { .. } | ClientError::Closed => None,
         }
+    }
+}
+
+impl fmt::Debug for ClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")?;
+        let findings = self.evidence().map_or(&[][..], |it| &it.findings);
+        if !findings.is_empty() {
+            let findings: Vec<String> = findings.iter().map(Finding::to_string).collect();
+            write!(f, " ({})", findings.join(", "))?;
+        }
+        f.write_str(match self {
+            ClientError::Unreachable(_) => "; check that the nodes run at these addresses",
+            ClientError::NoQuorum { .. } => "; nothing was written; see `kvctl status`",
+            ClientError::Unknown { .. } => "; read the key before you repeat the write",
+            _ => "",
+        })
     }
 }
 

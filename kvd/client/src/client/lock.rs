@@ -6,8 +6,7 @@
 //! fencing number: it is higher for each holder, and a write can require that its lock is still held
 //! ([`if_held`](super::TransactionBuilder::if_held)).
 
-mod keeper;
-mod pause;
+mod presence;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -21,14 +20,27 @@ use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::rights::Level;
 use tokio::time::{Instant, timeout};
 
-use self::keeper::Keeper;
-use self::pause::Pause;
+use self::presence::until_gone;
+use super::keeper::Keeper;
+use super::pause::{Pause, is_final};
 use super::{Client, ClientError};
 
 /// How long a participant that gives up waits for the cluster to remove it.
-const LEAVE_MAX: Duration = Duration::from_secs(2);
+pub(super) const LEAVE_MAX: Duration = Duration::from_secs(2);
 
 /// A lock that is held. It is released by [`Lock::release`], or some time after it was dropped.
+///
+/// ```no_run
+/// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+/// # async fn back_up() {}
+/// let lock = kv.lock("backup", "host7", std::time::Duration::from_secs(10)).await?;
+/// tokio::select! {
+///     () = back_up() => lock.release().await?,
+///     () = lock.lost() => eprintln!("the lock is lost"),
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Lock {
     own: Participant,
@@ -226,8 +238,9 @@ impl Client {
             Err(error) => return Err(error),
         };
         let own = Participant::new(key, lease, fence);
+        let gone = until_gone(self.clone(), own.clone());
         Ok(Some(Lock {
-            keeper: Keeper::start(self.clone(), own.clone(), ttl, asked),
+            keeper: Keeper::start(self.clone(), lease, ttl, asked, gone),
             client: self.clone(),
             own,
         }))
@@ -282,14 +295,6 @@ impl Client {
     }
 }
 
-/// Whether repeating a request cannot help.
-fn is_final(error: &ClientError) -> bool {
-    matches!(
-        error,
-        ClientError::NotAuthorised { .. } | ClientError::Closed
-    )
-}
-
 impl Lock {
     /// The lease that a key of the form `NAME/HEX` is named after. Such a key holds a lock, or
     /// waits for it, if it belongs to this lease.
@@ -321,6 +326,24 @@ impl Lock {
     /// this client has lost its right to it.
     pub async fn lost(&self) {
         self.lost_within(Duration::ZERO).await;
+    }
+
+    /// Whether [`lost`](Lock::lost) would return at once.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.keeper.may_have_ended()
+    }
+
+    /// Replaces the value that others read, such as the address of a leader. Returns false without
+    /// a change if the lock is not held.
+    ///
+    /// # Errors
+    /// As for [`Client::write`].
+    pub async fn set_value(&self, value: impl AsRef<[u8]>) -> Result<bool, ClientError> {
+        let value = Bytes::copy_from_slice(value.as_ref());
+        let held = self.client.txn().if_held(self.own.fence);
+        let put = held.put_leased(self.own.key.clone(), value, self.own.lease);
+        Ok(put.run().await?.succeeded)
     }
 
     /// The refusal of the cluster, if the lock is lost because this client has lost its right to it.

@@ -49,7 +49,8 @@ pub struct Revision {
     pub authorship: Option<Authorship>,
 }
 
-/// The changes of some keys, in order. Created by [`Client::watch`].
+/// The changes of some keys, in order. Created by [`Kv::watch`](super::Kv::watch),
+/// [`Kv::watch_prefix`](super::Kv::watch_prefix) and [`Client::watch`].
 ///
 /// Use [`next`](Watch::next), or the [`Stream`].
 ///
@@ -103,7 +104,7 @@ impl Client {
     ///
     /// ```no_run
     /// # async fn example(client: kvd_client::Client) -> Result<(), kvd_client::ClientError> {
-    /// use kvd_client::api::command::KeyRange;
+    /// use kvd_client::KeyRange;
     ///
     /// let mut watch = client.watch(KeyRange::Prefix("jobs/".into()));
     /// loop {

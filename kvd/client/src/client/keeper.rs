@@ -1,16 +1,14 @@
-//! Renews the lease of a participant, and notices when its key is gone.
+//! Renews a lease in the background, and knows how long it lasts.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use kvd_api::command::{KeyRange, RangeQuery};
-use kvd_api::protocol::{Consistency, Refusal};
+use kvd_api::protocol::Refusal;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::pause::{PAUSE_MIN, Pause};
-use super::{Participant, is_final};
-use crate::client::{Client, ClientError};
+use super::pause::{PAUSE_MIN, is_final};
+use super::{Client, ClientError};
 
 /// A holder renews this often during the time to live. The time since its last renewal is missing
 /// from the outage that it survives.
@@ -19,7 +17,7 @@ const HOLDER_RENEWALS_PER_TTL: u32 = 10;
 /// A waiter has only its place to lose, and there may be many of them.
 const WAITER_RENEWALS_PER_TTL: u32 = 3;
 
-/// Keeps a participant in place. Dropping it revokes the lease.
+/// Keeps a lease alive. Dropping it revokes the lease.
 #[derive(Debug)]
 pub(super) struct Keeper {
     /// The lease lasts at least until then, by the clock of this client. `None`: the lease or the
@@ -32,26 +30,32 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// `asked`: when the grant of the lease was sent.
-    pub(super) fn start(client: Client, own: Participant, ttl: Duration, asked: Instant) -> Keeper {
+    /// `asked`: when the grant of the lease was sent. The renewals end when `gone` completes.
+    pub(super) fn start(
+        client: Client,
+        lease: u64,
+        ttl: Duration,
+        asked: Instant,
+        gone: impl Future<Output = Option<ClientError>> + Send + 'static,
+    ) -> Keeper {
         let (report, held_until) = watch::channel(Some(asked + ttl));
         let (renewals, mut owned) = watch::channel(WAITER_RENEWALS_PER_TTL);
         let refusal = Arc::<OnceLock<String>>::default();
         let reason = refusal.clone();
         tokio::spawn(async move {
             let error = tokio::select! {
-                error = renew(&client, own.lease, ttl, asked, owned.clone(), &report) => error,
-                error = until_gone(&client, &own) => error,
+                error = renew(&client, lease, ttl, asked, owned.clone(), &report) => error,
+                error = gone => error,
                 () = until_dropped(&mut owned) => None,
             };
             if let Some(ClientError::NotAuthorised { why, .. }) = error {
                 reason.get_or_init(|| why);
             }
             report.send_replace(None);
-            // The owner releases the lock itself, or drops the keeper.
+            // The owner revokes the lease itself, or drops the keeper.
             until_dropped(&mut owned).await;
             // If this fails, the lease ends by itself.
-            let _ = client.revoke_lease(own.lease).await;
+            let _ = client.revoke_lease(lease).await;
         });
         Keeper {
             held_until,
@@ -67,6 +71,12 @@ impl Keeper {
     /// Renews as often as a holder must.
     pub(super) fn hold(&self) {
         self.renewals.send_replace(HOLDER_RENEWALS_PER_TTL);
+    }
+
+    /// Whether the lease may have ended, or the key is gone.
+    pub(super) fn may_have_ended(&self) -> bool {
+        let until = *self.held_until.borrow();
+        until.is_none_or(|until| until <= Instant::now())
     }
 
     /// Waits until the lease may end within this time, or the key is gone.
@@ -131,45 +141,5 @@ async fn renew(
             // This pause does not grow, because the lease is running out.
             Err(_) => sleep(PAUSE_MIN).await,
         }
-    }
-}
-
-/// Returns when the key was deleted, or was taken out of its lease, or with an error that
-/// repeating cannot mend.
-async fn until_gone(client: &Client, own: &Participant) -> Option<ClientError> {
-    let mut seen = own.fence;
-    let mut pause = Pause::new();
-    loop {
-        let range = KeyRange::Key(own.key.clone());
-        let change = client.watch(range).from_revision(seen + 1).next().await;
-        match &change {
-            Ok(revision) if revision.changes.iter().any(|it| it.now.is_none()) => return None,
-            Ok(_) => pause = Pause::new(),
-            // The history may be gone, or the node may have too many watchers. A node that lags may
-            // also lack a right that the client has, so the check decides.
-            Err(ClientError::Refused(_) | ClientError::NotAuthorised { .. }) => pause.wait().await,
-            Err(_) => {
-                sleep(PAUSE_MIN).await;
-                continue;
-            }
-        }
-        match check(client, own, seen).await {
-            Ok(Some(revision)) => seen = revision,
-            Ok(None) => return None,
-            Err(error) if is_final(&error) => return Some(error),
-            Err(_) => pause.wait().await,
-        }
-    }
-}
-
-/// The newest revision, if the participant still exists. It did at the revision `seen`, so a read is
-/// enough unless its key was written since.
-async fn check(client: &Client, own: &Participant, seen: u64) -> Result<Option<u64>, ClientError> {
-    let query = RangeQuery::key(own.key.clone());
-    let read = client.read(query, Consistency::Linearizable).await?.result;
-    match read.items.first() {
-        None => Ok(None),
-        Some(item) if item.mod_revision <= seen => Ok(Some(read.revision)),
-        Some(_) => client.confirm(own).await,
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::ClientError;
+
 /// The first pause.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(200);
 
@@ -20,4 +22,12 @@ impl Pause {
         tokio::time::sleep(self.0).await;
         self.0 = (self.0 * 2).min(PAUSE_MAX);
     }
+}
+
+/// Whether repeating a request cannot help.
+pub(super) fn is_final(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::NotAuthorised { .. } | ClientError::Closed
+    )
 }

@@ -1,0 +1,148 @@
+//! Elections: a lock whose holder is the leader, and whose value others observe.
+
+use std::time::Duration;
+
+use kvd_api::lock::Participant;
+
+use super::locks::checked_name;
+use super::{Entry, Error, Kv};
+use crate::client::pause::{Pause, is_final};
+use crate::client::{ClientError, Lock, Watch};
+
+/// An election among programs. It is the same election as that of `kvctl elect NAME`.
+///
+/// ```no_run
+/// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+/// let election = kv.election("scheduler");
+/// let leadership = election.campaign("host7", std::time::Duration::from_secs(10)).await?;
+/// println!("this program leads");
+/// leadership.lost().await;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Election {
+    kv: Kv,
+    name: String,
+}
+
+/// Follows the leader of an election. [`Election::observe`] creates it and has an example.
+#[derive(Debug)]
+#[must_use = "an observer does nothing until `next` is called"]
+pub struct Observer {
+    election: Election,
+    /// The last result of `next`; `None` before the first one.
+    told: Option<Option<Entry>>,
+    /// The changes that can end that result. `None`: the leader must be looked up.
+    watch: Option<Watch>,
+}
+
+impl Kv {
+    /// The election of this name. [`Election`] has an example.
+    #[must_use]
+    pub fn election(&self, name: &str) -> Election {
+        Election {
+            kv: self.clone(),
+            name: name.to_owned(),
+        }
+    }
+}
+
+impl Election {
+    /// Waits until this client leads. Candidates lead in the order of their arrival.
+    ///
+    /// The client leads for as long as it holds the returned lock. [`Lock::release`] resigns, and
+    /// [`Lock::set_value`] changes what observers see. See [`Kv::lock`] for `value` and `ttl`, and
+    /// [`Election`] for an example.
+    pub async fn campaign(&self, value: impl AsRef<[u8]>, ttl: Duration) -> Result<Lock, Error> {
+        self.kv.lock(&self.name, value, ttl).await
+    }
+
+    /// The key of the leader, if there is one. It has the leader's value, and its
+    /// [`create_revision`](Entry::create_revision) is the fencing number.
+    pub async fn leader(&self) -> Result<Option<Entry>, Error> {
+        let holder = self.kv.client.lock_holder(checked_name(&self.name)?);
+        Ok(holder.await?.map(Entry::from))
+    }
+
+    /// Follows the leader, without being a candidate.
+    ///
+    /// ```no_run
+    /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+    /// let mut leaders = kv.election("scheduler").observe();
+    /// loop {
+    ///     match leaders.next().await? {
+    ///         Some(leader) => println!("{} leads", leader.text()?),
+    ///         None => println!("nobody leads"),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    pub fn observe(&self) -> Observer {
+        Observer {
+            election: self.clone(),
+            told: None,
+            watch: None,
+        }
+    }
+
+    fn prefix(&self) -> String {
+        format!("{}/", self.name)
+    }
+}
+
+impl Observer {
+    /// Returns the present leader at the first call. Later calls wait until the leader or its value
+    /// is another one. A leader that comes and goes between two calls may be skipped.
+    ///
+    /// This is cancel safe.
+    ///
+    /// # Errors
+    /// The first call fails as [`Election::leader`] does. Later calls wait through outages, and
+    /// fail only if the client is closed or lacks the right to the keys.
+    pub async fn next(&mut self) -> Result<Option<Entry>, Error> {
+        checked_name(&self.election.name)?;
+        let mut pause = Pause::new();
+        loop {
+            if self.wait_for_change().await.is_err() {
+                // The look needs no history, and fails too if the cause lasts.
+                pause.wait().await;
+            }
+            match self.look().await {
+                Ok(leader) if self.told.as_ref() == Some(&leader) => {}
+                Ok(leader) => return Ok(self.told.insert(leader).clone()),
+                Err(error) if is_final(&error) || self.told.is_none() => return Err(error.into()),
+                Err(_) => pause.wait().await,
+            }
+        }
+    }
+
+    /// Data below the name is passed over, because each look costs the cluster a write.
+    async fn wait_for_change(&mut self) -> Result<(), ClientError> {
+        let prefix = self.election.prefix();
+        while let Some(watch) = &mut self.watch {
+            let revision = watch.next().await.inspect_err(|_| self.watch = None)?;
+            let matters = revision.changes.iter().any(|change| match &change.now {
+                Some(item) => Participant::candidate(&prefix, item).is_some(),
+                None => matches!(self.told, Some(Some(_))),
+            });
+            if matters {
+                self.watch = None;
+            }
+        }
+        Ok(())
+    }
+
+    async fn look(&mut self) -> Result<Option<Entry>, ClientError> {
+        let Election { kv, name } = &self.election;
+        // Read first, so that the watch has every change that the look has missed.
+        let revision = kv.client.newest_revision().await?;
+        let leader = kv.client.lock_holder(name).await?;
+        let watch = match &leader {
+            Some(leader) => kv.watch(&leader.key),
+            None => kv.watch_prefix(self.election.prefix()),
+        };
+        self.watch = Some(watch.from_revision(revision + 1));
+        Ok(leader.map(Entry::from))
+    }
+}

@@ -1,0 +1,212 @@
+//! A local copy of a prefix that a watch keeps current.
+
+use kvd_api::command::KeyRange;
+use kvd_api::protocol::Refusal;
+use tokio::sync::watch::{Receiver, Sender, channel};
+
+use super::entries::Reader;
+use super::{Entry, Error, Kv, Snapshot, with_prefix};
+use crate::client::pause::{Pause, is_final};
+use crate::client::{Client, ClientError, Revision, Watch};
+
+/// A local copy of all keys with a prefix. [`Kv::mirror`] creates it and has an example.
+///
+/// A task applies each revision as a whole, so the copy always shows a state that the cluster has
+/// had. It lags a little, also behind the writes of the same client. In an outage it keeps the last
+/// state. If the changes that it has missed were compacted, it reads all keys again.
+///
+/// Clones share the copy. The task ends when the last one is dropped.
+#[derive(Clone, Debug)]
+pub struct Mirror {
+    state: Receiver<State>,
+    /// The revision of the last snapshot that `next` has returned.
+    told: Option<u64>,
+}
+
+#[derive(Debug)]
+struct State {
+    snapshot: Snapshot,
+    /// Why the last attempt to follow the cluster failed.
+    failure: Option<ClientError>,
+}
+
+/// The task behind a mirror.
+struct Follower {
+    client: Client,
+    range: KeyRange,
+    state: Sender<State>,
+    /// The changes after the snapshot. `None`: all keys must be read again.
+    watch: Option<Watch>,
+}
+
+impl Kv {
+    /// Reads all keys with this prefix into memory, and keeps them current in the background.
+    ///
+    /// ```no_run
+    /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+    /// let config = kv.mirror("config/").await?;
+    /// // Asks no node, so it is cheap enough for each request that a server handles.
+    /// let mode = config.get("config/mode");
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn mirror(&self, prefix: impl AsRef<[u8]>) -> Result<Mirror, Error> {
+        let (client, range) = (self.client.clone(), with_prefix(prefix));
+        let (snapshot, watch) = load(&client, &range).await?;
+        let failure = None;
+        let (sender, state) = channel(State { snapshot, failure });
+        let follower = Follower {
+            client,
+            range,
+            state: sender.clone(),
+            watch: Some(watch),
+        };
+        tokio::spawn(async move {
+            tokio::select! {
+                () = follower.run() => {}
+                () = sender.closed() => {}
+            }
+        });
+        Ok(Mirror { state, told: None })
+    }
+}
+
+impl Mirror {
+    /// Returns a key from the copy. `key` includes the prefix. To read several keys at one
+    /// revision, use [`snapshot`](Mirror::snapshot).
+    #[must_use]
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Option<Entry> {
+        self.state.borrow().snapshot.get(key).cloned()
+    }
+
+    /// All keys as the copy has them. If you still hold the snapshot at the next change, the mirror
+    /// copies its index of the keys, but not their bytes.
+    #[must_use]
+    pub fn snapshot(&self) -> Snapshot {
+        self.state.borrow().snapshot.clone()
+    }
+
+    /// Returns the present keys at the first call. Later calls wait for a newer state, also through
+    /// outages. A slow caller skips states. This is cancel safe.
+    ///
+    /// ```no_run
+    /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+    /// let mut services = kv.mirror("services/").await?;
+    /// loop {
+    ///     println!("{:?}", services.next().await?);
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The client was closed, or the cluster refuses it, for example because it has lost its right
+    /// to the keys. The mirror keeps trying after a refusal, so you may call `next` again.
+    pub async fn next(&mut self) -> Result<Snapshot, Error> {
+        loop {
+            {
+                let state = self.state.borrow();
+                if self.told != Some(state.snapshot.revision()) {
+                    self.told = Some(state.snapshot.revision());
+                    return Ok(state.snapshot.clone());
+                }
+            }
+            let changed = self.state.changed().await;
+            changed.map_err(|_| ClientError::Closed)?;
+            if let Some(failure) = self.failure_that_lasts() {
+                return Err(failure.into());
+            }
+        }
+    }
+
+    /// Why the copy may be stale; `None` while it follows the cluster. An outage shows here when
+    /// the watch has given up, which takes up to 30 seconds more than the timeout of the client.
+    #[must_use]
+    pub fn failure(&self) -> Option<Error> {
+        self.state.borrow().failure.clone().map(Error::from)
+    }
+
+    /// A failure that waiting does not mend.
+    fn failure_that_lasts(&self) -> Option<ClientError> {
+        let failure = self.state.borrow().failure.clone();
+        failure.filter(|failure| match failure {
+            ClientError::Refused(Refusal::Overloaded { .. } | Refusal::NoSuchRevision { .. }) => {
+                false
+            }
+            ClientError::Refused(_) => true,
+            other => is_final(other),
+        })
+    }
+}
+
+impl Follower {
+    /// Returns when the client was closed.
+    async fn run(mut self) {
+        let mut pause = Pause::new();
+        loop {
+            let failure = match self.step().await {
+                Ok(true) => {
+                    pause = Pause::new();
+                    continue;
+                }
+                Ok(false) => continue,
+                Err(failure) => failure,
+            };
+            let is_closed = failure == ClientError::Closed;
+            self.state.send_modify(|it| it.failure = Some(failure));
+            if is_closed {
+                return;
+            }
+            pause.wait().await;
+        }
+    }
+
+    /// Returns whether the watch has brought a change.
+    async fn step(&mut self) -> Result<bool, ClientError> {
+        let Some(mut watch) = self.watch.take() else {
+            let (snapshot, watch) = load(&self.client, &self.range).await?;
+            let failure = None;
+            self.state.send_replace(State { snapshot, failure });
+            self.watch = Some(watch);
+            return Ok(false);
+        };
+        let has_failed = self.state.borrow().failure.is_some();
+        let followed = match has_failed {
+            true => self.catch_up(&mut watch).await,
+            false => watch.next().await.map(|revision| self.apply(revision)),
+        };
+        // Only the history is gone. The keys can be read.
+        if !matches!(
+            followed,
+            Err(ClientError::Refused(Refusal::NoSuchRevision { .. }))
+        ) {
+            self.watch = Some(watch);
+        }
+        followed.map(|()| !has_failed)
+    }
+
+    /// A watch of quiet keys never tells that it works again, so this gives it a goal.
+    async fn catch_up(&mut self, watch: &mut Watch) -> Result<(), ClientError> {
+        let newest = self.client.newest_revision().await?;
+        while let Some(revision) = watch.next_until(newest).await? {
+            self.apply(revision);
+        }
+        self.state.send_modify(|state| state.failure = None);
+        Ok(())
+    }
+
+    fn apply(&self, revision: Revision) {
+        self.state.send_modify(|it| it.snapshot.apply(revision));
+    }
+}
+
+/// All keys at one revision, and the changes after it.
+async fn load(client: &Client, range: &KeyRange) -> Result<(Snapshot, Watch), ClientError> {
+    let mut reader = Reader::new(client, range.clone());
+    let mut snapshot = Snapshot::empty();
+    while let Some(items) = reader.next_page().await? {
+        snapshot.add_page(reader.revision.unwrap_or_default(), items);
+    }
+    let watch = client.watch(range.clone());
+    let watch = watch.from_revision(snapshot.revision() + 1);
+    Ok((snapshot, watch))
+}
