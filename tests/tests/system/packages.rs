@@ -11,10 +11,10 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const ARCHIVE_BYTES_MAX: u64 = 500 << 10;
 /// The sources of the daemon alone take 500 KiB.
 const DAEMON_ARCHIVE_BYTES_MAX: u64 = 600 << 10;
-const UNPUBLISHED: [&str; 4] = ["kvd-sim", "kvd-tests", "raft-service", "test-tier"];
+const UNPUBLISHED: [&str; 3] = ["kvd-tests", "raft-service", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.
-const LIBRARIES: [(&str, [&str; 2]); 10] = [
+const LIBRARIES: [(&str, [&str; 2]); 11] = [
     ("raft-core", ["hello", "hello"]),
     ("raft-log", ["stored run 1", "found run 1\nstored run 2"]),
     ("raft-net", ["node 1 says hello", "node 1 says hello"]),
@@ -25,6 +25,10 @@ const LIBRARIES: [(&str, [&str; 2]); 10] = [
     ("kvd-etcd", ["etcd 3.6", "etcd 3.6"]),
     ("kvd-client", ["red, version 1", "red, version 2"]),
     ("kvd", ["bob gets ticket 2", "bob gets ticket 4"]),
+    (
+        "kvd-sim",
+        ["invariant: overbooked", "invariant: overbooked"],
+    ),
 ];
 
 /// The short form builds only the first two programs. The others are compiled as documentation tests.

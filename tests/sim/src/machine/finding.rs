@@ -12,9 +12,12 @@ const KEYS_MAX: usize = 4;
 /// Characters that it shows of the message of a panic.
 const MESSAGE_CHARS_MAX: usize = 1_000;
 
+/// Who applies the log after the run.
+pub(super) const LATER_REPLAY: &str = "a later replay";
+
 const NOT_DETERMINISTIC: &str = "\
 apply may depend only on the state and the command. Look for:
-  - a clock, such as SystemTime or Instant: use state.log_time_ms(), or put the time into the command
+  - a clock (SystemTime, Instant): use state.log_time_ms(), or put the time into the command
   - a HashMap or HashSet that is iterated, stored or answered: use a BTreeMap or BTreeSet
   - data that is kept in self or in a static: keep it in the state
   - random numbers, files or environment variables: put their values into the command";
@@ -147,6 +150,18 @@ fn write_differs(
         write_pair(f, names, [first.result.clone(), other.result.clone()])?;
     }
     write_keys(f, names, keys)?;
+    if keys.iter().any(Difference::is_reordered) {
+        write!(
+            f,
+            "\nThe same bytes come in another order. Suspect a hash map first."
+        )?;
+    } else if other.who == LATER_REPLAY {
+        write!(
+            f,
+            "\nAll nodes agreed. The replay ran later and with a new instance: suspect a clock, or \
+             data in self."
+        )?;
+    }
     write!(f, "\n{NOT_DETERMINISTIC}")
 }
 
@@ -163,7 +178,7 @@ fn write_invariant(
     write!(
         f,
         "\nThis is the first command after which the invariant fails. Look for a case that apply \
-         forgets to reject,\nor for a key that it forgets to update."
+         forgets\nto reject, or for a key that it forgets to update."
     )
 }
 

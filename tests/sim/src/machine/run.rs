@@ -13,7 +13,7 @@ use kvd::machine::{Machines, StateMachine};
 use kvd_store::machine::codec;
 use raft_core::{Entry, EntryKind};
 
-use super::finding::Finding;
+use super::finding::{Finding, LATER_REPLAY};
 use super::journal::SharedJournal;
 use super::observed::{Invariant, Observed};
 use super::values::short;
@@ -81,7 +81,7 @@ where
             journal,
             clock,
             instances,
-            log: world.committed().to_vec(),
+            log: world.committed_until_now(),
             events: timeline::events(world.timeline(), faults),
             end: world.now(),
             counts: world.counts(),
@@ -169,7 +169,7 @@ impl Run {
                 // The timeline of a failure ends at this time.
                 self.clock.store(first.execution.at, Ordering::Relaxed);
             }
-            store = store.with_machines((self.instances)("a later replay".into()));
+            store = store.with_machines((self.instances)(LATER_REPLAY.into()));
             let applied = store.apply(entry.index.0, &entry.payload);
             let reported = self.journal.lock().finding.take();
             if let Some(finding) = reported.or_else(|| self.check_state(&store, &applied)) {

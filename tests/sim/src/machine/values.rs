@@ -54,6 +54,17 @@ pub(super) fn differences(one: &Contents, other: &View<'_>) -> Vec<Difference> {
 }
 
 impl Difference {
+    /// Whether both values have the same bytes, in another order.
+    pub(super) fn is_reordered(&self) -> bool {
+        let [Some(mut one), Some(mut other)] = self.values.clone().map(|it| it.map(Vec::from))
+        else {
+            return false;
+        };
+        one.sort_unstable();
+        other.sort_unstable();
+        one == other
+    }
+
     /// Both values, from shortly before the first byte that differs.
     pub(super) fn shown_values(&self) -> [String; 2] {
         let from = match &self.values {

@@ -671,6 +671,25 @@ impl World {
         self.watchers.logs().committed()
     }
 
+    /// As [`World::committed`], with the entries of a turn that a violation has interrupted.
+    pub(crate) fn committed_until_now(&self) -> Vec<Entry> {
+        let mut entries = self.committed().to_vec();
+        for node in &self.nodes {
+            let Some(process) = &node.process else {
+                continue;
+            };
+            let rest = entries.len() as u64 + 1..=process.driver.node().commit_index().0;
+            let entry = |index| {
+                self.watchers
+                    .logs()
+                    .submitted(node.id())
+                    .entry(LogIndex(index))
+            };
+            entries.extend(rest.map_while(entry).cloned());
+        }
+        entries
+    }
+
     /// The state after a replay of all committed entries.
     pub fn replayed(&self) -> &Store {
         &self.watchers.replayed().0

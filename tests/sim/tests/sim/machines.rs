@@ -156,7 +156,7 @@ fn machine_that_iterates_a_hash_map_is_found() {
         state.store("accounts", &balances.keys().collect::<Vec<_>>());
         Ok(0)
     });
-    assert_not_deterministic(ranks, &["key \"accounts\"", "ann", "HashMap"]);
+    assert_not_deterministic(ranks, &["key \"accounts\"", "ann", "Suspect a hash map"]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn machine_with_state_in_itself_is_found_even_without_a_restart() {
     let counts = || bank(|bank, _, _| Ok(bank.transfers.fetch_add(1, Ordering::Relaxed)));
     assert_not_deterministic(counts(), &["the result", "in self"]);
     let short = counts().duration(Duration::from_millis(200));
-    assert_not_deterministic(short, &["a later replay  Ok(0)"]);
+    assert_not_deterministic(short, &["a later replay  Ok(0)", "All nodes agreed"]);
 }
 
 #[test]
