@@ -79,8 +79,7 @@ impl Mirror {
         self.state.borrow().snapshot.get(key).cloned()
     }
 
-    /// All keys as the copy has them. If you still hold the snapshot at the next change, the mirror
-    /// copies its index of the keys, but not their bytes.
+    /// All keys as the copy has them. This copies nothing: the snapshot shares what has not changed.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.state.borrow().snapshot.clone()

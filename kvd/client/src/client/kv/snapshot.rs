@@ -1,11 +1,10 @@
 //! The keys of a mirror at one revision.
 
-use std::collections::{BTreeMap, btree_map};
 use std::fmt;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use kvd_api::command::KeyValue;
+use kvd_store::map::CowMap;
 
 use super::Entry;
 use crate::client::Revision;
@@ -21,17 +20,17 @@ use crate::client::Revision;
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Snapshot {
     revision: u64,
-    entries: Arc<BTreeMap<Bytes, Entry>>,
+    entries: CowMap<Bytes, Entry>,
 }
 
 impl Snapshot {
     pub(super) fn empty() -> Snapshot {
         Snapshot {
             revision: 0,
-            entries: Arc::default(),
+            entries: CowMap::new(),
         }
     }
 
@@ -55,8 +54,8 @@ impl Snapshot {
     }
 
     /// All keys, in order.
-    pub fn iter(&self) -> btree_map::Values<'_, Bytes, Entry> {
-        self.entries.values()
+    pub fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().map(|(_, entry)| entry)
     }
 
     /// The number of keys.
@@ -83,22 +82,22 @@ impl Snapshot {
         for change in revision.changes {
             match change.now {
                 Some(item) => self.insert(item),
-                None => drop(Arc::make_mut(&mut self.entries).remove(&change.key)),
+                None => drop(self.entries.remove(&change.key)),
             }
         }
     }
 
     fn insert(&mut self, item: KeyValue) {
-        Arc::make_mut(&mut self.entries).insert(item.key.clone(), item.into());
+        self.entries.insert(item.key.clone(), item.into());
     }
 }
 
 impl<'a> IntoIterator for &'a Snapshot {
     type Item = &'a Entry;
-    type IntoIter = btree_map::Values<'a, Bytes, Entry>;
+    type IntoIter = Box<dyn Iterator<Item = &'a Entry> + Send + 'a>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.iter()
+        Box::new(self.iter())
     }
 }
 
