@@ -3,8 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use kvd::client::{Client, ClientError};
-use kvd::kv::command::KeyRange;
+use kvd::client::{Error, Kv};
 use kvd_tests::{
     Cluster, PATIENCE, client_options, code_blocks, http_request, open_runtime, run_command,
 };
@@ -47,22 +46,35 @@ fn transaction_over_http_takes_each_branch_once() {
     }
 }
 
-async fn lock_example(client: &Client) -> Result<(), ClientError> {
-    let lock = client
-        .lock("jobs/backup", "host7", Duration::from_secs(10))
-        .await?;
-    client
-        .txn()
-        .if_held(lock.fence())
-        .put("backup/last", "today")
-        .run()
-        .await?;
+async fn lock_example(kv: &Kv) -> Result<(), Error> {
+    let ttl = Duration::from_secs(10);
+    let lock = kv.lock("jobs/backup", "host7", ttl).await?;
+    let write = kv.txn().if_held(lock.fence()).put("backup/last", "today");
+    write.run().await?;
     lock.release().await?;
     Ok(())
 }
 
-async fn transaction_example(client: &Client) -> Result<bool, ClientError> {
-    let moved = client
+async fn election_example(kv: &Kv) -> Result<(), Error> {
+    let election = kv.election("scheduler");
+    let leadership = election.campaign("host7", Duration::from_secs(10)).await?;
+    let mut leaders = election.observe();
+    if let Some(leader) = leaders.next().await? {
+        println!("{} leads", leader.text()?);
+    }
+    leadership.release().await?;
+    Ok(())
+}
+
+async fn lease_example(kv: &Kv) -> Result<(), Error> {
+    let lease = kv.lease(Duration::from_secs(10)).await?;
+    kv.put_leased("hosts/host7", "up", lease.id()).await?;
+    lease.revoke().await?;
+    Ok(())
+}
+
+async fn transaction_example(kv: &Kv) -> Result<bool, Error> {
+    let moved = kv
         .txn()
         .if_value("stock/1", "free")
         .put("stock/1", "sold")
@@ -72,11 +84,30 @@ async fn transaction_example(client: &Client) -> Result<bool, ClientError> {
     Ok(moved.succeeded)
 }
 
-async fn watch_example(client: &Client) -> Result<(), ClientError> {
-    let mut watch = client.watch(KeyRange::Prefix("jobs/".into()));
-    client.put("jobs/1", "new").await?;
-    for change in watch.next().await?.changes {
-        println!("{}: {:?}", change.key.escape_ascii(), change.now);
+async fn one_key_example(kv: &Kv) -> Result<(), Error> {
+    let is_first = kv.put_if_absent("seats/1", "free").await?;
+    let is_mine = kv.compare_and_swap("seats/1", "free", "Ann").await?;
+    let visits = kv.increment("visits", 1).await?;
+    assert_eq!([is_first, is_mine], [visits == 1; 2]);
+    Ok(())
+}
+
+async fn watch_example(kv: &Kv) -> Result<(), Error> {
+    let mut watch = kv.watch_prefix("jobs/");
+    kv.put("jobs/1", "new").await?;
+    for change in watch.next().await? {
+        match change.now {
+            Some(job) => println!("{} is {}", job.key_text()?, job.text()?),
+            None => println!("{} is gone", change.key.escape_ascii()),
+        }
+    }
+    Ok(())
+}
+
+async fn mirror_example(kv: &Kv) -> Result<(), Error> {
+    let mut jobs = kv.mirror("jobs/").await?;
+    for job in &jobs.next().await? {
+        println!("{} is {}", job.key_text()?, job.text()?);
     }
     Ok(())
 }
@@ -91,14 +122,19 @@ fn programs_succeed_twice() {
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("set stock/1 free").ok();
     open_runtime().block_on(async {
-        let client = Client::new(client_options(&cluster, PATIENCE));
+        let kv = Kv::new(client_options(&cluster, PATIENCE)).unwrap();
         for is_first in [true, false] {
             let run = async {
-                lock_example(&client).await?;
-                watch_example(&client).await?;
-                transaction_example(&client).await
+                lock_example(&kv).await?;
+                election_example(&kv).await?;
+                lease_example(&kv).await?;
+                watch_example(&kv).await?;
+                mirror_example(&kv).await?;
+                one_key_example(&kv).await?;
+                transaction_example(&kv).await
             };
-            assert_eq!(tokio::time::timeout(PATIENCE, run).await, Ok(Ok(is_first)));
+            let moved = tokio::time::timeout(PATIENCE, run).await.unwrap();
+            assert_eq!(moved.unwrap(), is_first);
         }
     });
 }

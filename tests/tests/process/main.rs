@@ -24,6 +24,7 @@ mod discard;
 mod diverge;
 mod etcd;
 mod event_source;
+mod everyday;
 mod examples;
 mod first_steps;
 mod formats;

@@ -23,7 +23,7 @@ const LIBRARIES: [(&str, [&str; 2]); 11] = [
     ("kvd-timeline", ["n1", "n1"]),
     ("kvd-etcd-proto", ["color 5", "color 5"]),
     ("kvd-etcd", ["etcd 3.6", "etcd 3.6"]),
-    ("kvd-client", ["red, version 1", "red, version 2"]),
+    ("kvd-client", ["000001: 2 apples", "000002: 2 apples"]),
     ("kvd", ["bob gets ticket 2", "bob gets ticket 4"]),
     (
         "kvd-sim",
