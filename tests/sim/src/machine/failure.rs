@@ -37,11 +37,11 @@ impl Failure {
         if !timeline.is_empty() {
             report += &format!("The last events and commands, in simulated time:\n{timeline}\n");
         }
-        report += &format!("Repeat this run with: {SEED_VARIABLE}={seed} cargo test");
         // The test harness names each thread after its test.
-        if let Some(test) = std::thread::current().name().filter(|it| *it != "main") {
-            report += &format!(" {test}");
-        }
+        report += &match std::thread::current().name().filter(|it| *it != "main") {
+            Some(test) => format!("Repeat this run with: {SEED_VARIABLE}={seed} cargo test {test}"),
+            None => format!("Repeat this run with {SEED_VARIABLE}={seed} in the environment."),
+        };
         let kind = finding.kind();
         Failure { kind, seed, report }
     }

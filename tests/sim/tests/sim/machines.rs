@@ -92,7 +92,7 @@ fn now() -> Duration {
 fn assert_found(simulation: Simulation<Bank>, kind: FailureKind, parts: &[&str]) -> [Failure; 2] {
     let first = simulation.try_run().expect_err("a mistake is planted");
     println!("{first}");
-    let repeat = format!("KVD_SIM_SEED={} cargo test machines::", first.seed());
+    let repeat = format!("KVD_SIM_SEED={} ", first.seed());
     let again = simulation.seed(first.seed()).try_run();
     let failures = [first, again.expect_err("the seed repeats it")];
     for failure in &failures {
@@ -193,6 +193,11 @@ fn broken_invariant_is_found_and_its_seed_gives_the_same_report() {
     ];
     let [first, again] = assert_found(bank(bonus).runs(40), FailureKind::Invariant, &parts);
     assert_eq!(first.to_string(), again.to_string());
+    let test = std::thread::Builder::new().name("my::test".into());
+    let report = test.spawn(move || bank(bonus).seed(again.seed()).try_run());
+    let report = report.unwrap().join().unwrap().unwrap_err().to_string();
+    let repeat = format!("KVD_SIM_SEED={} cargo test my::test", first.seed());
+    assert!(report.ends_with(&repeat), "{report}");
 }
 
 #[test]
