@@ -92,7 +92,7 @@ pub struct Violation {
 }
 
 /// Checks logs that `create` makes. Each must be new and empty, and belong to a cluster that was
-/// created with the given configuration. The steps are the same in every call: about 1,300 in all.
+/// created with the given configuration. The steps are the same in every call: about 1,250 in all.
 ///
 /// The [module](self) has an example.
 ///
