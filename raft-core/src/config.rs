@@ -5,6 +5,14 @@ use crate::{ConfigError, NodeId};
 /// Options of a node.
 ///
 /// [`Config::new`] sets the defaults; [`Node::new`](crate::Node::new) checks the values.
+///
+/// ```
+/// # use raft_core::*;
+/// let mut config = Config::new(NodeId(1), 7);
+/// config.lease_reads = true;
+/// config.check()?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Config {
@@ -74,6 +82,12 @@ impl Config {
     /// The defaults: an election timeout of 10 ticks and a heartbeat at each tick, pre-vote and
     /// check-quorum on, lease reads off, priority 0, appends of at most 1 MiB with 256 of them or 4
     /// MiB in flight, 64 MiB uncommitted, 4 MiB handed out for applying.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// let seed = 0x5eed; // Another one on each node, so that their timeouts differ.
+    /// assert!(Config::new(NodeId(1), seed).check().is_ok());
+    /// ```
     pub fn new(id: NodeId, seed: u64) -> Config {
         Config {
             id,

@@ -14,6 +14,15 @@ use crate::{Entry, EntryId, LogIndex, NodeId, ReadId, RepairId, SnapshotMeta, Te
 /// candidate's; no node takes such a term over. The term of [`Message::RepairAsk`],
 /// [`Message::RepairAnswer`] (which repeats that of the request) and [`Message::SnapshotAsk`] is
 /// ignored: what a log holds does not depend on the current leader.
+///
+/// ```
+/// # use raft_core::*;
+/// # fn example(node: &mut Node<MemoryStorage>) {
+/// for envelope in node.ready().messages {
+///     println!("to {}: {}", envelope.to, envelope.message);
+/// }
+/// # }
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Envelope {

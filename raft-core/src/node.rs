@@ -29,6 +29,15 @@ use crate::{
 /// [`Ready`] whenever [`has_ready`](Node::has_ready) returns true, and carries out the batch in the
 /// order that [`Ready`] describes. Calls never block. Bytes from peers never cause a panic, but a
 /// caller that breaks the contract does.
+///
+/// ```
+/// # use raft_core::*;
+/// # let mut node = Node::new(Config::new(NodeId(1), 7), MemoryStorage::new([NodeId(1)]))?;
+/// node.campaign();
+/// let ready = node.ready();
+/// assert!(ready.persist.is_some(), "the vote must reach the disk");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Node<S> {
     pub(crate) core: Core<S>,
@@ -40,6 +49,14 @@ pub struct Node<S> {
 
 impl<S: Storage> Node<S> {
     /// Starts a node with what its storage holds. It is a follower and knows no leader.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// let voters = [1, 2, 3].map(NodeId);
+    /// let node = Node::new(Config::new(NodeId(2), 7), MemoryStorage::new(voters))?;
+    /// assert_eq!(node.role(), Role::Follower);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     /// If the options or the stored state contradict themselves.
@@ -94,6 +111,15 @@ impl<S: Storage> Node<S> {
     }
 
     /// Tells the node that one tick of the caller's clock has passed.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # let mut node = Node::new(Config::new(NodeId(1), 7), MemoryStorage::new([NodeId(1)]))?;
+    /// while node.role() == Role::Follower {
+    ///     node.tick(); // A real driver waits for a timer before each tick.
+    /// }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn tick(&mut self) {
         self.core.tick_repair();
         self.tick_fitness();
@@ -166,6 +192,16 @@ impl<S: Storage> Node<S> {
     /// is open, even if the leadership ends or the entry is truncated here, because another node
     /// may hold it. If a snapshot replaces the entry the outcome stays unknown, unless the state
     /// machine itself remembers it.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>) {
+    /// match node.propose([Proposal::new("set x 1")]) {
+    ///     Ok(entry) => println!("answer the client when {entry} is applied"),
+    ///     Err(refusal) => println!("it has no effect: {refusal}"),
+    /// }
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// Definite: no command of the batch will ever take effect.
@@ -321,6 +357,18 @@ impl<S: Storage> Node<S> {
 
     /// Takes everything that is to be done. The persist part counts as handed out, in the order of
     /// the calls.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>) {
+    /// # let send = |_: Envelope| ();
+    /// while node.has_ready() {
+    ///     let ready = node.ready();
+    ///     ready.messages.into_iter().for_each(send);
+    ///     // Then persist, send `messages_after_sync`, and apply.
+    /// }
+    /// # }
+    /// ```
     pub fn ready(&mut self) -> Ready {
         let mut ready = Ready::default();
         self.ready_into(&mut ready);
@@ -355,6 +403,17 @@ impl<S: Storage> Node<S> {
     /// Reports that the persist parts up to `id` are on disk, and that a snapshot among them is
     /// loaded into the state machine.
     ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>) {
+    /// if let Some(persist) = node.ready().persist {
+    ///     let id = persist.id;
+    ///     node.storage_mut().persist(persist);
+    ///     node.on_persisted(id);
+    /// }
+    /// # }
+    /// ```
+    ///
     /// # Panics
     /// If `id` was never handed out.
     pub fn on_persisted(&mut self, id: PersistId) {
@@ -373,6 +432,16 @@ impl<S: Storage> Node<S> {
     }
 
     /// Reports that the committed entries up to `index` are applied.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>) {
+    /// for entry in node.ready().committed {
+    ///     println!("{:?}", entry.payload);
+    ///     node.on_applied(entry.index);
+    /// }
+    /// # }
+    /// ```
     ///
     /// # Panics
     /// If `index` was never handed out.
@@ -468,12 +537,26 @@ impl<S: Storage> Node<S> {
     }
 
     /// The id of this node.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # let mut node = Node::new(Config::new(NodeId(1), 7), MemoryStorage::new([NodeId(1)]))?;
+    /// assert_eq!(node.id(), NodeId(1));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn id(&self) -> NodeId {
         self.core.id()
     }
 
     /// The current role. This and the following getters are for drivers, which call them every
     /// turn; [`Node::status`] returns everything at once.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # let mut node = Node::new(Config::new(NodeId(1), 7), MemoryStorage::new([NodeId(1)]))?;
+    /// assert_eq!(node.role(), Role::Follower);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn role(&self) -> Role {
         self.role.role()
     }
@@ -556,6 +639,15 @@ impl<S: Storage> Node<S> {
     }
 
     /// The storage, for the driver to carry out what [`Ready`] asks for.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>) {
+    /// let applied = node.applied_index();
+    /// node.storage_mut().take_snapshot(applied);
+    /// node.storage_mut().purge(applied);
+    /// # }
+    /// ```
     pub fn storage_mut(&mut self) -> &mut S {
         &mut self.core.log.storage
     }

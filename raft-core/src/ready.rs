@@ -142,6 +142,14 @@ pub enum FetchPurpose {
 }
 
 /// One command for the log.
+///
+/// ```
+/// # use raft_core::*;
+/// # fn example(node: &mut Node<MemoryStorage>) {
+/// let batch = ["set x 1", "set y 2"].map(Proposal::new);
+/// let last = node.propose(batch);
+/// # }
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proposal {
     /// The command. The core does not interpret it.

@@ -7,6 +7,15 @@ use crate::types::{write_spaced, write_unless_zero};
 use crate::{Configuration, EntryId, LogIndex, NodeId, Term};
 
 /// The role of a node.
+///
+/// ```
+/// # use raft_core::*;
+/// # fn example(node: &mut Node<MemoryStorage>) {
+/// if node.role() != Role::Leader {
+///     println!("send commands to {:?}", node.leader());
+/// }
+/// # }
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Role {

@@ -12,6 +12,15 @@ use crate::{
 impl<S: Storage> Node<S> {
     /// Handles a message that arrived.
     ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>, envelope: Envelope) {
+    /// if let Err(rejected) = node.step(envelope) {
+    ///     println!("the message is dropped: {rejected}");
+    /// }
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// If the node did not act on the message. Do not drop its sender for that: most rejected
     /// messages are late or early. A message whose content contradicts itself is refused before

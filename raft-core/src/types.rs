@@ -9,6 +9,10 @@ use core::ops::Range;
 use bytes::Bytes;
 
 /// The id of a member of the cluster. Never 0, so that formats can use 0 for "no node".
+///
+/// ```
+/// assert_eq!(raft_core::NodeId(3).to_string(), "n3");
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct NodeId(pub u64);

@@ -13,6 +13,12 @@ use crate::{
 
 /// A [`Storage`] that keeps everything in memory. It can answer "later", as a log on a disk does,
 /// and entries can be damaged.
+///
+/// ```
+/// # use raft_core::*;
+/// let storage = MemoryStorage::new([NodeId(1)]);
+/// assert_eq!(storage.last_index(), LogIndex(0));
+/// ```
 #[derive(Clone, Debug)]
 pub struct MemoryStorage {
     hard_state: HardState,
@@ -29,6 +35,12 @@ pub struct MemoryStorage {
 impl MemoryStorage {
     /// The empty log of a cluster that was created with these voters. A node that joins later
     /// starts with it as well, and is not one of them.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// let storage = MemoryStorage::new([1, 2, 3].map(NodeId));
+    /// assert!(storage.initial_state().configuration.is_voter(NodeId(3)));
+    /// ```
     pub fn new(voters: impl IntoIterator<Item = NodeId>) -> MemoryStorage {
         MemoryStorage::with_configuration(Configuration::new(voters))
     }
@@ -49,6 +61,16 @@ impl MemoryStorage {
 
     /// Carries out the persist part of a [`Ready`](crate::Ready) as a driver does, and completes it
     /// at once.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # let mut node = Node::new(Config::new(NodeId(1), 7), MemoryStorage::new([NodeId(1)]))?;
+    /// node.campaign();
+    /// let persist = node.ready().persist.ok_or("a vote")?;
+    /// node.storage_mut().persist(persist);
+    /// assert_eq!(node.storage().hard_state().vote, Some(NodeId(1)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Panics
     /// If the entries leave a gap to the log.

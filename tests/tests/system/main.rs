@@ -24,6 +24,7 @@ mod model;
 mod namespaces;
 mod new_keys;
 mod openapi;
+mod outside;
 mod package_scripts;
 mod packages;
 mod prometheus;

@@ -15,7 +15,7 @@ const UNPUBLISHED: [&str; 3] = ["kvd-tests", "raft-service", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.
 const LIBRARIES: [(&str, [&str; 2]); 11] = [
-    ("raft-core", ["hello", "hello"]),
+    ("raft-core", ["n3 applies b\"hello", "n3 applies b\"hello"]),
     ("raft-log", ["stored run 1", "found run 1\nstored run 2"]),
     ("raft-net", ["node 1 says hello", "node 1 says hello"]),
     ("kvd-api", ["Ok(Op(Put", "Ok(Op(Put"]),

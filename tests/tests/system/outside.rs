@@ -1,0 +1,132 @@
+//! Builds examples as a user does: in new projects outside the checkout, which depend on its last
+//! commit by a git address. That compiles the crates again, so it is a long form.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use kvd_tests::{Cluster, build_tool, eventually, run_build, run_command, scratch_root};
+use test_tier::{Missing, need_long, need_success, skip};
+
+const REGISTRY: &str = include_str!("../../../kvd/client/examples/registry.rs");
+const ELECTION: &str = include_str!("../../../kvd/client/examples/election.rs");
+const CONFIG: &str = include_str!("../../../kvd/client/examples/config.rs");
+const CLIENT_README: &str = include_str!("../../../kvd/client/README.md");
+const QUEUE: &str = include_str!("../../sim/examples/queue.rs");
+
+/// A program that runs until it is dropped, with the lines that it has printed.
+struct Running {
+    child: Child,
+    lines: std::sync::mpsc::Receiver<String>,
+}
+
+impl Running {
+    fn start(program: &Path, argument: &str, cluster: &Cluster) -> Running {
+        let mut command = Command::new(program);
+        command.arg(argument).stdout(Stdio::piped());
+        command.env("KVCTL_CONFIG", cluster.home().join("kvctl-config"));
+        let mut child = command.spawn().expect("it was built");
+        let output = BufReader::new(child.stdout.take().expect("a pipe"));
+        let (sender, lines) = std::sync::mpsc::channel();
+        let mut printed = output.lines().map_while(Result::ok);
+        std::thread::spawn(move || printed.try_for_each(|line| sender.send(line)));
+        Running { child, lines }
+    }
+
+    fn wait_for(&self, what: &str, is_it: impl Fn(&str) -> bool) {
+        eventually(what, || self.lines.try_iter().any(|line| is_it(&line)));
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn checkout() -> PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    root.canonicalize().expect("the checkout exists")
+}
+
+fn need_commit() -> Result<(), Missing> {
+    need_long()?;
+    need_success(build_tool("git").args(["rev-parse", "HEAD"]))
+}
+
+/// Runs cargo in a new project. Its dependencies are the first block of TOML in `guide`.
+fn cargo(verb: &str, name: &str, source: &str, guide: &str) -> String {
+    let (_, block) = guide.split_once("```toml\n").expect("dependencies");
+    let (block, _) = block.split_once("```").expect("the end of the block");
+    let address = format!("file://{}", checkout().display());
+    let dependencies = block.replace("//!", "").replace("file:///src/kvd", &address);
+    let manifest = format!("[package]\nname = '{name}'\nedition = '2024'\n{dependencies}");
+    let project = tempfile::tempdir().expect("a directory for a test");
+    fs::create_dir(project.path().join("src")).expect("the test owns the directory");
+    for (file, text) in [("Cargo.toml", &*manifest), ("src/main.rs", source)] {
+        fs::write(project.path().join(file), text).expect("the test owns the directory");
+    }
+    let mut cargo = build_tool(env!("CARGO"));
+    cargo.args([verb, "--target-dir"]).arg(builds());
+    run_build(cargo.current_dir(&project))
+}
+
+fn builds() -> PathBuf {
+    scratch_root().join("builds")
+}
+
+fn build(name: &str, source: &str, guide: &str) -> PathBuf {
+    cargo("build", name, source, guide);
+    builds().join("debug").join(name)
+}
+
+#[test]
+fn registry_has_at_most_twenty_lines() {
+    assert!(REGISTRY.lines().count() <= 20);
+}
+
+#[test]
+fn programs_of_the_client_work_in_new_projects() {
+    if let Err(missing) = need_commit() {
+        return skip(&missing);
+    }
+    let sources = [("registry", REGISTRY), ("election", ELECTION), ("config", CONFIG)];
+    let [registry, election, config] = sources.map(|(name, it)| build(name, it, CLIENT_README));
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("context export test").ok();
+    cluster.kvctl_line("context import test.kvctl --name demo").ok();
+
+    let [first, second] = ["a:1", "b:2"].map(|it| Running::start(&registry, it, &cluster));
+    first.wait_for("both services", |it| it.contains("a:1") && it.contains("b:2"));
+    drop(second);
+    first.wait_for("the end of one", |it| !it.contains("b:2"));
+
+    let leader = Running::start(&election, "ann", &cluster);
+    leader.wait_for("a leader", |it| it.starts_with("I lead"));
+    let other = Running::start(&election, "bob", &cluster);
+    other.wait_for("the observed leader", |it| it == "the leader is ann");
+    drop(leader);
+    other.wait_for("the next leader", |it| it.starts_with("I lead"));
+
+    let follower = Running::start(&config, "", &cluster);
+    follower.wait_for("the default", |it| it.ends_with("workers: 4"));
+    cluster.kvctl_line("set config/workers 8").ok();
+    follower.wait_for("the change", |it| it.ends_with("workers: 8"));
+}
+
+#[test]
+fn queue_and_its_simulator_test_work_in_a_new_project() {
+    if let Err(missing) = need_commit() {
+        return skip(&missing);
+    }
+    let tested = cargo("test", "queue", QUEUE, QUEUE);
+    assert!(!tested.contains("ok. 0 passed"), "{tested}");
+    let home = tempfile::tempdir_in(scratch_root()).expect("a directory for a test");
+    let mut queue = Command::new(build("queue", QUEUE, QUEUE));
+    queue.current_dir(&home);
+    let printed = run_command(queue, b"").ok();
+    assert!(printed.contains("job"), "{printed}");
+}
