@@ -56,6 +56,10 @@ const RUNS: u64 = 64;
 
 /// A log under test, with what a driver does to it. The methods panic if they fail.
 pub trait TestLog: Sized {
+    /// Set this to false if the members never change. The log then gets no configuration entries,
+    /// and each snapshot has the founding configuration.
+    const CHANGES_MEMBERS: bool = true;
+
     /// The log as the core reads it.
     fn storage(&self) -> &dyn Storage;
 
@@ -92,7 +96,7 @@ pub struct Violation {
 }
 
 /// Checks logs that `create` makes. Each must be new and empty, and belong to a cluster that was
-/// created with the given configuration. The steps are the same in every call: about 1,250 in all.
+/// created with the given configuration, whose voters are 1, 2 and 3. The steps are the same in every call: about 1,250 in all.
 ///
 /// The [module](self) has an example.
 ///
@@ -118,7 +122,7 @@ fn check_run<L: TestLog>(
 ) -> Result<(), String> {
     compare::initial_state(log.storage(), &model)?;
     compare::content(&log, &model)?;
-    let mut steps = Steps::new(run, L::checksum);
+    let mut steps = Steps::new::<L>(run);
     for left in (0..4 + run / 2).rev() {
         let step = match left {
             0 => Step::Reopen,

@@ -6,6 +6,7 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use super::TestLog;
 use crate::rng::Rng;
 use crate::{
     Configuration, Entry, EntryId, EntryKind, HardState, LogIndex, MemoryStorage, NodeId, Persist,
@@ -28,14 +29,16 @@ pub(super) enum Step {
 pub(super) struct Steps {
     rng: Rng,
     checksum: fn(&[u8]) -> u32,
+    changes_members: bool,
     persisted: u64,
 }
 
 impl Steps {
-    pub(super) fn new(seed: u64, checksum: fn(&[u8]) -> u32) -> Steps {
+    pub(super) fn new<L: TestLog>(seed: u64) -> Steps {
         Steps {
             rng: Rng::new(seed),
-            checksum,
+            checksum: L::checksum,
+            changes_members: L::CHANGES_MEMBERS,
             persisted: 0,
         }
     }
@@ -98,10 +101,14 @@ impl Steps {
     /// The snapshot of a new leader. It conflicts with the log, or lies beyond its end.
     fn install(&mut self, index: LogIndex, log: &MemoryStorage) -> Persist {
         let term = log.hard_state().term.next();
+        let (configuration, configuration_index) = match self.changes_members {
+            true => (self.configuration(), index),
+            false => (log.initial_state().configuration, LogIndex(0)),
+        };
         let snapshot = SnapshotMeta {
             id: EntryId { index, term },
-            configuration: self.configuration(),
-            configuration_index: index,
+            configuration,
+            configuration_index,
         };
         let entries = match self.below(3) {
             0 => self.entries(index.next(), term),
@@ -135,7 +142,7 @@ impl Steps {
     fn entry(&mut self, index: LogIndex, term: Term) -> Entry {
         let (kind, payload) = match self.below(8) {
             0 => (EntryKind::Noop, Vec::new()),
-            1 => (EntryKind::Configuration, self.configuration().encode()),
+            1 if self.changes_members => (EntryKind::Configuration, self.configuration().encode()),
             _ => (EntryKind::Command, self.command()),
         };
         let checksum = match payload.is_empty() {

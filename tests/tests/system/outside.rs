@@ -62,7 +62,9 @@ fn cargo(verb: &str, name: &str, source: &str, guide: &str) -> String {
     let (_, block) = guide.split_once("```toml\n").expect("dependencies");
     let (block, _) = block.split_once("```").expect("the end of the block");
     let address = format!("file://{}", checkout().display());
-    let dependencies = block.replace("//!", "").replace("file:///src/kvd", &address);
+    let dependencies = block
+        .replace("//!", "")
+        .replace("file:///src/kvd", &address);
     let manifest = format!("[package]\nname = '{name}'\nedition = '2024'\n{dependencies}");
     let project = tempfile::tempdir().expect("a directory for a test");
     fs::create_dir(project.path().join("src")).expect("the test owns the directory");
@@ -93,14 +95,22 @@ fn programs_of_the_client_work_in_new_projects() {
     if let Err(missing) = need_commit() {
         return skip(&missing);
     }
-    let sources = [("registry", REGISTRY), ("election", ELECTION), ("config", CONFIG)];
+    let sources = [
+        ("registry", REGISTRY),
+        ("election", ELECTION),
+        ("config", CONFIG),
+    ];
     let [registry, election, config] = sources.map(|(name, it)| build(name, it, CLIENT_README));
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("context export test").ok();
-    cluster.kvctl_line("context import test.kvctl --name demo").ok();
+    cluster
+        .kvctl_line("context import test.kvctl --name demo")
+        .ok();
 
     let [first, second] = ["a:1", "b:2"].map(|it| Running::start(&registry, it, &cluster));
-    first.wait_for("both services", |it| it.contains("a:1") && it.contains("b:2"));
+    first.wait_for("both services", |it| {
+        it.contains("a:1") && it.contains("b:2")
+    });
     drop(second);
     first.wait_for("the end of one", |it| !it.contains("b:2"));
 

@@ -4,3 +4,4 @@
 
 mod kills;
 mod power_cuts;
+mod store;
