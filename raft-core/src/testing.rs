@@ -60,6 +60,9 @@ pub trait TestLog: Sized {
     /// and each snapshot has the founding configuration.
     const CHANGES_MEMBERS: bool = true;
 
+    /// The length of the longest command. Lower it if the log has a limit.
+    const COMMAND_BYTES_MAX: usize = 70_000;
+
     /// The log as the core reads it.
     fn storage(&self) -> &dyn Storage;
 

@@ -13,8 +13,8 @@ use crate::{
     PersistId, SnapshotMeta, Storage, Term,
 };
 
-/// Lengths of commands. The longest exceeds 16 bits and a page.
-const PAYLOAD_BYTES: [usize; 8] = [0, 1, 7, 20, 100, 300, 5_000, 70_000];
+/// Lengths of commands, as far as the log takes them.
+const COMMAND_BYTES: [usize; 8] = [0, 1, 7, 20, 100, 300, 5_000, usize::MAX];
 
 /// The last one needs all 64 bits.
 const CANDIDATES: [u64; 3] = [1, 2, u64::MAX - 1];
@@ -30,6 +30,7 @@ pub(super) struct Steps {
     rng: Rng,
     checksum: fn(&[u8]) -> u32,
     changes_members: bool,
+    command_bytes_max: usize,
     persisted: u64,
 }
 
@@ -39,6 +40,7 @@ impl Steps {
             rng: Rng::new(seed),
             checksum: L::checksum,
             changes_members: L::CHANGES_MEMBERS,
+            command_bytes_max: L::COMMAND_BYTES_MAX,
             persisted: 0,
         }
     }
@@ -159,7 +161,8 @@ impl Steps {
     }
 
     fn command(&mut self) -> Vec<u8> {
-        let bytes = PAYLOAD_BYTES[self.below(PAYLOAD_BYTES.len() as u64) as usize];
+        let bytes = COMMAND_BYTES[self.below(COMMAND_BYTES.len() as u64) as usize];
+        let bytes = bytes.min(self.command_bytes_max);
         let pattern = self.rng.next_u64().to_le_bytes();
         pattern.into_iter().cycle().take(bytes).collect()
     }

@@ -24,6 +24,7 @@ impl Log {
 
 impl TestLog for Log {
     const CHANGES_MEMBERS: bool = false;
+    const COMMAND_BYTES_MAX: usize = 20_000;
 
     fn storage(&self) -> &dyn Storage {
         &self.store
