@@ -8,6 +8,17 @@ pub const SEGMENT_BYTES_MIN: u64 = 16 << 10;
 pub const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 /// The node and the cluster that files belong to. A log refuses files with another binding.
+///
+/// ```
+/// # use raft_log::{Binding, Options, OsFs, Wal};
+/// # let (dir, binding) = (tempfile::tempdir()?, Binding { cluster: 1, node: 1 });
+/// # let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+/// # let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options.clone())?;
+/// # wal.close()?;
+/// let other = Binding { cluster: 1, node: 2 }; // The log belongs to node 1.
+/// assert!(Wal::open_or_create(&OsFs, &dir, other, options).is_err());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Binding {
     /// Cluster id. It also seeds every record checksum.
@@ -17,6 +28,11 @@ pub struct Binding {
 }
 
 /// Limits of a log.
+///
+/// ```
+/// let options = raft_log::Options { segment_bytes: 1 << 20, ..Default::default() };
+/// assert_eq!(options.check(), Ok(()));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// Size of each new segment, a multiple of 4096 between [`SEGMENT_BYTES_MIN`] and

@@ -56,6 +56,19 @@ impl<F: Fs> Reader<F> {
     ///
     /// Every checksum is verified on the copy that is returned.
     ///
+    /// ```
+    /// # use raft_log::{Binding, Options, OsFs, Wal};
+    /// # let (dir, binding) = (tempfile::tempdir()?, Binding { cluster: 1, node: 1 });
+    /// # let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+    /// # let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options.clone())?;
+    /// wal.append_payload(b"first")?;
+    /// wal.append_payload(b"second")?;
+    /// wal.sync()?;
+    /// assert_eq!(wal.reader().entries(1..3, u64::MAX)?[1].payload, "second");
+    /// assert_eq!(wal.reader().entries(1..3, 0)?.len(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     /// [`ReadError::Compacted`], [`ReadError::Unavailable`], or [`ReadError::Corrupt`] if the first
     /// entry is damaged.

@@ -121,6 +121,18 @@ impl<F: Fs> Wal<F> {
     /// Makes all appended entries durable, with one write and one `fdatasync` per segment, which is
     /// nearly always one segment. Then it raises the watermark, lazily.
     ///
+    /// ```
+    /// # use raft_log::{Binding, Options, OsFs, Wal};
+    /// # let (dir, binding) = (tempfile::tempdir()?, Binding { cluster: 1, node: 1 });
+    /// # let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+    /// # let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options.clone())?;
+    /// let index = wal.append_payload(b"set x 1")?;
+    /// assert_eq!(wal.reader().last_index(), 0); // Readers see only what is durable.
+    /// wal.sync()?;
+    /// assert_eq!(wal.reader().last_index(), index);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     /// [`WalError::Io`]: no entry since the last sync may be acknowledged, now or later; the log is
     /// poisoned.
@@ -173,6 +185,18 @@ impl<F: Fs> Wal<F> {
     /// Syncs everything, gives every full segment its index, marks the log as closed and releases
     /// the directory.
     ///
+    /// ```
+    /// # use raft_log::{Binding, Options, OsFs, Wal};
+    /// # let (dir, binding) = (tempfile::tempdir()?, Binding { cluster: 1, node: 1 });
+    /// # let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+    /// # let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options.clone())?;
+    /// wal.append_payload(b"set x 1")?;
+    /// wal.close()?;
+    /// let (_, opened) = Wal::open(&OsFs, dir.path(), binding, options)?;
+    /// assert_eq!(opened.last_index, 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     /// As for [`sync`](Wal::sync).
     pub fn close(mut self) -> Result<(), WalError> {
@@ -186,6 +210,17 @@ impl<F: Fs> Wal<F> {
     }
 
     /// A reader of the synced entries.
+    ///
+    /// ```
+    /// # use raft_log::{Binding, Options, OsFs, Wal};
+    /// # let (dir, binding) = (tempfile::tempdir()?, Binding { cluster: 1, node: 1 });
+    /// # let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+    /// # let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options.clone())?;
+    /// let reader = wal.reader();
+    /// let other_thread = std::thread::spawn(move || reader.last_index());
+    /// assert_eq!(other_thread.join().ok(), Some(0));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     #[must_use]
     pub fn reader(&self) -> Reader<F> {
         Reader {

@@ -189,6 +189,12 @@ impl Endpoint {
     }
 
     /// The address on which it listens.
+    ///
+    /// ```
+    /// # fn show(endpoint: &raft_net::Endpoint) {
+    /// println!("the system chose port {}", endpoint.local_addr().port());
+    /// # }
+    /// ```
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.shared.local_addr
@@ -269,6 +275,15 @@ impl Endpoint {
     /// Everything that is queued for a lane leaves in one write when its stream can take more. The
     /// message may be lost with the link. It is never altered or duplicated, and never overtakes an
     /// earlier one of its lane.
+    ///
+    /// ```
+    /// # use raft_net::{Endpoint, Lane};
+    /// # fn greet(endpoint: &Endpoint) {
+    /// if let Err(error) = endpoint.send(2, Lane::Bulk, vec!["hello ".into(), "n2".into()]) {
+    ///     println!("not sent: {error}");
+    /// }
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///

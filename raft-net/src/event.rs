@@ -11,6 +11,15 @@ use crate::snapshot_stream::IncomingSnapshot;
 
 /// The class of a message to a peer. Each lane is one ordered stream, and lanes do not wait for
 /// each other.
+///
+/// ```
+/// # use raft_net::{Endpoint, Lane, SendError};
+/// # fn replicate(endpoint: &Endpoint) -> Result<(), SendError> {
+/// endpoint.send(2, Lane::Bulk, vec![vec![0; 1 << 20].into()])?;
+/// endpoint.send(2, Lane::Urgent, vec!["heartbeat".into()])?; // It may arrive first.
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Lane {
@@ -52,6 +61,20 @@ impl Lane {
 ///
 /// Every message of a link comes between its `PeerUp` and the matching `PeerDown`. After the
 /// `PeerUp` of a newer link to the same peer, no message of an older one arrives.
+///
+/// ```
+/// use raft_net::NetEvent;
+///
+/// async fn listen(mut events: tokio::sync::mpsc::Receiver<NetEvent>) {
+///     while let Some(event) = events.recv().await {
+///         match event {
+///             NetEvent::PeerUp { id, .. } => println!("linked to {id}"),
+///             NetEvent::Message { from, payload, .. } => println!("{from}: {payload:?}"),
+///             other => println!("{other:?}"),
+///         }
+///     }
+/// }
+/// ```
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum NetEvent {

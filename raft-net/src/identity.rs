@@ -27,6 +27,10 @@ pub(crate) fn is_node_dns_name(name: &str) -> bool {
 }
 
 /// The id of a cluster; eight hexadecimal digits in text.
+///
+/// ```
+/// assert_eq!(raft_net::ClusterId(0xc0ff_ee42).to_string(), "c0ffee42");
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u32);
 

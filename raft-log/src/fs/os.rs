@@ -17,6 +17,14 @@ const DIR_MODE: u32 = 0o700;
 const DIRECT_BLOCK: usize = 4096;
 
 /// The real file system.
+///
+/// ```
+/// # use raft_log::{Binding, Options, OsFs, Wal};
+/// # let (dir, binding) = (tempfile::tempdir()?, Binding { cluster: 1, node: 1 });
+/// # let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+/// let (wal, opened) = Wal::open_or_create(&OsFs, &dir, binding, options)?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OsFs;
 

@@ -76,7 +76,13 @@ impl Endpoint {
     /// to it from then on, if the peer has added this node too. The id of this node is ignored.
     /// Must be called within the runtime.
     ///
-    /// [`open`](Endpoint::open) has an example. [`set_peers`](Endpoint::set_peers) removes peers.
+    /// [`set_peers`](Endpoint::set_peers) removes peers.
+    ///
+    /// ```
+    /// # fn introduce(endpoint: &raft_net::Endpoint) {
+    /// endpoint.add_peer(2, "n2.example.com:7301");
+    /// # }
+    /// ```
     pub fn add_peer(&self, id: u64, address: impl ToString) {
         let target = PeerAddress {
             id,
