@@ -105,6 +105,8 @@ pub mod machine;
 pub mod node;
 #[cfg(feature = "node")]
 mod offline;
+#[cfg(feature = "node")]
+mod open;
 mod peers;
 #[cfg(feature = "node")]
 mod storage;

@@ -22,7 +22,6 @@ mod lobby;
 mod logins;
 mod memory;
 pub(crate) mod observe;
-mod open;
 mod orders;
 mod outlet;
 mod replies;

@@ -61,7 +61,6 @@ pub use slow_start::hold_up_start;
 pub use status::{ClusterStatus, NodeView};
 pub use stress::stress;
 pub use terminal::Terminal;
-pub use test_tier::long;
 pub use tls::{Https, Presented};
 pub use wait::{PATIENCE, eventually, wait_for};
 

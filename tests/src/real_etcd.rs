@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
-use test_tier::{Missing, need_programs};
 
 use super::node::anonymous_bytes;
 use super::{
@@ -29,19 +28,16 @@ pub struct RealEtcd {
 }
 
 impl RealEtcd {
-    /// Checks that `etcd` and `etcdctl` are in `target/tools/bin`, where `.ci/run` installs them.
-    ///
-    /// # Errors
-    /// One of them is not there.
-    pub fn installed() -> Result<(), Missing> {
-        let (etcd, etcdctl) = (program("etcd"), program("etcdctl"));
-        need_programs(&[&etcd.to_string_lossy(), &etcdctl.to_string_lossy()])
+    /// The paths of `etcd` and `etcdctl` in `target/tools/bin`, where `.ci/run` installs them.
+    #[must_use]
+    pub fn programs() -> [String; 2] {
+        ["etcd", "etcdctl"].map(|name| program(name).display().to_string())
     }
 
     /// Starts an empty etcd, and waits until it serves.
     ///
     /// # Panics
-    /// It is not [installed](RealEtcd::installed), or does not start.
+    /// It is not [installed](RealEtcd::programs), or does not start.
     #[must_use]
     pub fn start() -> RealEtcd {
         RealEtcd::start_with(&[])
@@ -50,7 +46,7 @@ impl RealEtcd {
     /// Like [`start`](RealEtcd::start), with more flags.
     ///
     /// # Panics
-    /// It is not [installed](RealEtcd::installed), or does not start.
+    /// It is not [installed](RealEtcd::programs), or does not start.
     #[must_use]
     pub fn start_with(flags: &[&str]) -> RealEtcd {
         let mut etcd = RealEtcd::new("etcd", None);
@@ -65,7 +61,7 @@ impl RealEtcd {
     /// Starts a cluster whose members have these names, and waits until all of them serve.
     ///
     /// # Panics
-    /// It is not [installed](RealEtcd::installed), or does not start.
+    /// It is not [installed](RealEtcd::programs), or does not start.
     #[must_use]
     pub fn start_cluster(names: &[&str]) -> Vec<RealEtcd> {
         RealEtcd::start_members(names, None)
@@ -75,7 +71,7 @@ impl RealEtcd {
     /// files, and use mutual TLS with this certificate among themselves and with clients.
     ///
     /// # Panics
-    /// It is not [installed](RealEtcd::installed), or does not start.
+    /// It is not [installed](RealEtcd::programs), or does not start.
     #[must_use]
     pub fn start_as_shipped(names: &[&str], tls: &EtcdFiles) -> Vec<RealEtcd> {
         RealEtcd::start_members(names, Some(tls))

@@ -12,6 +12,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kvd_api::wording::counted;
 use kvd_client::bootstrap::{self, NewCluster, NewNode};
 use kvd_client::bundle::Bundle;
 use raft_log::OsFs;
@@ -164,7 +165,8 @@ fn check_count(dir: &Path, configs: &[Config]) -> Result<(), Failure> {
     if configs.len() >= founders {
         return Ok(());
     }
-    let what = format!("the cluster has {founders} nodes, not {}", configs.len());
+    let nodes = counted(founders, "node");
+    let what = format!("the cluster has {nodes}, not {}", configs.len());
     Err(Failure::new(ExitCode::Usage, what).in_file(dir))
 }
 

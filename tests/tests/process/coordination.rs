@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use kvd::client::Client;
 use kvd::kv::command::{Command, KeyRange, Op};
-use kvd_tests::{Cluster, client_options, eventually, long, open_runtime};
+use kvd_tests::{Cluster, client_options, eventually, open_runtime};
+use test_tier::long;
 
 /// The key that is watched.
 const COUNTER: &str = "counter";

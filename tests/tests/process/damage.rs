@@ -5,9 +5,10 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use kvd_tests::{
-    Acknowledged, Cluster, Load, RecordPlace, dump, eventually, find_records, long, seeded_rng,
+    Acknowledged, Cluster, Load, RecordPlace, dump, eventually, find_records, seeded_rng,
 };
 use rand::RngExt as _;
+use test_tier::long;
 
 /// Starts a cluster under load; returns it with the outcomes of all requests.
 fn loaded(nodes: usize) -> (Cluster, Acknowledged) {

@@ -6,9 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use kvd_tests::{Background, Cluster, PATIENCE, Relay, long, seeded_rng};
+use kvd_tests::{Background, Cluster, PATIENCE, Relay, seeded_rng};
 use rand::seq::SliceRandom as _;
 use rustix::process::Signal;
+use test_tier::long;
 
 const LOOPS: usize = 8;
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use kvd_etcd_proto::{Method, PutRequest, PutResponse};
-use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, http_request, long, open_runtime};
+use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, http_request, open_runtime};
 use serde_json::Value;
+use test_tier::long;
 
 use crate::metrics::value;
 

@@ -15,7 +15,7 @@ fn ctl(etcd: &RealEtcd, line: &str) -> String {
 
 #[test]
 fn rounds_alternate_between_the_leaders_and_etcd_is_cleaned() {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     let members = RealEtcd::start_cluster(&["a", "b", "c"]);
@@ -47,7 +47,7 @@ fn rounds_alternate_between_the_leaders_and_etcd_is_cleaned() {
 
 #[test]
 fn etcd_with_users_needs_a_password() {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     let etcd = RealEtcd::start_with(&["--bcrypt-cost=4"]);

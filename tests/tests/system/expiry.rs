@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use kvd_tests::{Cluster, Load, eventually, long};
+use kvd_tests::{Cluster, Load, eventually};
 use raft_net::pki::Validity;
+use test_tier::long;
 
 /// Validity of the certificates that expire during a test.
 const LIFE: Duration = Duration::from_secs(60);

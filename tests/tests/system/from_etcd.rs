@@ -52,7 +52,7 @@ fn count(cluster: &Cluster, prefix: &str) -> String {
 
 #[test]
 fn etcd_is_copied_and_followed_across_its_restart() {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     let mut etcd = RealEtcd::start_with(&["--max-txn-ops=5000"]);
@@ -97,7 +97,7 @@ fn etcd_is_copied_and_followed_across_its_restart() {
 
 #[test]
 fn a_user_logs_in_again_when_the_token_expires() {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     let mut etcd = RealEtcd::start_with(&["--bcrypt-cost=4"]);
@@ -139,7 +139,7 @@ fn a_user_logs_in_again_when_the_token_expires() {
 
 #[test]
 fn a_compaction_that_overtakes_the_import_is_an_error() {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     let mut etcd = RealEtcd::start();

@@ -40,3 +40,8 @@ mod timeline;
 mod unit;
 mod upgrade;
 mod year;
+
+fn need_etcd() -> Result<(), test_tier::Missing> {
+    let [etcd, etcdctl] = kvd_tests::RealEtcd::programs();
+    test_tier::need_programs(&[&etcd, &etcdctl])
+}

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use kvd_tests::{Cluster, eventually, long, target_dir};
-use test_tier::{need_programs, skip};
+use kvd_tests::{Cluster, eventually, target_dir};
+use test_tier::{long, need_programs, skip};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/openapi.py");
 

@@ -4,14 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use kvd_tests::{Cluster, build_tool, long, run_build, run_command, scratch_root};
+use kvd_tests::{Cluster, build_tool, run_build, run_command, scratch_root};
+use test_tier::long;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// An archive above its limit probably has files that do not belong in it.
 const ARCHIVE_BYTES_MAX: u64 = 500 << 10;
 /// The sources of the daemon alone take 500 KiB.
 const DAEMON_ARCHIVE_BYTES_MAX: u64 = 600 << 10;
-const UNPUBLISHED: [&str; 3] = ["kvd-tests", "raft-service", "test-tier"];
 
 /// Each library, with a part of what its program prints at the first and at the second run.
 const LIBRARIES: [(&str, [&str; 2]); 11] = [
@@ -38,7 +38,6 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
     let mut cargo = build_tool(env!("CARGO"));
     cargo
         .args(["package", "--workspace", "--allow-dirty"])
-        .args(UNPUBLISHED.map(|name| format!("--exclude={name}")))
         .arg("--target-dir")
         .arg(&builds);
     run_build(cargo.args((!long()).then_some("--no-verify")));

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kvd_tests::{binaries, build_tool, code_blocks, long, run_build, run_command, scratch_root};
-use test_tier::need_programs;
+use kvd_tests::{binaries, build_tool, code_blocks, run_build, run_command, scratch_root};
+use test_tier::{long, need_programs};
 
 use crate::namespaces::{is_inside, with_namespaces};
 

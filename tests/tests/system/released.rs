@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use kvd_tests::{Binaries, build_tool, long, target_dir};
-use test_tier::{Missing, need_programs, skip};
+use kvd_tests::{Binaries, build_tool, target_dir};
+use test_tier::{Missing, long, need_programs, skip};
 
 /// The first release. It can neither back up, nor renew certificates, nor recover.
 const FIRST: &str = "ed58980";

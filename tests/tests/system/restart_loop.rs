@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use kvd_tests::{Cluster, Load, NodeView, dump, long, seeded_rng, wait_for};
+use kvd_tests::{Cluster, Load, NodeView, dump, seeded_rng, wait_for};
 use raft_log::Opened;
 use rand::RngExt as _;
+use test_tier::long;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

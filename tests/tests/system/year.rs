@@ -7,10 +7,10 @@ use std::time::Duration;
 use kvd::client::ClientOptions;
 use kvd_tests::{
     Load, Typed, binaries, build_tool, commands_of_chapter, commands_of_page, dump_with,
-    eventually, long, run_build, scratch_root,
+    eventually, run_build, scratch_root,
 };
 use raft_net::Credentials;
-use test_tier::{need_programs, need_root, skip};
+use test_tier::{long, need_programs, need_root, skip};
 
 use crate::namespaces::is_inside;
 use crate::released::{Release, releases};

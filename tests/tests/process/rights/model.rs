@@ -10,9 +10,10 @@ mod world;
 
 use std::collections::BTreeSet;
 
-use kvd_tests::{long, open_runtime, seeded_rng};
+use kvd_tests::{open_runtime, seeded_rng};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use test_tier::long;
 
 use acts::{Act, KEYS, value_of};
 use rules::{CALLERS, Caller};

@@ -12,10 +12,10 @@ mod transactions;
 mod watch_stream;
 mod watches;
 
-use kvd_tests::{Cluster, EtcdAccess, RealEtcd, long, open_runtime, seeded_rng};
+use kvd_tests::{Cluster, EtcdAccess, RealEtcd, open_runtime, seeded_rng};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use test_tier::skip;
+use test_tier::{long, skip};
 
 use generator::Generator;
 use pair::{Diverged, Pair};
@@ -31,7 +31,7 @@ const MAX_STARTS: usize = 4;
 
 #[test]
 fn random_requests_get_the_answers_of_etcd() {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     // A lane mostly waits, so several of them run side by side.

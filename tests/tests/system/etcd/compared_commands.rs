@@ -10,8 +10,8 @@ mod keys;
 mod output;
 mod session;
 
-use kvd_tests::{Cluster, EtcdAccess, RealEtcd, long};
-use test_tier::skip;
+use kvd_tests::{Cluster, EtcdAccess, RealEtcd};
+use test_tier::{long, skip};
 
 use session::Session;
 
@@ -55,7 +55,7 @@ fn commands_for_users_and_roles_print_what_they_print_with_etcd() {
 
 /// Runs the script on both sides at the same time.
 fn compare(names: &[&str], script: fn(&mut Session)) {
-    if let Err(missing) = RealEtcd::installed() {
+    if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
     let run = |urls| {

@@ -6,8 +6,8 @@ mod record;
 
 use std::process::Command;
 
-use kvd_tests::{Cluster, EtcdAccess, long};
-use test_tier::skip;
+use kvd_tests::{Cluster, EtcdAccess};
+use test_tier::{long, skip};
 
 use self::record::Record;
 use super::{script, tools};

@@ -41,7 +41,7 @@ fn all_tests_of_etcd3gw_pass() {
 fn tests_of_aetcd_pass() {
     let needs = || {
         test_tier::need_long()?;
-        RealEtcd::installed()?;
+        crate::need_etcd()?;
         tools::install_with_pip("aetcd")?;
         tools::install_with_pip("aetcd-tests")
     };

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use kvd_store::machine::Machines;
 
-use super::Node;
 use crate::exit::Failure;
+use crate::node::Node;
 use crate::offline::local;
 
 impl Node {
