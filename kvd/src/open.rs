@@ -12,9 +12,11 @@ impl Node {
     /// Starts the node of a directory. A new or empty directory first becomes a cluster of one node
     /// on a loopback port, with certificates for ten years.
     ///
-    /// The settings are in `kvd.toml` in the directory, and the keys of the cluster in `keys`. A
-    /// member of a larger cluster should use [`Node::open_member`]: if its directory were missing,
-    /// this call would start an empty cluster.
+    /// The settings are in `kvd.toml` in the directory, and the keys of the cluster in `keys`. The
+    /// directory may be moved while the node is stopped.
+    ///
+    /// A member of a larger cluster should use [`Node::open_member`]: if its directory were
+    /// missing, this call would start an empty cluster.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {

@@ -29,7 +29,7 @@ pub fn run(args: &JoinArgs) -> Result<(), Failure> {
             "this is a token: put --token before it",
         ));
     }
-    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref())?;
+    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref().into())?;
     let file = args.bundle.display();
     let last = format!("{file} contains a private key and is no longer needed: remove it\n");
     finish(&(report(&bundle, &outcome, args) + &last), args)
@@ -46,7 +46,7 @@ pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
         false => args.bundle.to_string_lossy().into_owned(),
     };
     let (bundle, terms) = Bundle::from_token(&token)?;
-    let outcome = join_with(&bundle, &terms, args.dir.as_deref(), None)?;
+    let outcome = join_with(&bundle, &terms, args.dir.as_deref().into(), None)?;
     finish(&report(&bundle, &outcome, args), args)
 }
 

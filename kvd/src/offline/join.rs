@@ -99,19 +99,33 @@ pub(crate) struct Outcome {
     pub(crate) notes: Vec<String>,
 }
 
+/// Where the files of a node are made.
+#[derive(Clone, Copy)]
+pub(crate) enum Home<'a> {
+    /// In the usual places of the machine, for the user of the service.
+    System,
+    /// Below a directory. The configuration has absolute paths, so it may be kept elsewhere.
+    Fixed(&'a Path),
+    /// Below a directory. The configuration has relative paths, so the directory may be moved.
+    Movable(&'a Path),
+}
+
+impl<'a> From<Option<&'a Path>> for Home<'a> {
+    fn from(dir: Option<&'a Path>) -> Home<'a> {
+        dir.map_or(Home::System, Home::Fixed)
+    }
+}
+
 /// Makes this machine the node of the bundle in a file. The file may also carry a state: see
 /// [`FirstState`](restore::FirstState).
 ///
 /// # Errors
 /// As for [`join`].
 pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Failure> {
-    join_with_file(file, dir).map(|(bundle, outcome)| (bundle, outcome.joined))
+    join_with_file(file, dir.into()).map(|(bundle, outcome)| (bundle, outcome.joined))
 }
 
-pub(crate) fn join_with_file(
-    file: &Path,
-    dir: Option<&Path>,
-) -> Result<(Bundle, Outcome), Failure> {
+pub(crate) fn join_with_file(file: &Path, home: Home<'_>) -> Result<(Bundle, Outcome), Failure> {
     let in_bundle = |error: JoinError| {
         let is_state = matches!(error, JoinError::State(SnapshotDirError::Refused { .. }));
         if is_state {
@@ -128,7 +142,7 @@ pub(crate) fn join_with_file(
     };
     let (bundle, terms, state) =
         restore::open_bundle(file).map_err(|error| in_bundle(error.into()))?;
-    let outcome = join_with(&bundle, &terms, dir, state).map_err(in_bundle)?;
+    let outcome = join_with(&bundle, &terms, home, state).map_err(in_bundle)?;
     Ok((bundle, outcome))
 }
 
@@ -138,18 +152,18 @@ pub(crate) fn join_with_file(
 /// # Errors
 /// Any [`JoinError`]. The join can be repeated unless the identity was made.
 pub fn join(bundle: &Bundle, dir: Option<&Path>) -> Result<Joined, JoinError> {
-    join_with(bundle, &JoinTerms::default(), dir, None).map(|outcome| outcome.joined)
+    join_with(bundle, &JoinTerms::default(), dir.into(), None).map(|outcome| outcome.joined)
 }
 
 pub(crate) fn join_with(
     bundle: &Bundle,
     terms: &JoinTerms,
-    dir: Option<&Path>,
+    home: Home<'_>,
     state: Option<Carried>,
 ) -> Result<Outcome, JoinError> {
     terms.check_time(SystemTime::now())?;
     check_certificate(bundle)?;
-    let places = places(dir)?;
+    let places = places(home)?;
     let fs = OsFs;
     if identity::exists(&fs, &places.data)? || lost_quorum::is_interrupted(&places.data) {
         return Err(IdentityError::Exists { dir: places.data }.into());
@@ -162,7 +176,14 @@ pub(crate) fn join_with(
         text,
         config,
         notes,
-    } = Settings::new(bundle, terms.etcd, &places, former.as_deref(), longest)?;
+    } = Settings::new(
+        bundle,
+        terms.etcd,
+        home,
+        &places,
+        former.as_deref(),
+        longest,
+    )?;
     let kept_tls = files::keep_former_key(&places.tls, bundle)?;
     files::write_certificates(&places.tls, bundle, &terms.denied)?;
     let kept = files::write_config(&places.config, &text)?;
@@ -171,11 +192,11 @@ pub(crate) fn join_with(
     if let Some(state) = state {
         state.install(&fs, bundle, &config)?;
     }
-    if dir.is_none() {
+    if matches!(home, Home::System) {
         files::give_to(USER, &[&places.tls, &places.data])?;
     }
     make_identity(&fs, &places.data, bundle)?;
-    if dir.is_none() {
+    if matches!(home, Home::System) {
         files::give_to(USER, &[&places.data])?;
     }
     let joined = Joined {
@@ -212,8 +233,8 @@ fn check_certificate(bundle: &Bundle) -> Result<(), JoinError> {
     })
 }
 
-fn places(dir: Option<&Path>) -> Result<Places, JoinError> {
-    let Some(dir) = dir else {
+fn places(home: Home<'_>) -> Result<Places, JoinError> {
+    let (Home::Fixed(dir) | Home::Movable(dir)) = home else {
         return Ok(Places::system());
     };
     let io_error = |source| JoinError::Io {

@@ -15,10 +15,11 @@ use std::path::{Path, PathBuf};
 use kvd_api::wording::counted;
 use kvd_client::bootstrap::{self, NewCluster, NewNode};
 use kvd_client::bundle::Bundle;
+use kvd_client::node_dir;
 use raft_log::OsFs;
 use raft_net::pki::AUTHORITY_DAYS;
 
-use super::join::{join, join_file};
+use super::join::{Home, join_with_file};
 use super::restore;
 use crate::config::{Config, Places};
 use crate::exit::{ExitCode, Failure};
@@ -37,9 +38,7 @@ const CERTIFICATE_DAYS: u32 = AUTHORITY_DAYS - 1;
 /// The configuration of the node in `dir`. An empty directory becomes a cluster of one node.
 pub(crate) fn one_node(dir: &Path) -> Result<Config, Failure> {
     let _lock = lock(dir)?;
-    if dir.join(DRAFT).exists() || !has_node(dir)? {
-        create_once(dir, &[dir.to_owned()])?;
-    }
+    create_once(dir, &[dir.to_owned()])?;
     existing(dir)
 }
 
@@ -63,7 +62,7 @@ pub(crate) fn cluster(dir: &Path, count: usize) -> Result<Vec<Config>, Failure> 
 pub(crate) fn member(bundle: &Path, dir: &Path) -> Result<Config, Failure> {
     let _lock = lock(dir)?;
     if !has_node(dir)? {
-        return Ok(join_file(bundle, Some(dir))?.1.config);
+        return Ok(join_with_file(bundle, Home::Movable(dir))?.1.joined.config);
     }
     if bundle.exists() {
         check_owner(bundle, dir)?;
@@ -91,7 +90,10 @@ fn has_node(home: &Path) -> Result<bool, Failure> {
 
 fn existing(home: &Path) -> Result<Config, Failure> {
     if Places::below(home).config.exists() {
-        return Ok(Config::below(home)?);
+        // Refuses a copy whose configuration names the data of its original.
+        node_dir::data_dir(home)?;
+        // The node must find its files after the program has changed its working directory.
+        return Ok(Config::below(&home.canonicalize().map_err(in_file(home))?)?);
     }
     let what = "the directory holds no node, although its cluster was created";
     let help = "open the cluster with the call and the number of nodes that created it; a node \
@@ -103,7 +105,8 @@ fn existing(home: &Path) -> Result<Config, Failure> {
 /// Creates a cluster with a node in each of `homes`, unless that was completed before.
 fn create_once(dir: &Path, homes: &[PathBuf]) -> Result<(), Failure> {
     let (keys, draft) = (dir.join(KEYS), dir.join(DRAFT));
-    if keys.exists() {
+    // The keys are secret, so their owner may have moved them away.
+    if keys.exists() || (!draft.exists() && has_node(&homes[0])?) {
         return Ok(());
     }
     // `ca.key` is written last, and no node joins before that.
@@ -142,7 +145,7 @@ fn join_founder(file: &Path, home: &Path, count: usize) -> Result<(), Failure> {
         let failure = Failure::new(ExitCode::Usage, what).in_file(file);
         return Err(failure.with_help("no node has run yet: empty the directory"));
     }
-    join(&bundle, Some(home))?;
+    join_with_file(file, Home::Movable(home))?;
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use kvd::bootstrap::NewCluster;
@@ -41,6 +42,40 @@ async fn node_is_created_once_and_never_again_after_its_files_are_lost() {
     assert_eq!(refusal(Node::open(&home)).code, ExitCode::NoIdentity);
 }
 
+fn copy(from: &Path, to: &Path) {
+    let copied = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(copied.unwrap().success());
+}
+
+#[tokio::test]
+async fn copied_or_moved_directory_uses_its_own_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let visit_once = async |name| {
+        let node = Node::open(dir.path().join(name)).unwrap();
+        let visits = visit(&node).await;
+        node.stop().unwrap();
+        visits
+    };
+    assert_eq!(visit_once("original").await, 1);
+    copy(&dir.path().join("original"), &dir.path().join("copy"));
+    assert_eq!(visit_once("copy").await, 2);
+    fs::rename(dir.path().join("original"), dir.path().join("moved")).unwrap();
+    assert_eq!(visit_once("moved").await, 2);
+}
+
+#[test]
+fn copy_whose_configuration_names_the_original_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let [keys, original, copied] = ["keys", "original", "copy"].map(|it| dir.path().join(it));
+    let planned = NewCluster::on_loopback("local", 1).unwrap();
+    kvd::join::join(&planned.write(&keys).unwrap()[0], Some(&original)).unwrap();
+    copy(&original, &copied);
+    let member = Node::open_member("deleted.kvd", &copied, Machines::new());
+    for opened in [member, Node::open(&copied)] {
+        assert!(refusal(opened).what.contains("but node.data is"));
+    }
+}
+
 #[tokio::test]
 async fn cluster_keeps_its_data_and_its_number_of_nodes() {
     let dir = tempfile::tempdir().unwrap();
@@ -49,6 +84,7 @@ async fn cluster_keeps_its_data_and_its_number_of_nodes() {
         assert_eq!(visit(&nodes[2]).await, visits);
         Node::stop_all(nodes).unwrap();
     }
+    fs::remove_dir_all(dir.path().join("keys")).unwrap();
     assert!(refusal(cluster(dir.path(), 1)).what.contains("has 3 nodes"));
     assert_eq!(refusal(cluster(dir.path(), 5)).code, ExitCode::NoIdentity);
     assert_eq!(refusal(Node::open(&dir)).code, ExitCode::NoIdentity);

@@ -7,6 +7,7 @@ use std::path::Path;
 use kvd_client::bundle::Bundle;
 use toml::{Table, Value};
 
+use super::Home;
 use crate::config::unit::format_bytes;
 use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX, Sources, quoted};
 use crate::offline::restore::Longest;
@@ -30,6 +31,7 @@ impl Settings {
     pub(super) fn new(
         bundle: &Bundle,
         etcd: Option<SocketAddr>,
+        home: Home<'_>,
         places: &Places,
         former: Option<&str>,
         longest: Longest,
@@ -43,7 +45,7 @@ impl Settings {
                 Some(listen) => with_setting(more.clone(), "etcd", "listen", &listen.to_string()),
                 None => more.clone(),
             };
-            let text = config_text(bundle, places, more);
+            let text = config_text(bundle, home, places, more);
             let config = Config::load_text(&sources, text.clone())?.config;
             Ok::<_, ConfigError>((text, config))
         };
@@ -132,19 +134,23 @@ fn with_setting(mut settings: Table, section: &str, key: &str, value: &str) -> T
 }
 
 /// The configuration file, with the keys that this node needs, and `more`.
-fn config_text(bundle: &Bundle, places: &Places, mut more: Table) -> String {
+fn config_text(bundle: &Bundle, home: Home<'_>, places: &Places, mut more: Table) -> String {
     let members: Vec<String> = bundle
         .members
         .iter()
         .map(|member| format!("{} = {}", member.name, quoted(&member.address)))
         .collect();
+    let written = match home {
+        Home::System | Home::Fixed(_) => places,
+        Home::Movable(_) => &Places::below(Path::new("")),
+    };
     let path = |path: &Path| quoted(&path.to_string_lossy());
     // A path that is too long for a unix socket would make the node refuse its own configuration.
     let socket = if places.socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
         "\"\"                        # the path below this directory is too long for a socket"
             .to_owned()
     } else {
-        path(&places.socket)
+        path(&written.socket)
     };
     let http = bundle
         .http
@@ -161,10 +167,10 @@ fn config_text(bundle: &Bundle, places: &Places, mut more: Table) -> String {
         "[node]".to_owned(),
         format!("name = {}", quoted(&bundle.node)),
         format!("listen = {}", quoted(&bundle.listen.to_string())),
-        format!("data = {}", path(&places.data)),
+        format!("data = {}", path(&written.data)),
         format!("socket = {socket}{access}"),
         "[tls]".to_owned(),
-        format!("dir = {}", path(&places.tls)),
+        format!("dir = {}", path(&written.tls)),
         "[http]".to_owned(),
         format!("listen = {}", quoted(&http)),
         more.to_string(),

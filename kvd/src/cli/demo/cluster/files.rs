@@ -16,7 +16,7 @@ use raft_net::pki::Authority;
 
 use super::ports::Ports;
 use crate::exit::{ExitCode, Failure};
-use crate::offline::join::join_with;
+use crate::offline::join::{Home, join_with};
 
 /// Name of the cluster and of its authority.
 const CLUSTER: &str = "demo";
@@ -121,7 +121,7 @@ fn join_from_file(bundle: &Bundle, dir: &Path, ports: Ports) -> Result<(), Failu
     let mut terms = JoinTerms::default();
     terms.etcd = Some(ports.etcd()?);
     bundle.write_file_with(&dir.with_extension("kvd"), &terms)?;
-    join_with(bundle, &terms, Some(dir), None)?;
+    join_with(bundle, &terms, Home::Fixed(dir), None)?;
     Ok(())
 }
 
