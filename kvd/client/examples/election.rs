@@ -10,17 +10,26 @@ async fn main() -> Result<(), Error> {
     let name = std::env::args().nth(1);
     let name = name.unwrap_or(format!("process {}", std::process::id()));
     let election = Kv::from_context("demo")?.election("scheduler");
-    tokio::try_join!(campaign(&election, &name), observe(&election))?;
-    Ok(())
+    tokio::select! {
+        () = campaign(&election, &name) => Ok(()),
+        ended = observe(&election) => ended,
+    }
 }
 
-/// Leads whenever it is this program's turn.
-async fn campaign(election: &Election, name: &str) -> Result<(), Error> {
+/// Leads whenever it is this program's turn, also after an outage.
+async fn campaign(election: &Election, name: &str) {
     loop {
-        let leadership = election.campaign(name, Duration::from_secs(5)).await?;
-        println!("I lead, with fencing number {}", leadership.fence());
-        leadership.lost().await;
-        println!("I have lost the leadership");
+        match election.campaign(name, Duration::from_secs(5)).await {
+            Ok(leadership) => {
+                println!("I lead, with fencing number {}", leadership.fence());
+                leadership.lost().await;
+                println!("I have lost the leadership");
+            }
+            Err(error) => {
+                eprintln!("I cannot campaign: {error}");
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        }
     }
 }
 

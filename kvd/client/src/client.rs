@@ -106,6 +106,9 @@ pub const IN_FLIGHT_MAX: usize = 512;
 /// The most time of a call that is reserved for finding out why it fails.
 const DIAGNOSIS_MAX: Duration = Duration::from_millis(500);
 
+/// A longer timeout, such as `Duration::MAX`, would overflow the clock. This is 136 years.
+const TIMEOUT_MAX: Duration = Duration::from_secs(u32::MAX as u64);
+
 /// How to reach a cluster. [`Kv::new`] has an example.
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
@@ -158,6 +161,7 @@ pub struct Client {
     window: Arc<Semaphore>,
     watchers: Arc<watch::Connections>,
     beginnings: Arc<watch::Beginnings>,
+    revocations: Arc<keeper::Revocations>,
 }
 
 impl std::fmt::Debug for Client {
@@ -215,10 +219,11 @@ impl Client {
     /// `watches_for`: see [`EngineOptions::watches_for`].
     fn start(
         dial: Arc<dyn Dial>,
-        options: ClientOptions,
+        mut options: ClientOptions,
         seeds: Seeds,
         watches_for: Option<mpsc::WeakUnboundedSender<EngineRequest>>,
     ) -> Client {
+        options.timeout = options.timeout.min(TIMEOUT_MAX);
         let (engine, inbox) = mpsc::unbounded_channel();
         let engine_options = EngineOptions {
             retry_overloaded: options.retry_overloaded,
@@ -239,6 +244,7 @@ impl Client {
             window: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             watchers: Arc::default(),
             beginnings: Arc::default(),
+            revocations: Arc::default(),
         }
     }
 
@@ -370,7 +376,7 @@ impl Client {
     /// Returns a typed handle to a state machine of the cluster.
     ///
     /// ```
-    /// # use kvd_store::machine::StateMachine;
+    /// # use kvd_client::machine::StateMachine;
     /// # async fn example<Counter>(client: kvd_client::Client) -> Result<(), Box<dyn std::error::Error>>
     /// # where Counter: StateMachine<Question = (), Reply = u64> {
     /// let counter = client.machine::<Counter>();
@@ -558,13 +564,14 @@ impl Client {
 
     /// Closes the connection. Unanswered requests end as if their time had run out.
     pub async fn close(&self) {
-        for watcher in self.watchers.clients() {
-            Box::pin(watcher.close()).await;
-        }
         let (done, closed) = oneshot::channel();
         if self.send(EngineRequest::Close(done)).is_ok() {
             // The engine may have ended already.
             let _ = closed.await;
+        }
+        // Afterwards, because watches open connections for as long as the client is open.
+        for watcher in self.watchers.clients() {
+            Box::pin(watcher.close()).await;
         }
     }
 

@@ -47,6 +47,7 @@ pub use client::{
 };
 /// Commands, answers and limits.
 pub use kvd_api as api;
+pub use kvd_api::transaction::Condition;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -4,10 +4,12 @@ use std::marker::PhantomData;
 
 use kvd_api::command::{Command, CommandResult, Custom, OpResult};
 use kvd_api::protocol::Consistency;
-use kvd_store::machine::{StateMachine, codec};
+use kvd_store::machine::codec;
 use serde::de::DeserializeOwned;
 
 use crate::client::{Client, ClientError};
+
+pub use kvd_store::machine::{Never, State, StateMachine, View};
 
 /// A typed handle to a state machine of a cluster. It is cheap to clone, and all clones share the
 /// client and its session.
@@ -105,7 +107,7 @@ impl<M: StateMachine> Handle<M> {
     /// timeout. The command takes effect at most once.
     ///
     /// ```
-    /// # use kvd_store::machine::StateMachine;
+    /// # use kvd_client::machine::StateMachine;
     /// # async fn example<Counter>(counter: kvd_client::machine::Handle<Counter>) -> Result<(), Box<dyn std::error::Error>>
     /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
     /// use kvd_client::machine::SubmitError;
@@ -148,7 +150,7 @@ impl<M: StateMachine> Handle<M> {
     /// before.
     ///
     /// ```
-    /// # use kvd_store::machine::StateMachine;
+    /// # use kvd_client::machine::StateMachine;
     /// # async fn example<Counter>(counter: kvd_client::machine::Handle<Counter>) -> Result<(), Box<dyn std::error::Error>>
     /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
     /// let sum = counter.submit(&7).await?;

@@ -686,6 +686,7 @@ impl Engine {
     }
 
     async fn close(mut self, done: oneshot::Sender<()>) {
+        self.inbox.close();
         self.end_all();
         if let Some(connected) = self.connected.take() {
             connected.link.close().await;

@@ -1,10 +1,11 @@
 //! Renews a lease in the background, and knows how long it lasts.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use kvd_api::protocol::Refusal;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::pause::{PAUSE_MIN, is_final};
@@ -27,7 +28,14 @@ pub(super) struct Keeper {
     renewals: watch::Sender<u32>,
     /// The words of the cluster, if the client has lost its right to the key or the lease.
     refusal: Arc<OnceLock<String>>,
+    /// It moves to `revocations` when the keeper is dropped.
+    task: Option<JoinHandle<()>>,
+    revocations: Arc<Revocations>,
 }
+
+/// The tasks of a client's dropped keepers. Each ends when it has revoked its lease.
+#[derive(Debug, Default)]
+pub(super) struct Revocations(Mutex<Vec<JoinHandle<()>>>);
 
 impl Keeper {
     /// `asked`: when the grant of the lease was sent. The renewals end when `gone` completes.
@@ -42,7 +50,8 @@ impl Keeper {
         let (renewals, mut owned) = watch::channel(WAITER_RENEWALS_PER_TTL);
         let refusal = Arc::<OnceLock<String>>::default();
         let reason = refusal.clone();
-        tokio::spawn(async move {
+        let revocations = client.revocations.clone();
+        let task = tokio::spawn(async move {
             let error = tokio::select! {
                 error = renew(&client, lease, ttl, asked, owned.clone(), &report) => error,
                 error = gone => error,
@@ -61,6 +70,8 @@ impl Keeper {
             held_until,
             renewals,
             refusal,
+            task: Some(task),
+            revocations,
         }
     }
 
@@ -105,6 +116,32 @@ impl Keeper {
         let is_known = |until: &Option<Instant>| until.is_none_or(|it| it >= Instant::now() + time);
         let known = held_until.wait_for(is_known).await;
         known.is_ok_and(|until| until.is_some())
+    }
+}
+
+impl Revocations {
+    /// Waits for the revocations that have begun.
+    pub(super) async fn finish(&self) {
+        let tasks = std::mem::take(&mut *self.tasks());
+        for task in tasks {
+            // A task that did not complete leaves its lease to end by itself.
+            let _ = task.await;
+        }
+    }
+
+    fn tasks(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        let mut tasks = self.revocations.tasks();
+        // Only before the vector grows, so that dropping many keepers takes linear time.
+        if tasks.len() == tasks.capacity() {
+            tasks.retain(|task| !task.is_finished());
+        }
+        tasks.extend(self.task.take());
     }
 }
 

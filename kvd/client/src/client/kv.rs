@@ -16,6 +16,7 @@ mod watches;
 use bytes::Bytes;
 use kvd_api::command::KeyRange;
 
+use super::lock::LEAVE_MAX;
 use super::{CertificateFiles, Client, ClientOptions, Seeds};
 
 pub use election::{Election, Observer};
@@ -148,8 +149,10 @@ impl Kv {
         &self.client
     }
 
-    /// Closes the connection of this client and its clones. Without this call, a node notices the
-    /// end of a program only after some seconds.
+    /// Closes the connection of this client and its clones, which ends their watches and mirrors.
+    /// Without this call, a node notices the end of a program only after some seconds.
+    ///
+    /// It first waits up to two seconds until dropped leases and locks are revoked.
     ///
     /// ```no_run
     /// # async fn example(kv: kvd_client::Kv) {
@@ -157,6 +160,8 @@ impl Kv {
     /// # }
     /// ```
     pub async fn close(&self) {
+        // What is not revoked in time ends after its time to live.
+        let _ = tokio::time::timeout(LEAVE_MAX, self.client.revocations.finish()).await;
         self.client.close().await;
     }
 }

@@ -28,6 +28,10 @@ use super::{Client, ClientError};
 /// How long a participant that gives up waits for the cluster to remove it.
 pub(super) const LEAVE_MAX: Duration = Duration::from_secs(2);
 
+/// How often the holder is looked for. Data that is named like participants may come and go
+/// without end.
+const HOLDER_LOOKS_MAX: usize = 32;
+
 /// A lock that is held. It is released by [`Lock::release`], or some time after it was dropped.
 ///
 /// ```no_run
@@ -42,6 +46,7 @@ pub(super) const LEAVE_MAX: Duration = Duration::from_secs(2);
 /// # }
 /// ```
 #[derive(Debug)]
+#[must_use = "a lock is released when it is dropped"]
 pub struct Lock {
     own: Participant,
     client: Client,
@@ -201,15 +206,37 @@ impl Client {
     /// # Errors
     /// As for [`Client::read`].
     pub async fn lock_holder(&self, name: &str) -> Result<Option<KeyValue>, ClientError> {
-        let (candidates, _) = self.candidates(&format!("{name}/")).await?;
+        let prefix = format!("{name}/");
+        let (mut candidates, _) = self.candidates(&prefix).await?;
+        for _ in 0..HOLDER_LOOKS_MAX {
+            let holder = self.first_confirmed(&candidates).await?;
+            if holder.is_some() || candidates.is_empty() {
+                return Ok(holder);
+            }
+            // Those that were listed may have handed the lock to one that came later.
+            let (later, _) = self.candidates(&prefix).await?;
+            if !has_left_and_come(&candidates, &later) {
+                break;
+            }
+            candidates = later;
+        }
+        Ok(None)
+    }
+
+    async fn first_confirmed(
+        &self,
+        candidates: &[(Participant, KeyValue)],
+    ) -> Result<Option<KeyValue>, ClientError> {
         let named = candidates.iter().map(|(it, _)| it.lease).collect();
         let used = self.leases_in_use(named).await?;
         for (candidate, item) in candidates {
             if !used.contains(&candidate.lease) {
                 continue;
             }
-            match self.confirm(&candidate).await {
-                Ok(Some(_)) | Err(ClientError::Refused(Refusal::NoSpace)) => return Ok(Some(item)),
+            match self.confirm(candidate).await {
+                Ok(Some(_)) | Err(ClientError::Refused(Refusal::NoSpace)) => {
+                    return Ok(Some(item.clone()));
+                }
                 Ok(None) => {}
                 Err(error) => return Err(error),
             }
@@ -295,6 +322,18 @@ impl Client {
     }
 }
 
+/// Whether one of the earlier candidates has left, and another one has come. None of the earlier
+/// ones is a participant any more. So if none has left, nobody held the lock at the first listing,
+/// and if none has come, nobody held it at the second.
+fn has_left_and_come(
+    earlier: &[(Participant, KeyValue)],
+    later: &[(Participant, KeyValue)],
+) -> bool {
+    let [earlier, later] = [earlier, later]
+        .map(|all| BTreeSet::from_iter(all.iter().map(|(it, _)| (&it.key, it.fence))));
+    !earlier.is_subset(&later) && !later.is_subset(&earlier)
+}
+
 impl Lock {
     /// The lease that a key of the form `NAME/HEX` is named after. Such a key holds a lock, or
     /// waits for it, if it belongs to this lease.
@@ -305,6 +344,13 @@ impl Lock {
     }
 
     /// The fencing number. Each later holder has a higher one.
+    ///
+    /// ```
+    /// # async fn example(kv: kvd_client::Kv, lock: kvd_client::Lock) -> Result<(), kvd_client::Error> {
+    /// kv.txn().if_held(lock.fence()).put("last-backup", "today").run().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn fence(&self) -> u64 {
         self.own.fence
@@ -324,6 +370,14 @@ impl Lock {
 
     /// Waits until the lock may be lost: it was not renewed in time, somebody has deleted it, or
     /// this client has lost its right to it.
+    ///
+    /// ```
+    /// # async fn example(lock: kvd_client::Lock) -> Result<(), kvd_client::Error> {
+    /// lock.lost().await;
+    /// eprintln!("another client may hold the lock");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn lost(&self) {
         self.lost_within(Duration::ZERO).await;
     }
@@ -370,8 +424,16 @@ impl Lock {
 
     /// Releases the lock.
     ///
+    /// ```
+    /// # async fn example(lock: kvd_client::Lock) -> Result<(), kvd_client::Error> {
+    /// lock.release().await?; // The next client in the queue holds it.
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As for [`Client::write`]. The lock is free after its time to live in any case.
+    /// [`Refusal::NoSuchLease`] means that it was lost before this call.
     pub async fn release(self) -> Result<(), ClientError> {
         self.client.revoke_lease(self.own.lease).await.map(|_| ())
     }

@@ -316,19 +316,27 @@ impl Watch {
 }
 
 async fn poll_node(
-    client: &Client,
+    owner: &Client,
     query: WatchQuery,
     wait: Duration,
     with_authors: bool,
 ) -> Result<Authored, ClientError> {
-    let Connection { client, counted } = client.watchers.with_room(client);
+    let Connection { client, counted } = owner.watchers.with_room(owner);
+    // Checked afterwards, so that `close` either finds the connection or is noticed here.
+    if owner.engine.is_closed() {
+        return Err(ClientError::Closed);
+    }
     let call = Call::Watch {
         query,
         wait,
         with_authors,
         counted,
     };
-    match client.request(call).await? {
+    let response = client.request(call).await;
+    if response.is_err() && owner.engine.is_closed() {
+        return Err(ClientError::Closed);
+    }
+    match response? {
         Response::Changes(changes) => Ok((changes, Vec::new())),
         Response::AuthoredChanges { changes, authors } => Ok((changes, authors)),
         _ => Err(unexpected()),

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use kvd::client::{Error, Observer};
-use kvd_tests::Background;
+use futures_util::FutureExt as _;
+use kvd::client::{ClientError, Error, Kv, Observer};
+use kvd_tests::{Background, PATIENCE, client_options};
 use rustix::process::Signal;
 
 use super::{LONG, one_node, run};
@@ -109,6 +110,106 @@ fn observer_follows_the_leaders_of_programs_and_of_kvctl_and_ignores_data() {
         cluster.kvctl_line("set other 2").ok();
         cluster.kvctl_line("compact").ok();
         assert_eq!(next_leader(&mut leaders).await?, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn leader_is_found_at_any_moment_of_a_handover_without_a_gap() {
+    run(one_node(), async |_, kv| {
+        let election = kv.election("boss");
+        let mut leadership = election.campaign("first", LONG).await?;
+        let hand_over = async {
+            for _ in 0..40 {
+                let (next, released) = tokio::join!(election.campaign("next", LONG), async {
+                    while kv.count("boss/").await? < 2 {}
+                    Ok::<_, Error>(leadership.release().await?)
+                });
+                leadership = released.and(next)?;
+            }
+            Ok(())
+        };
+        let look = async || loop {
+            assert!(election.leader().await?.is_some());
+        };
+        tokio::select! {
+            ended = hand_over => ended,
+            ended = look() => ended,
+            ended = look() => ended,
+        }
+    });
+}
+
+#[test]
+fn lock_with_a_timeout_is_none_only_if_another_holds_it() {
+    run(one_node(), async |cluster, kv| {
+        let free = kv.lock_timeout("job", "", LONG, Duration::ZERO).await?;
+        assert!(free.is_some());
+        cluster.nodes[0].kill();
+        let kv = Kv::new(client_options(cluster, SHORT * 2))?;
+        let outage = kv.lock_timeout("other", "", LONG, Duration::ZERO).await;
+        assert!(matches!(outage, Err(Error::Client(_))), "{outage:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn observer_answers_although_each_call_is_cancelled() {
+    run(one_node(), async |_, kv| {
+        let election = kv.election("boss");
+        let _leadership = election.campaign("ann", LONG).await?;
+        let mut leaders = election.observe();
+        let leader = loop {
+            match next_leader(&mut leaders).now_or_never() {
+                Some(leader) => break leader?,
+                None => tokio::time::sleep(Duration::from_millis(5)).await,
+            }
+        };
+        assert_eq!(leader.unwrap(), "ann");
+        Ok(())
+    });
+}
+
+#[test]
+fn close_revokes_what_was_dropped() {
+    run(one_node(), async |cluster, kv| {
+        for is_lock in [false, true] {
+            let ending = Kv::new(client_options(cluster, PATIENCE))?;
+            match is_lock {
+                true => drop(ending.lock("job", "", LONG).await?),
+                false => drop(ending.lease(LONG).await?),
+            }
+            ending.close().await;
+            while !kv.client().leases(0, 1).await?.0.is_empty() {}
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn close_ends_watches_that_wait_and_those_that_have_not_begun() {
+    run(one_node(), async |cluster, kv| {
+        let is_closed = |error| error == Some(ClientError::Closed);
+        let written = kv.put("k", "").await?;
+        let mut waiting = kv.watch("k").from_revision(written);
+        waiting.next().await?;
+        let (ended, ()) = tokio::join!(waiting.next(), kv.close());
+        assert!(is_closed(ended.err()));
+
+        let other = Kv::new(client_options(cluster, PATIENCE))?;
+        let mut fresh = other.watch("k").from_revision(written);
+        other.close().await;
+        assert!(is_closed(fresh.next().await.err()));
+        Ok(())
+    });
+}
+
+#[test]
+fn refused_key_with_a_time_to_live_leaves_no_lease_whatever_the_timeout() {
+    run(one_node(), async |cluster, _| {
+        let kv = Kv::new(client_options(cluster, Duration::MAX))?;
+        assert!(kv.put_with_ttl([7; 5000], "", LONG).await.is_err());
+        assert_eq!(kv.client().leases(0, 1).await?.0, []);
         Ok(())
     });
 }

@@ -6,13 +6,10 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::client::lock::LEAVE_MAX;
-use crate::client::{Client, Error, Kv};
-
-/// How often a thread that is ending looks whether its tasks are done.
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+use crate::client::{Error, Kv};
 
 /// A runtime on a thread of its own. Dropping it ends the thread.
 #[derive(Debug)]
@@ -49,10 +46,10 @@ impl Driven<Kv> {
             }
         };
         let (stop, stopped) = oneshot::channel();
-        let client = inner.client().clone();
+        let kv = inner.clone();
         let thread = thread::Builder::new().name("kvd-client".to_owned());
         let thread = thread.spawn(move || {
-            runtime.block_on(serve(client, stopped));
+            runtime.block_on(serve(kv, stopped));
             // The lookup of a host name may hang.
             runtime.shutdown_background();
         });
@@ -96,18 +93,10 @@ pub(super) async fn within<F: Future>(time: Duration, future: F) -> Option<F::Ou
     timeout(time, future).await.ok()
 }
 
-async fn serve(client: Client, stopped: oneshot::Receiver<()>) {
+async fn serve(kv: Kv, stopped: oneshot::Receiver<()>) {
     // The only signal is that the sender is dropped.
     let _ = stopped.await;
-    // The task of a dropped lease or lock holds a clone of the client until it has revoked it.
-    let revoked = async {
-        while client.engine.strong_count() > 1 {
-            sleep(LOOK_INTERVAL).await;
-        }
-    };
-    // What is not revoked in time ends after its time to live.
-    within(LEAVE_MAX, revoked).await;
-    within(LEAVE_MAX, client.close()).await;
+    within(LEAVE_MAX * 2, kv.close()).await;
 }
 
 impl Drop for Background {

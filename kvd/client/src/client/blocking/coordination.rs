@@ -13,6 +13,15 @@ pub struct Lease(pub(super) Driven<client::Lease>);
 
 /// A lock that is held, and that the thread of the client renews. Dropping it releases the lock.
 /// See [`client::Lock`].
+///
+/// ```
+/// # fn example(kv: kvd_client::blocking::Kv) -> Result<(), kvd_client::Error> {
+/// let lock = kv.lock("backup", "host7", std::time::Duration::from_secs(10))?;
+/// println!("fencing number {}", lock.fence());
+/// lock.release()?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 #[must_use = "a lock is released when it is dropped"]
 pub struct Lock(pub(super) Driven<client::Lock>);
@@ -52,9 +61,28 @@ impl Lease {
 
 impl Lock {
     /// The fencing number. Each later holder has a higher one.
+    ///
+    /// ```
+    /// # fn example(kv: kvd_client::blocking::Kv, lock: kvd_client::blocking::Lock) -> Result<(), kvd_client::Error> {
+    /// kv.txn().if_held(lock.fence()).put("last-backup", "today").run()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn fence(&self) -> u64 {
         self.0.inner.fence()
+    }
+
+    /// The key that holds the lock.
+    #[must_use]
+    pub fn key(&self) -> &client::Bytes {
+        self.0.inner.key()
+    }
+
+    /// The refusal of the cluster, if this client has lost its right to the lock.
+    #[must_use]
+    pub fn refusal(&self) -> Option<&str> {
+        self.0.inner.refusal()
     }
 
     /// The lease of the lock. Other keys may use it too: they disappear with the lock.
@@ -85,6 +113,13 @@ impl Lock {
     }
 
     /// Releases the lock, and waits until it is free.
+    ///
+    /// ```
+    /// # fn example(lock: kvd_client::blocking::Lock) -> Result<(), kvd_client::Error> {
+    /// lock.release()?; // The next client in the queue holds it.
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn release(self) -> Result<(), Error> {
         Ok(self.0.finish(client::Lock::release)?)
     }

@@ -30,6 +30,13 @@ pub struct Kv(Driven<client::Kv>);
 
 impl Kv {
     /// A client for the cluster of a context. See [`from_context`](client::Kv::from_context).
+    ///
+    /// ```
+    /// # fn example() -> Result<(), kvd_client::Error> {
+    /// let kv = kvd_client::blocking::Kv::from_context("demo")?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn from_context(name: &str) -> Result<Kv, Error> {
         Driven::start(|| client::Kv::from_context(name)).map(Kv)
     }
@@ -177,6 +184,15 @@ impl Kv {
     }
 
     /// Waits for a lock. See [`lock`](client::Kv::lock).
+    ///
+    /// ```
+    /// # fn example(kv: kvd_client::blocking::Kv) -> Result<(), kvd_client::Error> {
+    /// let lock = kv.lock("backup", "host7", std::time::Duration::from_secs(10))?;
+    /// println!("fencing number {}", lock.fence());
+    /// lock.release()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn lock(&self, name: &str, value: impl AsRef<[u8]>, ttl: Duration) -> Result<Lock, Error> {
         let lock = self.0.wait(self.0.inner.lock(name, value, ttl))?;
         Ok(Lock(self.0.with(lock)))
@@ -214,6 +230,13 @@ impl Kv {
     }
 
     /// Begins a transaction. See [`txn`](client::Kv::txn).
+    ///
+    /// ```
+    /// # fn example(kv: kvd_client::blocking::Kv) -> Result<(), kvd_client::Error> {
+    /// kv.txn().put("host", "db7").put("port", "5432").run()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn txn(&self) -> KvTransaction<Kv> {
         KvTransaction {
             client: self.clone(),
@@ -229,6 +252,13 @@ impl Kv {
 
 impl KvTransaction<Kv> {
     /// Runs the transaction, and blocks until it has a result.
+    ///
+    /// ```
+    /// # fn example(kv: kvd_client::blocking::Kv) -> Result<(), kvd_client::Error> {
+    /// let is_taken = kv.txn().if_absent("owner").put("owner", "Ann").run()?.succeeded;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn run(self) -> Result<TransactionResult, Error> {
         self.client.0.wait(self.draft.run())
     }

@@ -1,5 +1,7 @@
 //! Elections: a lock whose holder is the leader, and whose value others observe.
 
+use std::fmt;
+use std::pin::Pin;
 use std::time::Duration;
 
 use kvd_api::lock::Participant;
@@ -27,7 +29,6 @@ pub struct Election {
 }
 
 /// Follows the leader of an election. [`Election::observe`] creates it and has an example.
-#[derive(Debug)]
 #[must_use = "an observer does nothing until `next` is called"]
 pub struct Observer {
     election: Election,
@@ -35,10 +36,22 @@ pub struct Observer {
     told: Option<Option<Entry>>,
     /// The changes that can end that result. `None`: the leader must be looked up.
     watch: Option<Watch>,
+    /// The look in progress. It outlives a cancelled call, so that short calls make progress.
+    looking: Option<Pin<Box<dyn Future<Output = Looked> + Send>>>,
 }
+
+/// The leader, and the changes that can end its leadership.
+type Looked = Result<(Option<Entry>, Watch), ClientError>;
 
 impl Kv {
     /// The election of this name. [`Election`] has an example.
+    ///
+    /// ```
+    /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+    /// let leader = kv.election("scheduler").leader().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn election(&self, name: &str) -> Election {
         Election {
@@ -52,8 +65,17 @@ impl Election {
     /// Waits until this client leads. Candidates lead in the order of their arrival.
     ///
     /// The client leads for as long as it holds the returned lock. [`Lock::release`] resigns, and
-    /// [`Lock::set_value`] changes what observers see. See [`Kv::lock`] for `value` and `ttl`, and
-    /// [`Election`] for an example.
+    /// [`Lock::set_value`] changes what observers see. See [`Kv::lock`] for `value`, `ttl` and
+    /// outages.
+    ///
+    /// ```
+    /// # async fn example(election: kvd_client::Election) -> Result<(), kvd_client::Error> {
+    /// let leadership = election.campaign("host7", std::time::Duration::from_secs(10)).await?;
+    /// println!("this program leads");
+    /// leadership.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn campaign(&self, value: impl AsRef<[u8]>, ttl: Duration) -> Result<Lock, Error> {
         self.kv.lock(&self.name, value, ttl).await
     }
@@ -83,7 +105,19 @@ impl Election {
             election: self.clone(),
             told: None,
             watch: None,
+            looking: None,
         }
+    }
+
+    async fn look(self) -> Looked {
+        // Read first, so that the watch has every change that the look has missed.
+        let revision = self.kv.client.newest_revision().await?;
+        let leader = self.kv.client.lock_holder(&self.name).await?;
+        let watch = match &leader {
+            Some(leader) => self.kv.watch(&leader.key),
+            None => self.kv.watch_prefix(self.prefix()),
+        };
+        Ok((leader.map(Entry::from), watch.from_revision(revision + 1)))
     }
 
     fn prefix(&self) -> String {
@@ -96,6 +130,14 @@ impl Observer {
     /// is another one. A leader that comes and goes between two calls may be skipped.
     ///
     /// This is cancel safe.
+    ///
+    /// ```
+    /// # async fn example(mut leaders: kvd_client::Observer) -> Result<(), kvd_client::Error> {
+    /// while leaders.next().await?.is_none() {}
+    /// println!("somebody leads");
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The first call fails as [`Election::leader`] does. Later calls wait through outages, and
@@ -134,15 +176,19 @@ impl Observer {
     }
 
     async fn look(&mut self) -> Result<Option<Entry>, ClientError> {
-        let Election { kv, name } = &self.election;
-        // Read first, so that the watch has every change that the look has missed.
-        let revision = kv.client.newest_revision().await?;
-        let leader = kv.client.lock_holder(name).await?;
-        let watch = match &leader {
-            Some(leader) => kv.watch(&leader.key),
-            None => kv.watch_prefix(self.election.prefix()),
-        };
-        self.watch = Some(watch.from_revision(revision + 1));
-        Ok(leader.map(Entry::from))
+        let begin = || Box::pin(self.election.clone().look()) as _;
+        let looked = self.looking.get_or_insert_with(begin).await;
+        self.looking = None;
+        let (leader, watch) = looked?;
+        self.watch = Some(watch);
+        Ok(leader)
+    }
+}
+
+impl fmt::Debug for Observer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observer")
+            .field("election", &self.election)
+            .finish_non_exhaustive()
     }
 }

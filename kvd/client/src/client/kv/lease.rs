@@ -74,12 +74,26 @@ impl Kv {
         ttl: Duration,
     ) -> Result<u64, Error> {
         let lease = self.client.grant_lease(within_limits(ttl)).await?;
-        self.put_leased(key, value, lease).await
+        let written = self.put_leased(key, value, lease).await;
+        if let Err(Error::Client(ClientError::Refused(_) | ClientError::NotAuthorised { .. })) =
+            written
+        {
+            // If this fails too, the lease ends after its time to live.
+            let _ = self.client.revoke_lease(lease).await;
+        }
+        written
     }
 }
 
 impl Lease {
     /// The id, for [`Kv::put_leased`] and `kvctl lease`.
+    ///
+    /// ```
+    /// # async fn example(kv: kvd_client::Kv, lease: kvd_client::Lease) -> Result<(), kvd_client::Error> {
+    /// kv.put_leased("hosts/host7", "up", lease.id()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id

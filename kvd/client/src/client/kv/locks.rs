@@ -11,8 +11,8 @@ impl Kv {
     /// that of `kvctl lock NAME`.
     ///
     /// If this program ends or loses the cluster, the lock is free again after `ttl`. `value` is for
-    /// others to read, for example who holds the lock. A client that waits keeps its place through
-    /// outages.
+    /// others to read, for example who holds the lock. The call fails if the cluster cannot be
+    /// reached at its beginning. Once the client is in the queue, it waits through outages.
     ///
     /// ```no_run
     /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
@@ -54,7 +54,9 @@ impl Kv {
         Ok(self.client.try_lock(name, owned(value), ttl).await?)
     }
 
-    /// Like [`lock`](Kv::lock), but leaves the queue after `timeout` and returns `None`.
+    /// Like [`lock`](Kv::lock), but leaves the queue after `timeout`. It then ends as
+    /// [`try_lock`](Kv::try_lock) does: `None` means that another client holds the lock, and an
+    /// outage is an error.
     pub async fn lock_timeout(
         &self,
         name: &str,
@@ -64,8 +66,11 @@ impl Kv {
     ) -> Result<Option<Lock>, Error> {
         let (name, ttl) = (checked_name(name)?, within_limits(ttl));
         let give_up = tokio::time::sleep(timeout);
-        let lock = self.client.lock_unless(name, owned(value), ttl, give_up);
-        Ok(lock.await?)
+        let lock = self.client.lock_unless(name, owned(&value), ttl, give_up);
+        match lock.await? {
+            Some(lock) => Ok(Some(lock)),
+            None => self.try_lock(name, value, ttl).await,
+        }
     }
 }
 

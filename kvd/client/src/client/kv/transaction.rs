@@ -73,6 +73,14 @@ impl<C> KvTransaction<C> {
     }
 
     /// The lock with this fencing number must still be held.
+    ///
+    /// ```
+    /// # async fn example(kv: kvd_client::Kv, lock: kvd_client::Lock) -> Result<(), kvd_client::Error> {
+    /// let write = kv.txn().if_held(lock.fence()).put("last-backup", "today");
+    /// let was_held = write.run().await?.succeeded;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn if_held(self, fence: u64) -> Self {
         self.add(|it| Ok(it.if_held(fence)))
     }
@@ -83,6 +91,13 @@ impl<C> KvTransaction<C> {
     }
 
     /// Sets a key.
+    ///
+    /// ```
+    /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+    /// kv.txn().put("host", "db7").put("port", "5432").run().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn put(self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
         self.add(|it| Ok(it.put(owned(key), owned(value))))
     }
@@ -134,6 +149,14 @@ impl<C> KvTransaction<C> {
 
 impl KvTransaction {
     /// Runs the transaction.
+    ///
+    /// ```
+    /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
+    /// let result = kv.txn().if_absent("owner").put("owner", "Ann").run().await?;
+    /// println!("taken: {}, at revision {}", result.succeeded, result.revision);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// A transaction that writes a key twice, or uses an unknown lease, is refused as a whole.
