@@ -206,6 +206,14 @@ pub enum SnapshotError {
     /// The file cannot be read, is damaged, or belongs to another log.
     #[error(transparent)]
     Read(#[from] OpenError),
+    /// The log was purged, and no snapshot holds the purged entries.
+    #[error("{} is missing or too old: the log was purged up to entry {purged}", .file.display())]
+    Missing {
+        /// Where the snapshot should be.
+        file: PathBuf,
+        /// The last entry that was purged.
+        purged: u64,
+    },
     /// The entries that the snapshot replaces could not be removed.
     #[error(transparent)]
     Log(#[from] WalError),

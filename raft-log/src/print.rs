@@ -14,7 +14,7 @@ use thiserror::Error;
 use crate::error::{Corruption, OpenError, ReadError};
 use crate::fs::OsFs;
 use crate::reader::StoredEntry;
-use crate::wal::{Depth, FaultyEntry, Inspection, SegmentInfo, Tail, inspect};
+use crate::wal::{Depth, FaultyEntry, Inspection, SegmentInfo, Tail, inspect, read_snapshot};
 
 /// Entries are read in pieces of this size.
 const READ_BYTES: u64 = 1 << 20;
@@ -27,7 +27,7 @@ pub type Describe = fn(&StoredEntry) -> Vec<(&'static str, String)>;
 pub enum What {
     /// The log and its segments.
     Inspect,
-    /// The same, after reading and verifying every record.
+    /// The same, after reading and verifying every record, and the snapshot if there is one.
     Verify,
     /// The entries from one index to another, both included, as far as they exist.
     Dump {
@@ -130,6 +130,9 @@ fn print_all(
         writeln!(out, "{}", line.end())?;
     }
     out.flush()?;
+    if what == What::Verify {
+        read_snapshot(&OsFs, dir, found.binding)?;
+    }
     match (found.faulty.len(), found.reports.len()) {
         (0, 0) => Ok(()),
         (entries, copies) => Err(PrintError::Damaged { entries, copies }),

@@ -4,8 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+pub(crate) use self::snapshot::read_snapshot;
 use crate::control::Control;
 use crate::error::{IoContext, IoFault, WalError};
+use crate::format::NUMBER_MAX;
 use crate::format::{Mark, SegmentHeader};
 use crate::fs::{File, Fs};
 use crate::hard_state::HardState;
@@ -345,6 +347,10 @@ impl<F: Fs> Wal<F> {
         let (mut last_index, mut last_term) = (self.last_index, self.last_term);
         for entry in entries {
             let EntryRef { index, term, .. } = *entry;
+            // The format has no room for higher numbers, so the entry could not be read back.
+            if index.max(term) > NUMBER_MAX {
+                return Err(self.out_of_range(index, Some(term)));
+            }
             if index != last_index + 1 || term < last_term || term == 0 {
                 return Err(WalError::OutOfOrder {
                     index,

@@ -23,8 +23,12 @@ pub struct Client {
 impl Client {
     /// Reads the directory of a client.
     pub fn load(dir: &Path) -> Result<Client> {
+        let credentials = Credentials::load(dir)?;
+        if credentials.identity().node_id().is_some() {
+            return Err("this is the directory of a member".into());
+        }
         Ok(Client {
-            credentials: Credentials::load(dir)?,
+            credentials,
             addresses: addresses(dir)?,
             leader: None,
         })

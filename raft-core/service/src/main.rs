@@ -1,6 +1,7 @@
 //! The command line of the service.
 #![forbid(unsafe_code)]
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -20,7 +21,10 @@ const USAGE: &str = "usage: raft-service init DIR IP:PORT IP:PORT IP:PORT
 
 #[tokio::main(worker_threads = 1)]
 async fn main() -> ExitCode {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = std::env::args_os().skip(1).map(OsString::into_string);
+    let Ok(args) = args.collect::<std::result::Result<Vec<_>, _>>() else {
+        return fail("an argument is not UTF-8");
+    };
     let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["init", dir, first, second, third] => init(Path::new(dir), [first, second, third]),
         ["serve", dir] => server::serve(Path::new(dir)).await,
@@ -38,9 +42,13 @@ fn fail(error: impl std::fmt::Display) -> ExitCode {
 
 /// Makes a directory for each member and one for clients. The key of the authority is not kept.
 fn init(dir: &Path, addresses: [&str; 3]) -> Result<()> {
-    for address in addresses {
-        let parsed = address.parse::<SocketAddr>();
-        parsed.map_err(|_| format!("{address} is not an IP address with a port"))?;
+    for (place, address) in addresses.iter().enumerate() {
+        if !address.parse().is_ok_and(|it: SocketAddr| it.port() > 0) {
+            return Err(format!("{address} is not an IP address with a port").into());
+        }
+        if addresses[..place].contains(address) {
+            return Err(format!("{address} is given twice").into());
+        }
     }
     let days = AUTHORITY_DAYS;
     let authority = Authority::create(ClusterId(rand::random()), "names", days)?;

@@ -46,8 +46,10 @@ impl<F: Fs> Store<F> {
             self.wal.set_hard_state(term.0, vote.map(|id| id.0))?;
         }
         if let Some(meta) = &persist.snapshot {
-            self.save_snapshot(meta.id, received.ok_or("a snapshot came without data")?)?;
-            self.wal.truncate_suffix(meta.id.index.0 + 1)?; // It replaces the whole log.
+            let (id, data) = (meta.id, received.ok_or("a snapshot came without data")?);
+            self.wal.install_snapshot(id.index.0, id.term.0, &data)?;
+            self.wal.truncate_suffix(id.index.0 + 1)?; // It replaces the whole log.
+            self.snapshot = Some((id, data));
         }
         if let Some(first) = persist.entries.first() {
             self.wal.truncate_suffix(first.index.0)?; // Entries that the leader does not have.
@@ -61,7 +63,7 @@ impl<F: Fs> Store<F> {
 
     /// Stores the state after entry `id`, and purges the log up to there.
     pub fn save_snapshot(&mut self, id: EntryId, data: Bytes) -> Result<()> {
-        self.wal.save_snapshot(id.index.0, id.term.0, &data)?;
+        self.wal.save_snapshot(id.index.0, &data)?;
         self.snapshot = Some((id, data));
         Ok(())
     }

@@ -13,7 +13,7 @@ use raft_log::print::{self, PrintError, What};
 const USAGE: &str = "usage: waldump inspect|verify|dump DIR [FROM [TO]]
 
   inspect   files, segments, floor, watermark, term and vote
-  verify    the same, with every record read; exit code 65 if anything is damaged
+  verify    the same, with every record and the snapshot read; exit code 65 for damage
   dump      every entry from index FROM to TO
 
 DIR is the directory of a log, or has one in log or data/log.";

@@ -292,7 +292,9 @@ fn check_created<F: Fs>(fs: &F, dir: &Path) -> Result<(), OpenError> {
         return Ok(());
     }
     let of_a_log = |name: &String| {
-        name == dir::HARD_STATE || matches!(dir::parse_name(name), Name::Segment(_))
+        name == dir::HARD_STATE
+            || name == dir::SNAPSHOT
+            || matches!(dir::parse_name(name), Name::Segment(_))
     };
     if names.iter().any(of_a_log) {
         return Err(OpenError::Missing {

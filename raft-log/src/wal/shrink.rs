@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use super::Wal;
 use crate::dir;
 use crate::error::{IoContext, IoFault, WalError};
+use crate::format::NUMBER_MAX;
 use crate::format::{Cut, Mark};
 use crate::fs::Fs;
 use crate::segment::{Segment, Spare, TailSegment, wipe_headers};
@@ -139,7 +140,8 @@ impl<F: Fs> Wal<F> {
     pub fn reset(&mut self, index: u64, term: u64) -> Result<(), WalError> {
         self.check_usable()?;
         let (floor, floor_term) = self.floor();
-        if index < floor || (index == floor && term != floor_term) {
+        let is_older = index < floor || (index == floor && term != floor_term);
+        if is_older || index.max(term) > NUMBER_MAX {
             return Err(self.out_of_range(index, Some(term)));
         }
         self.drop_pending();

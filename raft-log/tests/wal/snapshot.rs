@@ -15,7 +15,7 @@ fn filled(fs: &SimFs) -> Wal<SimFs> {
     for index in 1..=12 {
         assert_eq!(wal.append_payload(&[7; 1500]).unwrap(), index);
     }
-    wal.save_snapshot(2, 1, b"old").unwrap();
+    wal.save_snapshot(2, b"old").unwrap();
     wal
 }
 
@@ -42,6 +42,12 @@ fn log_that_is_in_use_or_foreign_or_damaged_is_not_created_anew() {
     assert!(matches!(foreign, Err(OpenError::WrongBinding { .. })));
     fs.remove(&dir().join("control")).unwrap();
     assert!(matches!(open(&fs), Err(OpenError::Missing { .. })));
+    for name in fs.list(&dir()).unwrap() {
+        if name != "snapshot" {
+            fs.remove(&dir().join(name)).unwrap();
+        }
+    }
+    assert!(matches!(open(&fs), Err(OpenError::Missing { .. })));
 }
 
 #[test]
@@ -52,7 +58,7 @@ fn snapshot_and_log_agree_after_a_power_cut_at_any_call() {
             let fs = SimFs::new(call);
             let mut wal = filled(&fs);
             fs.power_cut_at_call(fs.calls() + call);
-            let is_saved = wal.save_snapshot(index, term, b"new").is_ok();
+            let is_saved = wal.install_snapshot(index, term, b"new").is_ok();
             drop(wal);
             fs.restart();
 
@@ -76,15 +82,15 @@ fn older_snapshot_and_full_disk_change_nothing() {
     let fs = SimFs::new(0);
     let mut wal = filled(&fs);
     for (index, term) in [(1, 1), (2, 2), (5, 0), (u64::MAX, 1)] {
-        let refused = wal.save_snapshot(index, term, b"new");
+        let refused = wal.install_snapshot(index, term, b"new");
         assert!(matches!(refused, Err(WalError::OutOfRange { .. })));
     }
     fs.set_capacity(Some(0));
-    let refused = wal.save_snapshot(8, 1, b"new");
+    let refused = wal.save_snapshot(8, b"new");
     assert!(matches!(refused, Err(WalError::NoSpace { .. })));
     assert_eq!(wal.load_snapshot().unwrap().unwrap().data, "old");
     fs.set_capacity(None);
-    wal.save_snapshot(8, 1, b"new").unwrap();
+    wal.save_snapshot(8, b"new").unwrap();
 }
 
 #[test]
@@ -114,4 +120,49 @@ fn snapshot_has_the_documented_bytes_and_any_damage_is_found() {
         fs.flip_bit(&path, bit);
         assert_corrupt();
     }
+}
+
+#[test]
+fn own_snapshot_keeps_the_later_entries_of_a_newer_term() {
+    let fs = SimFs::new(0);
+    let mut wal = filled(&fs);
+    wal.append_entry(13, 2, 2, b"later").unwrap();
+    let beyond = wal.save_snapshot(14, b"new");
+    assert!(matches!(beyond, Err(WalError::OutOfRange { .. })));
+    wal.save_snapshot(5, b"new").unwrap();
+    assert_eq!((wal.floor(), wal.last_index()), ((5, 1), 13));
+}
+
+#[test]
+fn lost_or_older_snapshot_is_noticed() {
+    let (fs, path) = (SimFs::new(0), dir().join("snapshot"));
+    let mut wal = filled(&fs);
+    let older = fs.bytes(&path);
+    wal.save_snapshot(8, b"new").unwrap();
+    let mut assert_missing = || {
+        let error = wal.load_snapshot().unwrap_err().to_string();
+        assert!(error.contains("snapshot is missing or too old"), "{error}");
+    };
+    fs.set_bytes(&path, &older);
+    assert_missing();
+    fs.remove(&path).unwrap();
+    assert_missing();
+}
+
+#[test]
+fn numbers_that_could_not_be_read_back_are_refused() {
+    let fs = SimFs::new(0);
+    let mut wal = filled(&fs);
+    let (high, highest) = (1 << 63, (1 << 63) - 1);
+    for refused in [
+        wal.append_entry(13, high, 2, b"x"),
+        wal.reset(high, 1),
+        wal.reset(20, high),
+    ] {
+        assert!(matches!(refused, Err(WalError::OutOfRange { .. })));
+    }
+    wal.append_entry(13, highest, 2, b"x").unwrap();
+    wal.sync().unwrap();
+    drop(wal);
+    assert_eq!(open(&fs).unwrap().term(13), Some(highest));
 }

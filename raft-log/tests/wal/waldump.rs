@@ -204,3 +204,15 @@ fn is_change(error: &raft_log::OpenError) -> bool {
         || matches!(error, OpenError::Corrupt(corruption) if corruption.check == Check::Generation)
         || matches!(error, OpenError::Missing { .. })
 }
+
+#[test]
+fn damaged_snapshot_fails_the_verification() {
+    let (_temporary, dir, mut wal) = with_open_log();
+    wal.save_snapshot(2, b"state").unwrap();
+    assert_eq!(waldump(&["verify"], &dir, &[]).0, 0);
+    let file = std::fs::File::options()
+        .write(true)
+        .open(dir.join("snapshot"));
+    file.unwrap().write_all_at(b"S", 48).unwrap();
+    assert_eq!(waldump(&["verify"], &dir, &[]).0, 65);
+}
