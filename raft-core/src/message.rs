@@ -19,7 +19,7 @@ use crate::{Entry, EntryId, LogIndex, NodeId, ReadId, RepairId, SnapshotMeta, Te
 /// # use raft_core::*;
 /// # fn example(node: &mut Node<MemoryStorage>) {
 /// for envelope in node.ready().messages {
-///     println!("to {}: {}", envelope.to, envelope.message);
+///     println!("send to {}: {envelope}", envelope.to);
 /// }
 /// # }
 /// ```

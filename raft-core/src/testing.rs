@@ -36,7 +36,8 @@
 //! # Limits
 //!
 //! A missing sync shows only if [`TestLog::reopen`] loses what was not synced, as a simulated file
-//! system can. No step is interrupted, and no entry is damaged.
+//! system can. No step is interrupted, and no entry is damaged. Indexes and terms go beyond 32
+//! bits, but a log stays short: its longest batch has 70 entries.
 
 mod compare;
 mod steps;
@@ -99,7 +100,8 @@ pub struct Violation {
 }
 
 /// Checks logs that `create` makes. Each must be new and empty, and belong to a cluster that was
-/// created with the given configuration, whose voters are 1, 2 and 3. The steps are the same in every call: about 1,250 in all.
+/// created with the given configuration, whose voters are 1, 2 and 3. The steps are the same in
+/// every call: about 1,250 in all.
 ///
 /// The [module](self) has an example.
 ///

@@ -71,9 +71,13 @@ pub(super) fn content(log: &impl TestLog, model: &MemoryStorage) -> Result<(), S
     let (first, end) = (storage.first_index(), model.last_index().next());
     for start in (first.0..end.0).map(LogIndex) {
         entries(log, model, start..start.next(), u64::MAX)?;
-        for max_bytes in [0, 400, u64::MAX] {
+        for max_bytes in [0, 400] {
             entries(log, model, start..end, max_bytes)?;
         }
+    }
+    // From a few places only, because each of these reads takes the whole rest.
+    for start in (first.0..end.0).step_by(1 + end.distance_from(first) as usize / 4) {
+        entries(log, model, LogIndex(start)..end, u64::MAX)?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Draws what a node may do to its log next.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -19,6 +20,12 @@ const COMMAND_BYTES: [usize; 8] = [0, 1, 7, 20, 100, 300, 5_000, usize::MAX];
 /// The last one needs all 64 bits.
 const CANDIDATES: [u64; 3] = [1, 2, u64::MAX - 1];
 
+/// Indexes and terms cross these, where a narrow integer or a wrong byte order shows.
+const INTEGER_LIMITS: [u64; 3] = [1 << 8, 1 << 16, 1 << 32];
+
+/// Entries in the rare long batch.
+const LONG_BATCH: u64 = 70;
+
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Step {
     Persist(Persist),
@@ -32,6 +39,10 @@ pub(super) struct Steps {
     changes_members: bool,
     command_bytes_max: usize,
     persisted: u64,
+    /// That of the log, with the changes of the step that is being drawn.
+    hard_state: HardState,
+    /// The terms of all entries and snapshots so far. No two different entries share an id.
+    used: BTreeSet<Term>,
 }
 
 impl Steps {
@@ -42,6 +53,8 @@ impl Steps {
             changes_members: L::CHANGES_MEMBERS,
             command_bytes_max: L::COMMAND_BYTES_MAX,
             persisted: 0,
+            hard_state: HardState::default(),
+            used: BTreeSet::new(),
         }
     }
 
@@ -50,84 +63,93 @@ impl Steps {
         let covered = log.snapshot().map_or(LogIndex(0), |it| it.id.index);
         let open = log.last_index().distance_from(covered);
         let within = covered.plus(1 + self.below(open.max(1)));
-        let persist = match self.below(12) {
+        let mut persist = self.persist();
+        match self.below(12) {
             0 | 1 => return Step::Reopen,
             2 if open > 0 => return Step::Compact(within),
-            3 | 4 if open > 0 => self.append_in_new_term(within, log),
-            5 => {
-                let beyond = 5 * self.below(2);
-                self.install(within.plus(beyond), log)
-            }
-            6 | 7 => self.vote(log.hard_state()),
-            8 => self.append_in_new_term(log.last_index().next(), log),
-            _ => self.append(log),
-        };
+            3 | 4 if open > 0 => persist.entries = self.append(within, log),
+            5 => self.install(&mut persist, within, log),
+            6..=8 => self.vote(),
+            _ => persist.entries = self.append(log.last_index().next(), log),
+        }
+        persist.hard_state = Some(self.hard_state).filter(|it| *it != log.hard_state());
         Step::Persist(persist)
     }
 
-    /// Votes in the present term if that is still possible, or else moves to the next term.
-    fn vote(&mut self, present: HardState) -> Persist {
+    /// Votes in the present term if that is still possible, or else moves to a later term.
+    fn vote(&mut self) {
         let candidate = NodeId(CANDIDATES[self.below(3) as usize]);
-        let hard_state = match present.vote {
-            None if present.term > Term(0) => HardState {
-                vote: Some(candidate),
-                ..present
-            },
-            None | Some(_) => HardState {
-                term: present.term.next(),
-                vote: Some(candidate).filter(|_| self.below(2) == 0),
-            },
+        if self.hard_state.vote.is_none() && self.hard_state.term > Term(0) && self.below(2) == 0 {
+            self.hard_state.vote = Some(candidate);
+            return;
+        }
+        self.hard_state = HardState {
+            term: Term(self.leap(self.hard_state.term.0 + 1)),
+            vote: Some(candidate).filter(|_| self.below(2) == 0),
         };
-        self.persist(Some(hard_state))
     }
 
-    fn append(&mut self, log: &MemoryStorage) -> Persist {
-        let (first, term) = (log.last_index().next(), log.hard_state().term);
-        if term == Term(0) {
-            return self.append_in_new_term(first, log);
-        }
-        Persist {
-            entries: self.entries(first, term),
-            ..self.persist(None)
-        }
-    }
-
-    fn append_in_new_term(&mut self, first: LogIndex, log: &MemoryStorage) -> Persist {
-        let term = log.hard_state().term.next();
-        Persist {
-            entries: self.entries(first, term),
-            ..self.persist(Some(HardState { term, vote: None }))
+    /// Entries that conflict with the log begin with a term that it has never had.
+    fn append(&mut self, first: LogIndex, log: &MemoryStorage) -> Vec<Entry> {
+        let before = log.term(first.prev()).expect("it is in the log");
+        match first <= log.last_index() || before == Term(0) {
+            true => {
+                let term = self.unused_term(before);
+                self.entries(first, term)
+            }
+            false => self.entries(first, before),
         }
     }
 
-    /// The snapshot of a new leader. It conflicts with the log, or lies beyond its end.
-    fn install(&mut self, index: LogIndex, log: &MemoryStorage) -> Persist {
-        let term = log.hard_state().term.next();
+    /// The snapshot of a leader. It conflicts with the log, or lies beyond its end.
+    fn install(&mut self, persist: &mut Persist, lowest: LogIndex, log: &MemoryStorage) {
+        let index = LogIndex(self.leap(lowest.0));
+        let term = self.unused_term(log.snapshot().map_or(Term(0), |it| it.id.term));
         let (configuration, configuration_index) = match self.changes_members {
             true => (self.configuration(), index),
             false => (log.initial_state().configuration, LogIndex(0)),
         };
-        let snapshot = SnapshotMeta {
+        persist.snapshot = Some(Box::new(SnapshotMeta {
             id: EntryId { index, term },
             configuration,
             configuration_index,
-        };
-        let entries = match self.below(3) {
-            0 => self.entries(index.next(), term),
-            _ => Vec::new(),
-        };
-        Persist {
-            snapshot: Some(Box::new(snapshot)),
-            entries,
-            ..self.persist(Some(HardState { term, vote: None }))
+        }));
+        if self.below(3) == 0 {
+            persist.entries = self.entries(index.next(), term);
         }
     }
 
-    fn persist(&mut self, hard_state: Option<HardState>) -> Persist {
+    /// A number from `lowest` on. Sometimes it lies just below a limit of a narrow integer.
+    fn leap(&mut self, lowest: u64) -> u64 {
+        let limit = INTEGER_LIMITS.into_iter().find(|limit| lowest < limit - 2);
+        match limit.filter(|_| self.below(3) == 0) {
+            Some(limit) => limit - 2,
+            None => lowest + self.below(4),
+        }
+    }
+
+    /// A term after `before` that no entry has had. A follower often gets entries of terms that
+    /// are older than its own, and then writes no hard state.
+    fn unused_term(&mut self, before: Term) -> Term {
+        let present = self.hard_state.term;
+        let lowest = match self.below(2) {
+            0 => before.next(),
+            _ => before.next().max(present),
+        };
+        let mut later = (lowest.0..).map(Term);
+        let term = later.find(|term| self.used.insert(*term));
+        let term = term.expect("a run uses few terms");
+        if term > present {
+            self.hard_state = HardState { term, vote: None };
+        }
+        term
+    }
+
+    fn persist(&mut self) -> Persist {
         self.persisted += 1;
         Persist {
             id: PersistId(self.persisted),
-            hard_state,
+            hard_state: None,
             snapshot: None,
             snapshot_keeps_log: false,
             repaired: Vec::new(),
@@ -135,10 +157,20 @@ impl Steps {
         }
     }
 
-    fn entries(&mut self, first: LogIndex, term: Term) -> Vec<Entry> {
-        let count = 1 + self.below(4);
-        let entries = (0..count).map(|offset| self.entry(first.plus(offset), term));
-        entries.collect()
+    /// The term may rise within the batch, but not at its first entry.
+    fn entries(&mut self, first: LogIndex, mut term: Term) -> Vec<Entry> {
+        let count = match self.below(100) {
+            0 => LONG_BATCH,
+            _ => 1 + self.below(4),
+        };
+        let mut entries = Vec::from([self.entry(first, term)]);
+        for offset in 1..count {
+            if self.below(2 * count) == 0 {
+                term = self.unused_term(term);
+            }
+            entries.push(self.entry(first.plus(offset), term));
+        }
+        entries
     }
 
     fn entry(&mut self, index: LogIndex, term: Term) -> Entry {

@@ -21,11 +21,53 @@ enum Quirk {
     ListsNoConfigurations,
     IgnoresTheByteLimit,
     CutsLongPayloads,
+    HasIndexesOf32Bits,
+    TruncatesOnlyInANewTerm,
+    InstallsOnlyInANewTerm,
+    StoresThePresentTerm,
+    StoresOneTermPerBatch,
+    CutsLongBatches,
 }
 
 struct Log {
     inner: MemoryStorage,
     quirk: Quirk,
+}
+
+impl Log {
+    fn spoil(&self, persist: &mut Persist) {
+        let has_new_term = persist.hard_state.is_some();
+        let present = persist.hard_state.unwrap_or(self.inner.hard_state()).term;
+        let entries = &mut persist.entries;
+        match self.quirk {
+            Quirk::KeepsTheOldTail => self.keep_the_tail(entries),
+            Quirk::TruncatesOnlyInANewTerm if !has_new_term => self.keep_the_tail(entries),
+            Quirk::InstallsOnlyInANewTerm if !has_new_term && persist.snapshot.is_some() => {
+                (persist.snapshot, *entries) = (None, Vec::new());
+            }
+            Quirk::CutsLongPayloads => {
+                let cut = |entry: &mut Entry| entry.payload.truncate(u16::MAX.into());
+                entries.iter_mut().for_each(cut);
+            }
+            Quirk::StoresThePresentTerm => entries.iter_mut().for_each(|it| it.term = present),
+            Quirk::StoresOneTermPerBatch => {
+                let first = entries.first().map_or(present, |it| it.term);
+                entries.iter_mut().for_each(|it| it.term = first);
+            }
+            Quirk::CutsLongBatches => entries.truncate(64),
+            _ => {}
+        }
+    }
+
+    fn keep_the_tail(&self, entries: &mut Vec<Entry>) {
+        if let Some(last) = entries.last().cloned() {
+            let tail = self.inner.stored().filter(|it| it.index > last.index);
+            entries.extend(tail.map(|it| Entry {
+                term: last.term,
+                ..it.clone()
+            }));
+        }
+    }
 }
 
 impl Storage for Log {
@@ -45,7 +87,11 @@ impl Storage for Log {
     }
 
     fn last_index(&self) -> LogIndex {
-        self.inner.last_index()
+        let last = self.inner.last_index();
+        match self.quirk == Quirk::HasIndexesOf32Bits {
+            true => LogIndex(last.0 % (1 << 32)),
+            false => last,
+        }
     }
 
     fn term(&self, index: LogIndex) -> Result<Term, StorageError> {
@@ -78,16 +124,7 @@ impl TestLog for Log {
     }
 
     fn persist(&mut self, mut persist: Persist) {
-        if self.quirk == Quirk::KeepsTheOldTail
-            && let Some(last) = persist.entries.last().map(|entry| entry.index)
-        {
-            let tail = self.inner.stored().filter(|entry| entry.index > last);
-            persist.entries.extend(tail.cloned());
-        }
-        if self.quirk == Quirk::CutsLongPayloads {
-            let cut = |entry: &mut Entry| entry.payload.truncate(u16::MAX.into());
-            persist.entries.iter_mut().for_each(cut);
-        }
+        self.spoil(&mut persist);
         self.inner.persist(persist);
     }
 
@@ -138,6 +175,15 @@ fn wrong_logs_are_rejected_with_the_rule_and_the_steps() {
         (Quirk::ListsNoConfigurations, "all configuration entries"),
         (Quirk::IgnoresTheByteLimit, "only what fits"),
         (Quirk::CutsLongPayloads, "65535 bytes, where 70000"),
+        (Quirk::HasIndexesOf32Bits, "expected LogIndex(4294967"),
+        (
+            Quirk::TruncatesOnlyInANewTerm,
+            "an append drops all entries",
+        ),
+        (Quirk::InstallsOnlyInANewTerm, "snapshot"),
+        (Quirk::StoresThePresentTerm, "the term that was written"),
+        (Quirk::StoresOneTermPerBatch, "the term that was written"),
+        (Quirk::CutsLongBatches, "last_index()"),
     ] {
         let text = check(quirk).expect_err(rule).to_string();
         println!("{text}\n");

@@ -52,7 +52,7 @@ pub struct State<'a> {
 ///
 /// ```
 /// fn total(view: &kvd_store::machine::View<'_>) -> u64 {
-///     view.load_prefix::<u64>("account/").map(|(_, balance)| balance).sum()
+///     view.load_prefix::<u64>(b"account/").map(|(_, balance)| balance).sum()
 /// }
 /// ```
 #[derive(Clone, Copy)]
