@@ -25,6 +25,8 @@ pub enum FailureKind {
     Invariant,
     /// A command cannot be encoded or decoded, or it exceeded a limit.
     BadCommand,
+    /// An answer or a rejection cannot be decoded from its own encoding.
+    UnreadableResult,
     /// The machine accepted no command in any run.
     NothingAccepted,
     /// The cluster failed one of the checks of kvd itself.

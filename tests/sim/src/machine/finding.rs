@@ -53,6 +53,8 @@ pub(super) enum Finding {
     },
     /// The store has undone a command, because it exceeded a limit.
     Undone { execution: Execution, why: String },
+    /// No client could decode the answer or the rejection.
+    Unreadable { execution: Execution, why: String },
     /// A command of the generator cannot be sent.
     BadCommand { command: String, why: String },
     /// No run had a command that was accepted. With one that was rejected, if there is any.
@@ -68,6 +70,7 @@ impl Finding {
             Finding::Panic(_) => FailureKind::Panic,
             Finding::Invariant { .. } => FailureKind::Invariant,
             Finding::Undone { .. } | Finding::BadCommand { .. } => FailureKind::BadCommand,
+            Finding::Unreadable { .. } => FailureKind::UnreadableResult,
             Finding::NothingAccepted(_) => FailureKind::NothingAccepted,
             Finding::Cluster(_) => FailureKind::Cluster,
         }
@@ -79,6 +82,7 @@ impl Finding {
             Finding::Differs { other: it, .. }
             | Finding::Panic(it)
             | Finding::Invariant { after: it, .. }
+            | Finding::Unreadable { execution: it, .. }
             | Finding::Undone { execution: it, .. } => Some(it),
             Finding::BadCommand { .. } | Finding::NothingAccepted(_) | Finding::Cluster(_) => None,
         }
@@ -113,6 +117,14 @@ impl fmt::Display for Finding {
                  Let apply reject such a command.",
                 heading(execution)
             ),
+            Finding::Unreadable { execution, why } => write!(
+                f,
+                "gave a result that no client can read: {why}\n\n{} -> {}\n\n\
+                 The encoding has no field names. Look for skip_serializing_if, untagged, tag or \
+                 flatten.",
+                heading(execution),
+                execution.result
+            ),
             Finding::BadCommand { command, why } => write!(
                 f,
                 "got a command from the generator that cannot be sent: {why}\n\ncommand: {command}"
@@ -120,10 +132,9 @@ impl fmt::Display for Finding {
             Finding::NothingAccepted(example) => write_nothing_accepted(f, example.as_ref()),
             Finding::Cluster(violation) => write!(
                 f,
-                "ran in a cluster that failed a check of kvd: {violation}\n\n\
+                "ran in a cluster that failed a check of kvd. Expected: {violation}\n\n\
                  No command gave different answers or values. Look for a write of an unchanged \
-                 value that only some nodes make,\nand for a state too large for the simulated \
-                 network. If there is neither, report this as a bug of kvd."
+                 value that only some nodes make.\nIf there is none, report this as a bug of kvd."
             ),
         }
     }

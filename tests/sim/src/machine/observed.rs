@@ -60,6 +60,12 @@ where
             resume_unwind(panic)
         });
         execution.result = short(format!("{result:?}"));
+        if let Err(why) = check_readable::<M>(&encoded) {
+            let execution = execution.clone();
+            self.journal
+                .lock()
+                .report(Finding::Unreadable { execution, why });
+        }
         self.journal.lock().note(execution, encoded, &state.view());
         result
     }
@@ -78,4 +84,12 @@ fn encoded<M: StateMachine>(result: &Result<M::Answer, M::Rejection>) -> Encoded
         Err(rejection) => codec::encode(rejection).map(Err),
     };
     encoded.unwrap_or_else(|error| panic!("the result of apply: {error}"))
+}
+
+fn check_readable<M: StateMachine>(result: &Encoded) -> Result<(), String> {
+    let decoded = match result {
+        Ok(answer) => codec::decode::<M::Answer>(answer).map(drop),
+        Err(rejection) => codec::decode::<M::Rejection>(rejection).map(drop),
+    };
+    decoded.map_err(|error| error.to_string())
 }

@@ -16,13 +16,20 @@ use rand::{RngExt, SeedableRng};
 /// # let _ = (account, is_urgent);
 /// ```
 #[derive(Debug)]
-pub struct Random(StdRng);
+pub struct Random {
+    rng: StdRng,
+    /// The last result of `unique`.
+    unique: u64,
+}
 
 impl Random {
     /// Creates the choices of a seed, for example to test a generator by itself.
     #[must_use]
     pub fn new(seed: u64) -> Random {
-        Random(StdRng::seed_from_u64(seed))
+        Random {
+            rng: StdRng::seed_from_u64(seed),
+            unique: 0,
+        }
     }
 
     /// Returns a number of a range, such as `0..10` or `-5..=5`.
@@ -32,7 +39,19 @@ impl Random {
     #[track_caller]
     pub fn range<T: SampleUniform>(&mut self, range: impl SampleRange<T>) -> T {
         assert!(!range.is_empty(), "Random::range got an empty range");
-        self.0.random_range(range)
+        self.rng.random_range(range)
+    }
+
+    /// Returns 1, 2, 3 and so on, for ids that must not repeat. Each run begins at 1. A counter of
+    /// the generator would not, so a seed would not repeat its run.
+    ///
+    /// ```
+    /// let mut random = kvd_sim::Random::new(7);
+    /// assert_eq!([random.unique(), random.unique()], [1, 2]);
+    /// ```
+    pub fn unique(&mut self) -> u64 {
+        self.unique += 1;
+        self.unique
     }
 
     /// Returns one of the items.

@@ -67,7 +67,8 @@ const WAITING_MAX: usize = 64;
 /// - **A machine that is not deterministic.** Every node applies each command, and again after a
 ///   restart. One real second after the run, new instances of the machine apply the log once more.
 ///   All these executions must give the same result and the same keys and values.
-/// - **A panic** in `apply`, and a command that exceeds a limit of the store.
+/// - **A panic** in `apply`, a command that exceeds a limit of the store, and a result that no
+///   client can decode.
 /// - **A broken invariant**, after any command that the machine accepts.
 /// - **A test that tests nothing**, because the machine accepts no command in any run.
 ///
@@ -76,6 +77,8 @@ const WAITING_MAX: usize = 64;
 /// - An input that does not change during the test, because all nodes run in one process: the date,
 ///   the host name, a file, an environment variable, a static that is set once. For a clock that
 ///   counts minutes, see [`Simulation::replay_after`].
+/// - A clock that decides the same during the whole test, as in `deadline < SystemTime::now()` with
+///   deadlines that are long past or far ahead.
 /// - Differences between processors, compilers or versions of your program.
 /// - Mistakes at commands that the generator does not make, or in states that a run does not reach.
 /// - Mistakes in `query`, unless an invariant calls it.

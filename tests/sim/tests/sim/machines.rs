@@ -252,6 +252,46 @@ fn commands_may_have_4_kib_and_no_more() {
 }
 
 #[test]
+fn right_machine_with_a_large_state_passes() {
+    let keeps_much: Extra = |_, state, _| {
+        state.put(state.index().to_string(), vec![7; 8000]);
+        Ok(0)
+    };
+    assert!(bank(keeps_much).runs(4).run().snapshots_sent > 0);
+}
+
+#[test]
+fn answer_that_no_client_can_read_is_found() {
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Receipt {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<String>,
+    }
+
+    struct Till;
+
+    impl StateMachine for Till {
+        const NAME: &'static str = "till";
+        type Command = u64;
+        type Answer = Receipt;
+        type Rejection = String;
+        type Question = ();
+        type Reply = ();
+
+        fn apply(&self, _: &mut State<'_>, _: u64) -> Result<Receipt, String> {
+            Ok(Receipt { note: None })
+        }
+
+        fn query(&self, _: &View<'_>, (): ()) {}
+    }
+
+    let simulation = Simulation::new(|| Till, |random| random.range(0..9));
+    let failure = simulation.runs(1).try_run().unwrap_err().to_string();
+    assert!(failure.contains("no client can read"), "{failure}");
+    assert!(failure.contains("skip_serializing_if"), "{failure}");
+}
+
+#[test]
 fn one_short_run_passes() {
     let short = bank(|_, _, _| Ok(0)).duration(Duration::from_secs(1));
     short.runs(1).run();

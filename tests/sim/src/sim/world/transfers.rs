@@ -16,6 +16,8 @@ use crate::watch::Violation;
 
 /// Size of a piece; small, so that a transfer takes many steps.
 const PIECE_BYTES: usize = 2 << 10;
+/// The state of a user may have any size, and must arrive within the same deadlines.
+const GUEST_PIECES: usize = 16;
 /// Time after which a blocked piece is sent again.
 const BLOCKED_US: Us = 50_000;
 
@@ -68,7 +70,11 @@ impl World {
             return self.tell_sender(from, to, SnapshotOutcome::Failed);
         };
         let whole: Vec<u8> = chunks.concat();
-        let pieces = whole.chunks(PIECE_BYTES).map(Bytes::copy_from_slice);
+        let piece_bytes = match self.guest {
+            Some(_) => PIECE_BYTES.max(whole.len() / GUEST_PIECES),
+            None => PIECE_BYTES,
+        };
+        let pieces = whole.chunks(piece_bytes).map(Bytes::copy_from_slice);
         self.transfers.begun += 1;
         let number = self.transfers.begun;
         self.timeline.note(
