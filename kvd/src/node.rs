@@ -260,7 +260,7 @@ impl Node {
     /// # use kvd::{machine::Machines, node::Node};
     /// let nodes = Node::open_cluster("data", 3, Machines::new())?;
     /// nodes[0].crash(); // The other two go on.
-    /// # Node::stop_all(nodes)
+    /// # Ok::<(), kvd::exit::Failure>(())
     /// ```
     pub fn crash(&self) {
         let _ = self.orders.send(Control::Crash);

@@ -103,7 +103,7 @@ impl Node {
     /// use kvd::{machine::Machines, node::Node};
     ///
     /// let node = Node::open_member("n1.kvd", "/var/lib/app", Machines::new())?;
-    /// # node.stop()
+    /// # Ok::<(), kvd::exit::Failure>(())
     /// ```
     ///
     /// # Errors
@@ -126,7 +126,7 @@ impl Node {
     /// let node = kvd::node::Node::open("data")?;
     /// node.stop()?;
     /// let again = kvd::node::Node::open("data")?;
-    /// # again.stop()
+    /// # Ok::<(), kvd::exit::Failure>(())
     /// ```
     ///
     /// # Errors

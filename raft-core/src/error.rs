@@ -237,6 +237,15 @@ pub enum Rejected {
 impl Rejected {
     /// Whether this happens in a healthy cluster, because messages arrive late, twice or after a
     /// change of leader. All other refusals are worth a line in a log.
+    ///
+    /// ```
+    /// # use raft_core::*;
+    /// # fn example(node: &mut Node<MemoryStorage>, envelope: Envelope) {
+    /// if let Err(refusal) = node.step(envelope) && !refusal.is_expected() {
+    ///     eprintln!("refused a message: {refusal}");
+    /// }
+    /// # }
+    /// ```
     pub fn is_expected(&self) -> bool {
         match self {
             Rejected::StaleTerm { .. }

@@ -55,6 +55,18 @@ pub struct EntryRef<'a> {
 /// [`append`](Wal::append) copies entries into a buffer, which the next [`sync`](Wal::sync) makes
 /// durable. All other changes are durable on return. After the first write or sync that fails,
 /// every call returns [`WalError::Poisoned`], because it is not known what the disk holds.
+///
+/// ```
+/// use raft_log::{Binding, Options, OsFs, Wal};
+///
+/// # let dir = tempfile::tempdir()?;
+/// let binding = Binding { cluster: 1, node: 1 };
+/// let options = Options { segment_bytes: 1 << 16, ..Options::default() };
+/// let (mut wal, _) = Wal::open_or_create(&OsFs, &dir, binding, options)?;
+/// wal.append_payload(b"set x 1")?;
+/// wal.sync()?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Wal<F: Fs> {
     fs: F,

@@ -44,6 +44,17 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A node's transport. Dropping it closes every connection without waiting until the other sides
 /// know.
+///
+/// ```
+/// # async fn example(credentials: raft_net::Credentials) -> Result<(), Box<dyn std::error::Error>> {
+/// let (endpoint, mut events) = raft_net::Endpoint::open("10.0.0.1:7400".parse()?, credentials)?;
+/// endpoint.add_peer(2, "10.0.0.2:7400");
+/// while let Some(event) = events.recv().await {
+///     println!("{event:?}");
+/// }
+/// # Ok(())
+/// # }
+/// ```
 pub struct Endpoint {
     shared: Arc<Shared>,
 }

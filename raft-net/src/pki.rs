@@ -112,6 +112,14 @@ impl fmt::Debug for IssuedCertificate {
 }
 
 /// The certificate authority of one cluster.
+///
+/// ```
+/// use raft_net::{ClusterId, pki::Authority};
+///
+/// let authority = Authority::create(ClusterId(1), "example", 365)?;
+/// assert_eq!(authority.node_credentials(2)?.identity().node_id(), Some(2));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Authority {
     cluster: ClusterId,
     ca_pem: String,

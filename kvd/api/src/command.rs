@@ -153,6 +153,12 @@ impl RangeQuery {
 }
 
 /// One step of a write.
+///
+/// ```
+/// use kvd_api::command::Op;
+///
+/// let put = Op::Put { key: "color".into(), value: "red".into(), want_previous: false };
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
     /// Sets a key.
@@ -254,6 +260,12 @@ pub struct Txn {
 }
 
 /// A write, as clients send it and the log stores it.
+///
+/// ```
+/// use kvd_api::command::{Command, Op};
+///
+/// let command = Command::from(Op::Increment { key: "visits".into(), by: 1 });
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Command {
@@ -343,6 +355,12 @@ impl Command {
     }
 
     /// Encodes the command. These bytes are checksummed by the client and stored unchanged.
+    ///
+    /// ```
+    /// # use kvd_api::command::{Command, Op};
+    /// let command = Command::from(Op::Increment { key: "visits".into(), by: 1 });
+    /// assert_eq!(Command::decode(&command.encode()), Ok(command));
+    /// ```
     pub fn encode(&self) -> Bytes {
         codec::encode_exactly(self.version(), self)
     }
@@ -372,6 +390,10 @@ impl Command {
     }
 
     /// Decodes the output of [`Command::encode`].
+    ///
+    /// ```
+    /// assert!(kvd_api::command::Command::decode(b"").is_err());
+    /// ```
     ///
     /// # Errors
     /// The bytes are not a command that this program knows.

@@ -17,6 +17,13 @@ use serde_json::{Map, Value};
 mod tests;
 
 /// Why a text is not the JSON of a message.
+///
+/// ```
+/// use kvd_etcd_proto::{RangeRequest, json};
+///
+/// let error = json::decode::<RangeRequest>(b"[").unwrap_err();
+/// println!("{error}");
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(String);
@@ -40,6 +47,14 @@ pub trait Json: Sized {
 }
 
 /// Reads a message. An empty text is the empty message.
+///
+/// ```
+/// use kvd_etcd_proto::{RangeRequest, json};
+///
+/// let request: RangeRequest = json::decode(br#"{"key":"Y29sb3I="}"#)?;
+/// assert_eq!(request.key, "color");
+/// # Ok::<(), json::Error>(())
+/// ```
 ///
 /// # Errors
 /// The text is not JSON, or a field has the wrong form.

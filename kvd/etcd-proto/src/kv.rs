@@ -20,6 +20,10 @@ messages! {
     }
 
     /// The request of `Range` and `RangeStream`.
+    ///
+    /// ```
+    /// let request = kvd_etcd_proto::RangeRequest { key: "color".into(), ..Default::default() };
+    /// ```
     RangeRequest {
         1 key: bytes,
         2 range_end: bytes,

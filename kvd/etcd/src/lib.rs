@@ -38,6 +38,10 @@ pub use node::{BoxFuture, Connection, LoginFailure, Node, Share, Standing};
 pub use server::Server;
 
 /// The release of etcd whose answers are given. Clients choose their features by it.
+///
+/// ```
+/// assert!(kvd_etcd::ETCD_VERSION.starts_with("3."));
+/// ```
 pub const ETCD_VERSION: &str = "3.6.0";
 
 #[cfg(doctest)]

@@ -14,6 +14,14 @@ use crate::parse::NodeRecords;
 use crate::record::{Event, Record, Role};
 
 /// What a cluster did, in order.
+///
+/// ```
+/// # use kvd_timeline::{NodeRecords, Story};
+/// # fn example(n1: NodeRecords, n2: NodeRecords) {
+/// let story = Story::merge(vec![n1, n2]);
+/// print!("{}", kvd_timeline::draw_text(&story, true));
+/// # }
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Story {
     /// The nodes, each with a lane in diagrams.
@@ -48,6 +56,13 @@ pub struct Entry {
 
 impl Story {
     /// Merges the records of several nodes.
+    ///
+    /// ```
+    /// # use kvd_timeline::{NodeRecords, Story};
+    /// # fn example(first: &[u8], second: &[u8]) {
+    /// let story = Story::merge(vec![NodeRecords::parse("n1", first), NodeRecords::parse("n2", second)]);
+    /// # }
+    /// ```
     #[must_use]
     pub fn merge(nodes: Vec<NodeRecords>) -> Story {
         let offsets = clock_offsets(&nodes);

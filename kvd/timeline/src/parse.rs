@@ -5,6 +5,12 @@ use kvd_api::wording::counted;
 use crate::record::Record;
 
 /// What one node recorded.
+///
+/// ```
+/// # fn example(file: &[u8]) {
+/// let records = kvd_timeline::NodeRecords::parse("n1", file);
+/// # }
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeRecords {
     /// Name of the node.
@@ -28,6 +34,11 @@ impl NodeRecords {
 
     /// Parses lines. Damaged lines are skipped and counted. An unfinished last line was being
     /// written when the node died.
+    ///
+    /// ```
+    /// let line = br#"{"n":1,"t":1797000000000000,"node":"n1","boot":1,"event":"votes_asked","term":2}"#;
+    /// let records = kvd_timeline::NodeRecords::parse("n1", line);
+    /// ```
     #[must_use]
     pub fn parse(node: &str, lines: &[u8]) -> NodeRecords {
         let mut records: Vec<Record> = Vec::new();

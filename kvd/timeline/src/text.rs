@@ -71,6 +71,12 @@ struct Diagram<'a> {
 
 /// Draws a story, with `ascii` in plain ASCII. It fits into 80 columns for up to nine nodes.
 /// Control characters in names and texts are escaped.
+///
+/// ```
+/// # fn example(story: kvd_timeline::Story) {
+/// print!("{}", kvd_timeline::draw_text(&story, true));
+/// # }
+/// ```
 #[must_use]
 pub fn draw_text(story: &Story, ascii: bool) -> String {
     let course = story.course();

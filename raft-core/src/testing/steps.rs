@@ -121,10 +121,9 @@ impl Steps {
 
     /// A number from `lowest` on. Sometimes it lies just below a limit of a narrow integer.
     fn leap(&mut self, lowest: u64) -> u64 {
-        let limit = INTEGER_LIMITS.into_iter().find(|limit| lowest < limit - 2);
-        match limit.filter(|_| self.below(3) == 0) {
-            Some(limit) => limit - 2,
-            None => lowest + self.below(4),
+        match INTEGER_LIMITS.get(self.below(6) as usize) {
+            Some(limit) if lowest < limit - 2 => limit - 2,
+            Some(_) | None => lowest + self.below(4),
         }
     }
 

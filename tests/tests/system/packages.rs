@@ -19,7 +19,7 @@ const LIBRARIES: [(&str, [&str; 2]); 11] = [
     ("raft-log", ["stored run 1", "found run 1\nstored run 2"]),
     ("raft-net", ["node 1 says hello", "node 1 says hello"]),
     ("kvd-api", ["Ok(Op(Put", "Ok(Op(Put"]),
-    ("kvd-store", ["0 keys", "0 keys"]),
+    ("kvd-store", ["belongs to user 7", "belongs to user 7"]),
     ("kvd-timeline", ["n1", "n1"]),
     ("kvd-etcd-proto", ["color 5", "color 5"]),
     ("kvd-etcd", ["etcd 3.6", "etcd 3.6"]),

@@ -9,6 +9,16 @@ use super::{Machines, StateMachine, codec};
 use crate::store::{Applied, Store};
 
 /// One state machine over a store in memory. It applies commands as a replica does.
+///
+/// ```
+/// # use kvd_store::machine::{Alone, StateMachine};
+/// # fn example<Counter>(machine: Counter)
+/// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
+/// let mut counter = Alone::new(machine);
+/// assert_eq!(counter.submit(&7), Ok(7));
+/// assert_eq!(counter.ask(()), 7);
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Alone<M> {
     store: Store,
@@ -18,6 +28,14 @@ pub struct Alone<M> {
 
 impl<M: StateMachine> Alone<M> {
     /// Creates the state machine with an empty state.
+    ///
+    /// ```
+    /// # use kvd_store::machine::{Alone, StateMachine};
+    /// # fn example<Counter>(machine: Counter)
+    /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
+    /// assert_eq!(Alone::new(machine).ask(()), 0);
+    /// # }
+    /// ```
     #[must_use]
     pub fn new(machine: M) -> Alone<M> {
         Alone {
@@ -28,6 +46,14 @@ impl<M: StateMachine> Alone<M> {
     }
 
     /// Applies a command.
+    ///
+    /// ```
+    /// # use kvd_store::machine::{Alone, StateMachine};
+    /// # fn example<Counter>(mut counter: Alone<Counter>)
+    /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
+    /// assert_eq!(counter.submit(&u64::MAX), Err("too much".into()));
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The state machine rejected the command.
@@ -68,6 +94,14 @@ impl<M: StateMachine> Alone<M> {
     }
 
     /// Queries the state machine.
+    ///
+    /// ```
+    /// # use kvd_store::machine::{Alone, StateMachine};
+    /// # fn example<Counter>(counter: Alone<Counter>)
+    /// # where Counter: StateMachine<Command = u64, Answer = u64, Rejection = String, Question = (), Reply = u64> {
+    /// println!("the sum is {}", counter.ask(()));
+    /// # }
+    /// ```
     ///
     /// # Panics
     /// The state machine panicked, or its reply is too large.

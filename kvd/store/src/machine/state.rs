@@ -140,6 +140,18 @@ impl<'a> State<'a> {
     }
 
     /// Returns a read-only view. It includes the writes of this command.
+    ///
+    /// ```
+    /// use kvd_store::machine::{State, View};
+    ///
+    /// fn sold(view: &View<'_>) -> u32 {
+    ///     view.load("sold").unwrap_or(0)
+    /// }
+    ///
+    /// fn sell(state: &mut State<'_>) {
+    ///     state.store("sold", &(sold(&state.view()) + 1));
+    /// }
+    /// ```
     #[must_use]
     pub fn view(&self) -> View<'_> {
         View {

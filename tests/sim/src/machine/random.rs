@@ -34,6 +34,11 @@ impl Random {
 
     /// Returns a number of a range, such as `0..10` or `-5..=5`.
     ///
+    /// ```
+    /// let dice: u8 = kvd_sim::Random::new(7).range(1..=6);
+    /// assert!((1..=6).contains(&dice));
+    /// ```
+    ///
     /// # Panics
     /// The range is empty.
     #[track_caller]

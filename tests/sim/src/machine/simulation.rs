@@ -125,6 +125,15 @@ where
     ///
     /// The state is empty at first. Draw names and numbers from small sets, so that commands meet
     /// the data of earlier ones.
+    ///
+    /// ```
+    /// # use kvd::machine::StateMachine;
+    /// # use kvd_sim::Simulation;
+    /// # fn example<Stock>()
+    /// # where Stock: StateMachine<Command = i64, Answer = i64, Rejection = String> + Default {
+    /// Simulation::new(Stock::default, |random| random.range(-5..=3)).run();
+    /// # }
+    /// ```
     pub fn new(
         machine: impl Fn() -> M + 'static,
         commands: impl Fn(&mut Random) -> M::Command + 'static,
@@ -144,6 +153,17 @@ where
 
     /// Adds a check of the state after each accepted command. It fails by a panic, as `assert!`
     /// does. See the [example](Simulation).
+    ///
+    /// ```
+    /// # use kvd::machine::StateMachine;
+    /// # use kvd_sim::Simulation;
+    /// # fn example<Stock>(simulation: Simulation<Stock>)
+    /// # where Stock: StateMachine<Command = i64, Answer = i64, Rejection = String> + Default {
+    /// simulation
+    ///     .invariant(|view| assert!(view.load::<i64>("items").unwrap_or(0) >= 0))
+    ///     .run();
+    /// # }
+    /// ```
     pub fn invariant(mut self, check: impl Fn(&View<'_>) + Send + Sync + 'static) -> Self {
         self.subject.invariants.push(Arc::new(check));
         self
@@ -186,6 +206,16 @@ where
 
     /// Runs the simulation, and prints its summary. See the [example](crate).
     ///
+    /// ```
+    /// # use kvd::machine::StateMachine;
+    /// # use kvd_sim::Simulation;
+    /// # fn example<Stock>(simulation: Simulation<Stock>)
+    /// # where Stock: StateMachine<Command = i64, Answer = i64, Rejection = String> + Default {
+    /// let summary = simulation.run();
+    /// assert!(summary.rejected > 0, "the generator never asks for too much");
+    /// # }
+    /// ```
+    ///
     /// # Panics
     /// It has found a mistake; the message is the [`Failure`]. See also [`Simulation::try_run`].
     #[track_caller]
@@ -200,6 +230,17 @@ where
     }
 
     /// Runs the simulation. See the [example](Simulation).
+    ///
+    /// ```
+    /// # use kvd::machine::StateMachine;
+    /// # use kvd_sim::Simulation;
+    /// # fn example<Stock>(simulation: Simulation<Stock>)
+    /// # where Stock: StateMachine<Command = i64, Answer = i64, Rejection = String> + Default {
+    /// if let Err(failure) = simulation.try_run() {
+    ///     println!("seed {} fails: {failure}", failure.seed());
+    /// }
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The first mistake that it finds.
