@@ -37,7 +37,8 @@
 //!
 //! A missing sync shows only if [`TestLog::reopen`] loses what was not synced, as a simulated file
 //! system can. No step is interrupted, and no entry is damaged. Indexes and terms go beyond 32
-//! bits, but a log stays short: its longest batch has 70 entries.
+//! bits, but a log stays short: its longest batch has 70 entries. An installed snapshot may lie
+//! billions of entries ahead, so a log must not purge by counting through all indexes.
 
 mod compare;
 mod steps;

@@ -278,7 +278,10 @@ pub enum WalError {
         index: u64,
     },
     /// The index lies outside of the log, or its entry has another term.
-    #[error("no entry {index} with term {term:?} in a log from {first_index} to {last_index}")]
+    #[error(
+        "no entry {index}{} in a log from {first_index} to {last_index}",
+        .term.map_or(String::new(), |term| format!(" with term {term}"))
+    )]
     OutOfRange {
         /// The index asked for.
         index: u64,

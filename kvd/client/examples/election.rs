@@ -1,5 +1,5 @@
-//! A leader election. Start it several times, each with a name as its argument, and stop the leader.
-//! `kvctl elect scheduler --show` prints the leader too.
+//! A leader election. Start it several times, each with a name as its argument, and stop the
+//! leader. `kvctl elect scheduler --show` prints the leader too.
 
 use std::time::Duration;
 

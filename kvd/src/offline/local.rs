@@ -1,4 +1,5 @@
-//! Prepares the directories of nodes that a program embeds: creates them once, and finds them later.
+//! Prepares the directories of nodes that a program embeds: creates them once, and finds them
+//! later.
 //!
 //! ```text
 //!   keys.new with bundles  -->  the nodes join  -->  the bundles are removed  -->  rename to keys
@@ -21,7 +22,7 @@ use raft_net::pki::AUTHORITY_DAYS;
 
 use super::join::{Home, join_with_file};
 use super::restore;
-use crate::config::{Config, Places};
+use crate::config::{Config, Places, SOCKET_PATH_BYTES_MAX, Sources};
 use crate::exit::{ExitCode, Failure};
 use crate::storage::identity;
 
@@ -84,7 +85,7 @@ fn lock(dir: &Path) -> Result<File, Failure> {
 
 fn has_node(home: &Path) -> Result<bool, Failure> {
     // The configuration may name another place for the data.
-    let data = Config::below(home).map_or(Places::below(home).data, |it| it.node.data);
+    let data = load(home).map_or(Places::below(home).data, |it| it.node.data);
     Ok(identity::exists(&OsFs, &data)?)
 }
 
@@ -92,8 +93,7 @@ fn existing(home: &Path) -> Result<Config, Failure> {
     if Places::below(home).config.exists() {
         // Refuses a copy whose configuration names the data of its original.
         node_dir::data_dir(home)?;
-        // The node must find its files after the program has changed its working directory.
-        return Ok(Config::below(&home.canonicalize().map_err(in_file(home))?)?);
+        return load(home);
     }
     let what = "the directory holds no node, although its cluster was created";
     let help = "open the cluster with the call and the number of nodes that created it; a node \
@@ -102,11 +102,28 @@ fn existing(home: &Path) -> Result<Config, Failure> {
     Err(failure.in_file(home).with_help(help))
 }
 
+fn load(home: &Path) -> Result<Config, Failure> {
+    // The node must find its files after the program has changed its working directory.
+    let places = Places::below(&home.canonicalize().map_err(in_file(home))?);
+    let mut sources = Sources {
+        file: Some(places.config),
+        ..Sources::default()
+    };
+    let mut loaded = Config::load(&sources);
+    // The directory may have moved to where a socket does not fit. A join there makes none either.
+    if loaded.is_err() && places.socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
+        sources.environment = vec![("KVD_NODE_SOCKET".into(), String::new())];
+        loaded = Config::load(&sources);
+    }
+    Ok(loaded?.config)
+}
+
 /// Creates a cluster with a node in each of `homes`, unless that was completed before.
 fn create_once(dir: &Path, homes: &[PathBuf]) -> Result<(), Failure> {
     let (keys, draft) = (dir.join(KEYS), dir.join(DRAFT));
     // The keys are secret, so their owner may have moved them away.
-    if keys.exists() || (!draft.exists() && has_node(&homes[0])?) {
+    let has_begun = |home: &PathBuf| Places::below(home).config.exists();
+    if keys.exists() || (!draft.exists() && homes.iter().any(has_begun)) {
         return Ok(());
     }
     // `ca.key` is written last, and no node joins before that.
@@ -175,7 +192,7 @@ fn check_count(dir: &Path, configs: &[Config]) -> Result<(), Failure> {
 
 fn check_owner(file: &Path, dir: &Path) -> Result<(), Failure> {
     let (bundle, ..) = restore::open_bundle(file)?;
-    let owner = identity::look(&OsFs, &Config::below(dir)?.node.data)?;
+    let owner = identity::look(&OsFs, &load(dir)?.node.data)?;
     if (owner.cluster, owner.node) == (bundle.cluster, bundle.node_id) {
         return Ok(());
     }

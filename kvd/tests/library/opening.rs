@@ -50,7 +50,7 @@ fn copy(from: &Path, to: &Path) {
 #[tokio::test]
 async fn copied_or_moved_directory_uses_its_own_data() {
     let dir = tempfile::tempdir().unwrap();
-    let visit_once = async |name| {
+    let visit_once = async |name: &str| {
         let node = Node::open(dir.path().join(name)).unwrap();
         let visits = visit(&node).await;
         node.stop().unwrap();
@@ -59,8 +59,10 @@ async fn copied_or_moved_directory_uses_its_own_data() {
     assert_eq!(visit_once("original").await, 1);
     copy(&dir.path().join("original"), &dir.path().join("copy"));
     assert_eq!(visit_once("copy").await, 2);
-    fs::rename(dir.path().join("original"), dir.path().join("moved")).unwrap();
-    assert_eq!(visit_once("moved").await, 2);
+    // Its new path is too long for a socket.
+    let moved = "moved".repeat(25);
+    fs::rename(dir.path().join("original"), dir.path().join(&moved)).unwrap();
+    assert_eq!(visit_once(&moved).await, 2);
 }
 
 #[test]
@@ -88,9 +90,11 @@ async fn cluster_keeps_its_data_and_its_number_of_nodes() {
     assert!(refusal(cluster(dir.path(), 1)).what.contains("has 3 nodes"));
     assert_eq!(refusal(cluster(dir.path(), 5)).code, ExitCode::NoIdentity);
     assert_eq!(refusal(Node::open(&dir)).code, ExitCode::NoIdentity);
-    fs::remove_dir_all(dir.path().join("n2")).unwrap();
-    let lost = refusal(cluster(dir.path(), 3));
-    assert_eq!(lost.file, Some(dir.path().join("n2")));
+    for name in ["n2", "n1"] {
+        fs::remove_dir_all(dir.path().join(name)).unwrap();
+        let lost = refusal(cluster(dir.path(), 3));
+        assert_eq!(lost.file, Some(dir.path().join(name)));
+    }
 }
 
 #[tokio::test]

@@ -36,8 +36,8 @@ impl<F: Fs> Wal<F> {
     /// ```
     ///
     /// # Errors
-    /// [`WalError::OutOfRange`] if the log does not hold that entry, and [`WalError::NoSpace`], remove
-    /// nothing. After [`WalError::Io`] the log is poisoned.
+    /// [`WalError::OutOfRange`] if the log does not hold that entry, and [`WalError::NoSpace`],
+    /// remove nothing. After [`WalError::Io`] the log is poisoned.
     pub fn save_snapshot(&mut self, index: u64, data: &[u8]) -> Result<(), WalError> {
         self.sync()?;
         let term = self.term(index);

@@ -9,8 +9,8 @@ use kvd_api::status::NodeRole;
 
 /// Why a call failed. `kvctl` has an exit code for each variant.
 ///
-/// `Display` prints the cause. `Debug` adds the result at each endpoint and what to do next, because
-/// a program prints that form when `main` returns the error.
+/// `Display` prints the cause. `Debug` adds the result at each endpoint and what to do next,
+/// because a program prints that form when `main` returns the error.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {

@@ -35,7 +35,11 @@ pub(super) struct Keeper {
 
 /// The tasks of a client's dropped keepers. Each ends when it has revoked its lease.
 #[derive(Debug, Default)]
-pub(super) struct Revocations(Mutex<Vec<JoinHandle<()>>>);
+pub(super) struct Revocations {
+    tasks: Mutex<Vec<JoinHandle<()>>>,
+    /// Held by the caller that has taken the tasks, so that others wait for them too.
+    finishing: tokio::sync::Mutex<()>,
+}
 
 impl Keeper {
     /// `asked`: when the grant of the lease was sent. The renewals end when `gone` completes.
@@ -122,6 +126,7 @@ impl Keeper {
 impl Revocations {
     /// Waits for the revocations that have begun.
     pub(super) async fn finish(&self) {
+        let _finishing = self.finishing.lock().await;
         let tasks = std::mem::take(&mut *self.tasks());
         for task in tasks {
             // A task that did not complete leaves its lease to end by itself.
@@ -130,7 +135,7 @@ impl Revocations {
     }
 
     fn tasks(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -181,8 +181,8 @@ where
         self
     }
 
-    /// Sets the simulated time of each run. The default is five seconds. Raise it if the machine has
-    /// longer timeouts by the time of the log.
+    /// Sets the simulated time of each run. The default is five seconds. Raise it if the machine
+    /// has longer timeouts by the time of the log.
     ///
     /// # Panics
     /// The duration is longer than an hour.
@@ -196,8 +196,8 @@ where
         self
     }
 
-    /// Sets the real time between a run and the replay of its log. The default of one second finds a
-    /// machine that reads the seconds of a clock; a minute finds one that reads only the minutes.
+    /// Sets the real time between a run and the replay of its log. The default of one second finds
+    /// a machine that reads the seconds of a clock; a minute finds one that reads only the minutes.
     /// Further runs go on meanwhile.
     pub fn replay_after(mut self, delay: Duration) -> Self {
         self.replay_after = delay;

@@ -179,7 +179,7 @@ fn close_revokes_what_was_dropped() {
                 true => drop(ending.lock("job", "", LONG).await?),
                 false => drop(ending.lease(LONG).await?),
             }
-            ending.close().await;
+            tokio::join!(ending.close(), ending.close());
             while !kv.client().leases(0, 1).await?.0.is_empty() {}
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
-use kvd_tests::{Cluster, EtcdAccess, RealEtcd, eventually, http_request, run_build, target_dir};
+use kvd_tests::{Cluster, EtcdAccess, eventually, http_request, run_build, target_dir};
 
 use super::tools;
 use crate::namespaces::with_namespaces;

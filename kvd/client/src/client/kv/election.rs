@@ -129,7 +129,8 @@ impl Observer {
     /// Returns the present leader at the first call. Later calls wait until the leader or its value
     /// is another one. A leader that comes and goes between two calls may be skipped.
     ///
-    /// This is cancel safe.
+    /// This is cancel safe: the next call continues the cancelled one. Its result may then be as
+    /// old as the cancelled call, and a change since then is the result of the call after it.
     ///
     /// ```
     /// # async fn example(mut leaders: kvd_client::Observer) -> Result<(), kvd_client::Error> {

@@ -10,8 +10,8 @@ impl Kv {
     /// Waits until this client holds the lock, and renews it from then on. It is the same lock as
     /// that of `kvctl lock NAME`.
     ///
-    /// If this program ends or loses the cluster, the lock is free again after `ttl`. `value` is for
-    /// others to read, for example who holds the lock. The call fails if the cluster cannot be
+    /// If this program ends or loses the cluster, the lock is free again after `ttl`. `value` is
+    /// for others to read, for example who holds the lock. The call fails if the cluster cannot be
     /// reached at its beginning. Once the client is in the queue, it waits through outages.
     ///
     /// ```no_run
@@ -56,7 +56,8 @@ impl Kv {
 
     /// Like [`lock`](Kv::lock), but leaves the queue after `timeout`. It then ends as
     /// [`try_lock`](Kv::try_lock) does: `None` means that another client holds the lock, and an
-    /// outage is an error.
+    /// outage is an error. That error comes late, by up to the timeout of the client and two
+    /// seconds.
     pub async fn lock_timeout(
         &self,
         name: &str,

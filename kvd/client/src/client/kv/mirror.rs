@@ -79,7 +79,8 @@ impl Mirror {
         self.state.borrow().snapshot.get(key).cloned()
     }
 
-    /// All keys as the copy has them. This copies nothing: the snapshot shares what has not changed.
+    /// All keys as the copy has them. This copies nothing: the snapshot shares what has not
+    /// changed.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.state.borrow().snapshot.clone()

@@ -36,8 +36,8 @@ pub(super) async fn until_gone(client: Client, own: Participant) -> Option<Clien
     }
 }
 
-/// The newest revision, if the participant still exists. It did at the revision `seen`, so a read is
-/// enough unless its key was written since.
+/// The newest revision, if the participant still exists. It did at the revision `seen`, so a read
+/// is enough unless its key was written since.
 async fn check(client: &Client, own: &Participant, seen: u64) -> Result<Option<u64>, ClientError> {
     let query = RangeQuery::key(own.key.clone());
     let read = client.read(query, Consistency::Linearizable).await?.result;
