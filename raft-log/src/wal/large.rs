@@ -15,7 +15,8 @@ use crate::segment::{Spare, allocate};
 
 impl<F: Fs> Wal<F> {
     /// Accepts entries beyond [`Options::payload_bytes_max`] from here on, up to the limit of a
-    /// record. Each gets a larger segment, and may exceed [`Options::max_bytes`] once.
+    /// record. Each gets a larger segment. An append with such an entry may take the log beyond
+    /// [`Options::max_bytes`], unless it is beyond that already.
     ///
     /// A follower needs this: it cannot refuse an entry of a leader that has larger segments.
     pub fn accept_large_entries(&mut self) {

@@ -166,6 +166,8 @@ pub struct World {
     clients: Vec<Client>,
     /// The state machine of a user, whose commands the clients send instead of their own.
     guest: Option<Guest>,
+    /// The most that an append with a large entry may have added beyond the size limit of a log.
+    log_excess_bytes: u64,
     /// When each client acts next.
     client_wakes: Vec<Option<Us>>,
     /// Watchers, and the programs that use leases.
@@ -243,6 +245,7 @@ impl World {
             timeline,
             recorders: Vec::new(),
             counts: Counts::default(),
+            log_excess_bytes: 0,
             may_differ: false,
             is_replicated: false,
             scenario: scenario.clone(),

@@ -7,7 +7,7 @@ use kvd::driver::{ApplyOrder, Input, Output, SnapshotOrder};
 use kvd::log_worker::LogJob;
 use kvd::wire::client::ResponseFrame;
 use kvd::wire::peer::{self, PeerMessage};
-use raft_core::NodeId;
+use raft_core::{Entry, NodeId};
 use rand::RngExt;
 
 use super::probe::PROBE;
@@ -222,6 +222,7 @@ impl World {
                 .watchers
                 .observe(node::id(place), &NodeEvent::Submitted(persist));
             seen.map_err(|violation| self.excuse(place, violation))?;
+            self.log_excess_bytes = self.log_excess_bytes.max(excess_bytes(&persist.entries));
         }
         if let Some(process) = &mut self.nodes[place].process {
             process.worker.push(job);
@@ -276,8 +277,8 @@ impl World {
                         works,
                     },
                 );
-                let bytes =
-                    NodeEvent::LogBytes(report.size_bytes, LOG.max_bytes + LOG.segment_bytes);
+                let limit = LOG.max_bytes + LOG.segment_bytes + self.log_excess_bytes;
+                let bytes = NodeEvent::LogBytes(report.size_bytes, limit);
                 self.watchers.observe(node::id(place), &bytes)?;
                 if report.full || report.prepared_bytes < LOG.segment_bytes {
                     self.plan_preparing(place);
@@ -386,5 +387,15 @@ impl World {
             rule: "storage works",
             text: format!("{}: {why}", node::name(place)),
         })
+    }
+}
+
+/// An append with an entry that needs a larger segment may pass the size limit of the log. At worst
+/// each of its entries begins a segment.
+fn excess_bytes(entries: &[Entry]) -> u64 {
+    let sizes = entries.iter().map(|entry| entry.payload.len() as u64);
+    match sizes.clone().any(|bytes| bytes > LOG.payload_bytes_max()) {
+        true => sizes.map(|bytes| bytes + LOG.segment_bytes).sum(),
+        false => 0,
     }
 }
