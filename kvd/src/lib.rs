@@ -61,7 +61,7 @@
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let nodes = Node::open_cluster("counter", 3, Counter)?;
 //! let counter = nodes[2].client(Duration::from_secs(5)).machine::<Counter>();
-//! let sum = counter.submit(&7).await?; // On a majority's disks, once, whoever leads.
+//! let sum = counter.submit(&7).await?; // Stored by a majority, and applied once.
 //! assert_eq!(counter.ask(&()).await?, sum); // Linearizable.
 //! Node::stop_all(nodes)?;
 //! # Ok(())

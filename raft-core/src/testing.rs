@@ -2,7 +2,7 @@
 //!
 //! Implement [`TestLog`] for the log, and call [`check_log`] in a test. It votes, appends, replaces
 //! conflicting entries, takes and installs snapshots, and opens the log again. After each step it
-//! compares all answers with those of a log that is known to be right.
+//! checks that the log answers as [`MemoryStorage`] does.
 //!
 //! ```
 //! use raft_core::testing::{TestLog, check_log};

@@ -56,6 +56,17 @@ impl Background {
         }
     }
 
+    /// Skips lines of its standard output until one meets the condition.
+    ///
+    /// # Panics
+    /// None comes within a minute.
+    #[track_caller]
+    pub fn wait_for_line(&self, what: &str, is_it: impl Fn(&str) -> bool) {
+        wait_for(what, PATIENCE, || {
+            self.lines.try_iter().find(|line| is_it(line))
+        });
+    }
+
     /// Waits for a line of its standard error that contains this text.
     ///
     /// # Panics

@@ -17,7 +17,7 @@ use kvd_api::wording::counted;
 use kvd_client::bootstrap::{self, NewCluster, NewNode};
 use kvd_client::bundle::Bundle;
 use kvd_client::node_dir;
-use raft_log::OsFs;
+use raft_log::{Fs as _, OsFs};
 use raft_net::pki::AUTHORITY_DAYS;
 
 use super::join::{Home, join_with_file};
@@ -59,7 +59,7 @@ pub(crate) fn cluster(dir: &Path, count: usize) -> Result<Vec<Config>, Failure> 
     Ok(configs)
 }
 
-/// The configuration of the node in `dir`, which joins with the bundle if there is none.
+/// The configuration of the node in `dir`. A directory without a node first joins with the bundle.
 pub(crate) fn member(bundle: &Path, dir: &Path) -> Result<Config, Failure> {
     let _lock = lock(dir)?;
     if !has_node(dir)? {
@@ -210,8 +210,7 @@ fn name_at(place: usize) -> String {
 }
 
 fn sync(dir: &Path) -> Result<(), Failure> {
-    let synced = File::open(dir).and_then(|handle| handle.sync_all());
-    synced.map_err(in_file(dir))
+    OsFs.sync_dir(dir).map_err(in_file(dir))
 }
 
 fn ignore_absence(removed: io::Result<()>) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! Compares the answers of a log with those of the model. An error says which rule is broken.
+//! Checks that a log answers as the model does. An error names the broken rule.
 
 use alloc::format;
 use alloc::string::String;

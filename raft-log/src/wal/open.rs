@@ -85,8 +85,8 @@ pub enum Tail {
 }
 
 impl<F: Fs> Wal<F> {
-    /// Opens the log in `dir`, and first creates an empty one if there is none. A damaged log is
-    /// never replaced.
+    /// Opens the log in `dir`. A directory without a log gets an empty one. A damaged log is never
+    /// replaced.
     ///
     /// A lost directory looks like a first start. A member of a cluster would then forget its vote
     /// and its entries. To notice that, call [`create`](Wal::create) once and [`open`](Wal::open)

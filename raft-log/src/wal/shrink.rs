@@ -131,17 +131,22 @@ impl<F: Fs> Wal<F> {
         is_unknown || view.term(index) == Some(term)
     }
 
+    /// The floor never goes back or changes its term, and its numbers must fit the format.
+    pub(super) fn may_become_floor(&self, index: u64, term: u64) -> bool {
+        let (floor, floor_term) = self.floor();
+        let is_older = index < floor || (index == floor && term != floor_term);
+        !is_older && index.max(term) <= NUMBER_MAX
+    }
+
     /// Removes all entries: a snapshot that ends with `index` replaces them, and the next entry is
     /// `index + 1`. The snapshot must be durable before this is called.
     ///
     /// # Errors
-    /// [`WalError::OutOfRange`] if `index` is below the floor, or at it with another term; after
-    /// [`WalError::Io`] the log is poisoned.
+    /// [`WalError::OutOfRange`] if `index` is below the floor or at it with another term, or if a
+    /// number is 2^63 or more. After [`WalError::Io`] the log is poisoned.
     pub fn reset(&mut self, index: u64, term: u64) -> Result<(), WalError> {
         self.check_usable()?;
-        let (floor, floor_term) = self.floor();
-        let is_older = index < floor || (index == floor && term != floor_term);
-        if is_older || index.max(term) > NUMBER_MAX {
+        if !self.may_become_floor(index, term) {
             return Err(self.out_of_range(index, Some(term)));
         }
         self.drop_pending();

@@ -9,7 +9,7 @@ use super::Wal;
 use crate::Binding;
 use crate::dir::{SNAPSHOT, write_file_atomically};
 use crate::error::{IoContext, OpenError, SnapshotError, WalError};
-use crate::format::{NUMBER_MAX, Snapshot, decode_snapshot, encode_snapshot};
+use crate::format::{Snapshot, decode_snapshot, encode_snapshot};
 use crate::fs::{File, Fs};
 
 impl<F: Fs> Wal<F> {
@@ -67,9 +67,7 @@ impl<F: Fs> Wal<F> {
     /// [`WalError::OutOfRange`] if the log was purged beyond `index` or `term` is 0, and
     /// [`WalError::NoSpace`], remove nothing. After [`WalError::Io`] the log is poisoned.
     pub fn install_snapshot(&mut self, index: u64, term: u64, data: &[u8]) -> Result<(), WalError> {
-        let (floor, floor_term) = self.floor();
-        let is_older = index < floor || (index == floor && term != floor_term);
-        if is_older || term == 0 || index.max(term) > NUMBER_MAX {
+        if term == 0 || !self.may_become_floor(index, term) {
             return Err(self.out_of_range(index, Some(term)));
         }
         self.sync()?;

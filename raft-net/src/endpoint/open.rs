@@ -52,7 +52,7 @@ impl Endpoint {
     ///
     /// # Errors
     ///
-    /// If the address cannot be used, or if the credentials are not those of a node.
+    /// The address cannot be used, or the credentials belong to a client or an administrator.
     pub fn open(
         listen: SocketAddr,
         credentials: Credentials,

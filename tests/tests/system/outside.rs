@@ -2,11 +2,10 @@
 //! commit by a git address. That compiles the crates again, so it is a long form.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use kvd_tests::{Cluster, build_tool, eventually, run_build, run_command, scratch_root};
+use kvd_tests::{Background, Cluster, build_tool, run_build, run_command, scratch_root};
 use test_tier::{Missing, need_long, need_success, skip};
 
 const REGISTRY: &str = include_str!("../../../kvd/client/examples/registry.rs");
@@ -15,36 +14,11 @@ const CONFIG: &str = include_str!("../../../kvd/client/examples/config.rs");
 const CLIENT_README: &str = include_str!("../../../kvd/client/README.md");
 const QUEUE: &str = include_str!("../../sim/examples/queue.rs");
 
-/// A program that runs until it is dropped, with the lines that it has printed.
-struct Running {
-    child: Child,
-    lines: std::sync::mpsc::Receiver<String>,
-}
-
-impl Running {
-    fn start(program: &Path, argument: &str, cluster: &Cluster) -> Running {
-        let mut command = Command::new(program);
-        command.arg(argument).stdout(Stdio::piped());
-        command.env("KVCTL_CONFIG", cluster.home().join("kvctl-config"));
-        let mut child = command.spawn().expect("it was built");
-        let output = BufReader::new(child.stdout.take().expect("a pipe"));
-        let (sender, lines) = std::sync::mpsc::channel();
-        let mut printed = output.lines().map_while(Result::ok);
-        std::thread::spawn(move || printed.try_for_each(|line| sender.send(line)));
-        Running { child, lines }
-    }
-
-    fn wait_for(&self, what: &str, is_it: impl Fn(&str) -> bool) {
-        eventually(what, || self.lines.try_iter().any(|line| is_it(&line)));
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn start(program: &Path, argument: &str, cluster: &Cluster) -> Background {
+    let mut command = Command::new(program);
+    command.arg(argument);
+    command.env("KVCTL_CONFIG", cluster.home().join("kvctl-config"));
+    Background::start(command)
 }
 
 fn checkout() -> PathBuf {
@@ -107,24 +81,24 @@ fn programs_of_the_client_work_in_new_projects() {
         .kvctl_line("context import test.kvctl --name demo")
         .ok();
 
-    let [first, second] = ["a:1", "b:2"].map(|it| Running::start(&registry, it, &cluster));
-    first.wait_for("both services", |it| {
+    let [first, second] = ["a:1", "b:2"].map(|it| start(&registry, it, &cluster));
+    first.wait_for_line("both services", |it| {
         it.contains("a:1") && it.contains("b:2")
     });
     drop(second);
-    first.wait_for("the end of one", |it| !it.contains("b:2"));
+    first.wait_for_line("the end of one", |it| !it.contains("b:2"));
 
-    let leader = Running::start(&election, "ann", &cluster);
-    leader.wait_for("a leader", |it| it.starts_with("I lead"));
-    let other = Running::start(&election, "bob", &cluster);
-    other.wait_for("the observed leader", |it| it == "the leader is ann");
+    let leader = start(&election, "ann", &cluster);
+    leader.wait_for_line("a leader", |it| it.starts_with("I lead"));
+    let other = start(&election, "bob", &cluster);
+    other.wait_for_line("the observed leader", |it| it == "the leader is ann");
     drop(leader);
-    other.wait_for("the next leader", |it| it.starts_with("I lead"));
+    other.wait_for_line("the next leader", |it| it.starts_with("I lead"));
 
-    let follower = Running::start(&config, "", &cluster);
-    follower.wait_for("the default", |it| it.ends_with("workers: 4"));
+    let follower = start(&config, "", &cluster);
+    follower.wait_for_line("the default", |it| it.ends_with("workers: 4"));
     cluster.kvctl_line("set config/workers 8").ok();
-    follower.wait_for("the change", |it| it.ends_with("workers: 8"));
+    follower.wait_for_line("the change", |it| it.ends_with("workers: 8"));
 }
 
 #[test]

@@ -134,7 +134,7 @@ impl fmt::Display for Finding {
                 f,
                 "ran in a cluster that failed a check of kvd. Expected: {violation}\n\n\
                  No command gave different answers or values. Look for a write of an unchanged \
-                 value that only some nodes make.\nIf there is none, report this as a bug of kvd."
+                 value that only some nodes make.\nWithout such a write, report this as a bug of kvd."
             ),
         }
     }
