@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::signals::stop_passing_on_ignored;
 use super::wait::{PATIENCE, wait_for};
 
 /// A running program. It is killed when this is dropped.
@@ -31,6 +32,7 @@ impl Background {
     /// It cannot be started.
     #[must_use]
     pub fn with_output(mut command: Command, output: impl Into<Stdio>) -> Background {
+        stop_passing_on_ignored();
         command
             .stdin(Stdio::null())
             .stdout(output)

@@ -5,6 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::signals::stop_passing_on_ignored;
 use super::wait::PATIENCE;
 
 /// Exit code and output of a command.
@@ -73,6 +74,7 @@ impl Ran {
 /// It cannot be started, does not end within [`PATIENCE`] times three, or dies by a signal.
 #[must_use]
 pub fn run(mut command: Command, stdin: &[u8]) -> Ran {
+    stop_passing_on_ignored();
     let words: Vec<String> = command
         .get_args()
         .map(|word| word.to_string_lossy().into_owned())

@@ -32,6 +32,7 @@ mod raw;
 mod real_etcd;
 mod record;
 mod relay;
+mod signals;
 mod slow_start;
 mod status;
 mod stress;

@@ -149,10 +149,8 @@ impl NodeProcess {
             .arg(self.config_file())
             .args(flags)
             .env_clear()
-            .envs(
-                std::env::vars_os()
-                    .filter(|(name, _)| name == "KVD_LOG" || name == "RUST_BACKTRACE"),
-            )
+            .envs(std::env::var_os("KVD_TEST_LOG").map(|filter| ("KVD_LOG", filter)))
+            .envs(std::env::vars_os().filter(|(name, _)| name == "RUST_BACKTRACE"))
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())

@@ -461,7 +461,7 @@ async fn links_that_break_at_once_are_dialled_with_back_off() {
     let mut breaker = Node::start_with(&node_credentials(&authority, 2), hello(2, 1), small);
     introduce(&dialler, &breaker);
     let (begin, mut links) = (Instant::now(), 0);
-    while begin.elapsed() < Duration::from_secs(2) {
+    while begin.elapsed() < Duration::from_secs(2) || links < 2 && begin.elapsed() < DEADLINE {
         let _ = dialler.send(2, Lane::Bulk, "x");
         let event = tokio::time::timeout(Duration::from_millis(1), breaker.events.recv()).await;
         if matches!(event, Ok(Some(NetEvent::PeerUp { .. }))) {

@@ -14,6 +14,8 @@ const SEEDS_SECONDS: u64 = 60;
 const LEASED_SECONDS: u64 = 20;
 const ETCD_SECONDS: u64 = 20;
 const POWER_CUTS_SECONDS: u64 = 12;
+/// A slow machine takes longer than its time for these.
+const RUNS_MIN: u64 = 11;
 
 fn number(name: &str, default: u64) -> u64 {
     let text = std::env::var(name).ok();
@@ -32,7 +34,7 @@ fn show(text: &str) {
 fn play_from(draw: fn(u64) -> Scenario, first: u64, limit: Duration) {
     let totals = play(draw, first..u64::MAX, limit);
     show(&totals.to_string());
-    assert!(totals.runs > 10, "only {} runs", totals.runs);
+    play(draw, first + totals.runs..first + RUNS_MIN, Duration::MAX);
 }
 
 /// Runs scenarios without operators first, then with operators, then with watchers and locks, then

@@ -1,6 +1,6 @@
 //! Commands of `kvctl` for people: `edit`, `ls --tree`, `ping`, `latency` and `check`.
 
-use kvd_tests::{Cluster, Ran, Terminal, run_command};
+use kvd_tests::{Cluster, PATIENCE, Ran, Terminal, run_command, wait_for};
 
 /// Runs `kvctl edit` with a shell command as the editor, which gets the file as `$1`.
 fn edit(cluster: &Cluster, key: &str, editor: &str) -> Ran {
@@ -66,7 +66,10 @@ fn checks_pass_on_a_sound_cluster_and_name_a_dead_node() {
     let times = cluster.kvctl(&["latency", "--duration", "200ms"]).ok();
     assert_eq!(times.lines().count(), 3, "{times}");
 
-    let linearizable = cluster.kvctl(&["check", "linearizable", "--duration", "2s"]);
+    let linearizable = wait_for("enough requests", PATIENCE, || {
+        let ran = cluster.kvctl(&["check", "linearizable", "--duration", "2s"]);
+        (!ran.text().contains("too few to tell")).then_some(ran)
+    });
     println!("{}", linearizable.text());
     assert!(linearizable.ok().starts_with("PASS\tlinearizable\t"));
     println!("{}", cluster.kvctl(&["check", "data"]).ok());

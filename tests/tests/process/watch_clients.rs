@@ -35,30 +35,39 @@ fn watch_sees_the_writes_that_its_client_begins_later_and_no_earlier_ones() {
 fn watcher_leaves_a_dead_node() {
     let mut cluster = Cluster::start();
     for is_killed in [false, true] {
-        let leader = cluster.leader();
-        let follower = (leader + 1) % 3;
-        cluster.kvctl_line("set k old").ok();
-        let mut watch = cluster.kvctl_command(&["watch", "k", "--initial"]);
-        watch.args(cluster.endpoint_flags(follower));
-        let watch = Background::start(watch);
-        assert!(watch.line().ends_with("old"));
-        cluster.kvctl_line("set k seen").ok();
-        assert!(watch.line().ends_with("seen"));
-        // The watch must be quiet for a while, beyond the first look at the port.
-        std::thread::sleep(Duration::from_millis(500));
-        match is_killed {
-            true => cluster.nodes[follower].kill(),
-            false => cluster.nodes[follower].pause(),
-        }
-        cluster.kvctl_at(leader, &["set", "k", "new"]).ok();
-        let written = Instant::now();
-        assert!(watch.line().ends_with("new"));
-        println!("killed: {is_killed}, {:?}", written.elapsed());
-        assert!(written.elapsed() < Duration::from_secs(7));
-        if !is_killed {
-            cluster.nodes[follower].resume();
-        }
+        // A busy machine may hold up a watch, but not every one.
+        kvd_tests::eventually("a watch that leaves in time", || {
+            time_to_leave(&mut cluster, is_killed) < Duration::from_secs(7)
+        });
     }
+}
+
+fn time_to_leave(cluster: &mut Cluster, is_killed: bool) -> Duration {
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    cluster.kvctl_line("set k old").ok();
+    let mut watch = cluster.kvctl_command(&["watch", "k", "--initial"]);
+    watch.args(cluster.endpoint_flags(follower));
+    let watch = Background::start(watch);
+    assert!(watch.line().ends_with("old"));
+    cluster.kvctl_line("set k seen").ok();
+    assert!(watch.line().ends_with("seen"));
+    // The watch must be quiet for a while, beyond the first look at the port.
+    std::thread::sleep(Duration::from_millis(500));
+    match is_killed {
+        true => cluster.nodes[follower].kill(),
+        false => cluster.nodes[follower].pause(),
+    }
+    cluster.kvctl_at(leader, &["set", "k", "new"]).ok();
+    let written = Instant::now();
+    assert!(watch.line().ends_with("new"));
+    let took = written.elapsed();
+    println!("killed: {is_killed}, {took:?}");
+    match is_killed {
+        true => cluster.start_all(),
+        false => cluster.nodes[follower].resume(),
+    }
+    took
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn all_cuts(scenario: &Scenario) -> Vec<Fault> {
 }
 
 /// Runs the planned power cuts in a scattered order, at most `count` of them and for at most
-/// `budget`.
+/// `budget`, or until the first one has happened.
 pub(crate) fn cut_power(seed: u64, count: usize, budget: Duration) {
     println!("KVD_SIM_SEED={seed}");
     let plan = all_cuts(&busy(seed));
@@ -67,7 +67,7 @@ pub(crate) fn cut_power(seed: u64, count: usize, budget: Duration) {
     let stride = stride.expect("there is always one");
     let begun = Instant::now();
     let (mut done, mut cuts) = (0, 0);
-    while done < plan.len().min(count) && begun.elapsed() < budget {
+    while done < plan.len().min(count) && (cuts == 0 || begun.elapsed() < budget) {
         let scenario = busy(seed).with(0, plan[done * stride % plan.len()]);
         let Outcome { result, .. } = run(&scenario, Timeline::off());
         match result {

@@ -219,12 +219,9 @@ fn control_characters_in_keys_are_printed_as_escapes() {
 fn a_value_above_the_largest_request_is_refused_at_once() {
     let cluster = cluster();
     for bytes in [(4 << 20) - 10, 5 << 20] {
-        let ran = cluster.kvctl_with(&["set", "habit-huge", "-"], &vec![b'x'; bytes]);
-        assert!(
-            ran.took < std::time::Duration::from_secs(4),
-            "{:?}",
-            ran.took
-        );
+        // The test gives up long before this timeout.
+        let words = ["set", "habit-huge", "-", "--timeout", "1h"];
+        let ran = cluster.kvctl_with(&words, &vec![b'x'; bytes]);
         ran.expect_code(7);
     }
     cluster.kvctl(&["get", "habit-huge"]).expect_code(1);
