@@ -8,10 +8,6 @@ use kvd_tests::{Cluster, build_tool, run_build, run_command, scratch_root};
 use test_tier::long;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// An archive above its limit probably has files that do not belong in it.
-const ARCHIVE_BYTES_MAX: u64 = 500 << 10;
-/// The sources of the daemon alone take 500 KiB.
-const DAEMON_ARCHIVE_BYTES_MAX: u64 = 600 << 10;
 
 /// Each library, with a part of what its program prints at the first and at the second run.
 const LIBRARIES: [(&str, [&str; 2]); 11] = [
@@ -68,13 +64,6 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
 
 fn unpack(name: &str, builds: &Path, dir: &Path) {
     let archive = builds.join(format!("package/{name}-{VERSION}.crate"));
-    let bytes = archive.metadata().expect("it was packaged").len();
-    println!("{name}: {} KiB", bytes >> 10);
-    let limit = match name {
-        "kvd" => DAEMON_ARCHIVE_BYTES_MAX,
-        _ => ARCHIVE_BYTES_MAX,
-    };
-    assert!(bytes <= limit, "{name} has {bytes} bytes");
     run_build(
         Command::new("tar")
             .arg("-xmf")

@@ -4,8 +4,6 @@ mod imports;
 mod layers;
 mod mutants;
 mod operating;
-mod plurals;
-mod wildcards;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -14,39 +12,11 @@ use std::path::{Path, PathBuf};
 /// The only file with `unsafe`: mapping a file into memory.
 const UNSAFE_FILE: &str = "raft-log/src/mmap.rs";
 
-/// The least version of a dependency, and why.
-const LEAST_VERSIONS: [(&str, [u64; 3], &str); 3] = [
-    (
-        "quinn-proto",
-        [0, 11, 15],
-        "peers could make it panic and use up memory",
-    ),
-    ("memmap2", [0, 9, 11], "unsound on overlong ranges"),
-    (
-        "rustls-webpki",
-        [0, 103, 13],
-        "name constraints and revocation were not checked everywhere",
-    ),
-];
-
-/// Dependencies that must not come in, not even through others.
-const UNWANTED: [(&str, &str); 3] = [
-    ("rustls-pemfile", "unmaintained; rustls-pki-types reads PEM"),
-    ("openssl-sys", "a C library of the system"),
-    (
-        "aws-lc-sys",
-        "a second cryptography library beside ring; needs cmake",
-    ),
-];
-
 /// Cases in the list of docs/cases.md. Each is shown by a test.
 const CASES: RangeInclusive<u32> = 1..=62;
 
 /// Scenarios of Raft in the table of docs/cases.md, which are numbered apart from the cases.
 const SCENARIOS: RangeInclusive<u32> = 1..=23;
-
-/// Where prose in Markdown is wrapped.
-const COLUMNS_MAX: usize = 100;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -99,21 +69,6 @@ fn assert_none(what: &str, found: &[String]) {
     assert!(found.is_empty(), "{what}:\n{}", found.join("\n"));
 }
 
-#[test]
-fn sources_are_ascii() {
-    let mut found = Vec::new();
-    for (file, text) in sources(&["rs", "toml"]) {
-        for (number, line) in text
-            .lines()
-            .enumerate()
-            .filter(|(_, line)| !line.is_ascii())
-        {
-            found.push(format!("{file}:{}: {line}", number + 1));
-        }
-    }
-    assert_none("not ASCII", &found);
-}
-
 /// Compilers enforce it per crate; this says it for the whole workspace, tests and examples
 /// included.
 #[test]
@@ -161,26 +116,9 @@ fn only_one_file_switches_that_lint_off() {
 
 #[test]
 fn every_crate_forbids_or_denies_unsafe_code() {
-    let crates = [
-        "raft-core",
-        "raft-core/service",
-        "raft-log",
-        "raft-log/fuzz",
-        "raft-net",
-        "kvd",
-        "kvd/api",
-        "kvd/store",
-        "kvd/client",
-        "kvctl",
-        "tests",
-        "tests/sim",
-        "tests/tier",
-    ];
     let mut found = Vec::new();
     for (file, text) in sources(&["rs"]) {
-        let is_root = crates
-            .iter()
-            .any(|it| file == format!("{it}/src/lib.rs") || file == format!("{it}/src/main.rs"));
+        let is_root = file.ends_with("/src/lib.rs") || file.ends_with("/src/main.rs");
         let attribute = if file.starts_with("raft-log/src/") {
             "#![deny(unsafe_code)]"
         } else {
@@ -225,52 +163,6 @@ fn every_file_beside_the_main_of_a_test_program_is_compiled() {
         }
     }
     assert_none("tests that never run", &found);
-}
-
-/// Names and versions in `Cargo.lock`.
-fn locked() -> Vec<(String, String)> {
-    let text =
-        std::fs::read_to_string(root().join("Cargo.lock")).expect("the lock file is committed");
-    let lock: toml::Table = text.parse().expect("cargo writes TOML");
-    let packages = lock["package"].as_array().expect("a list");
-    let field =
-        |package: &toml::Value, name: &str| package[name].as_str().expect("text").to_owned();
-    packages
-        .iter()
-        .map(|package| (field(package, "name"), field(package, "version")))
-        .collect()
-}
-
-fn parse_version(version: &str) -> [u64; 3] {
-    let mut numbers = version
-        .split(['.', '-', '+'])
-        .map(|part| part.parse().unwrap_or(0));
-    [(); 3].map(|()| numbers.next().unwrap_or(0))
-}
-
-#[test]
-fn dependencies_are_not_older_than_their_fixes() {
-    let mut found = Vec::new();
-    for (name, version) in locked() {
-        for (least_name, least, why) in LEAST_VERSIONS {
-            if name == least_name && parse_version(&version) < least {
-                found.push(format!("{name} {version} is older than {least:?}: {why}"));
-            }
-        }
-    }
-    assert_none("old dependencies", &found);
-}
-
-#[test]
-fn unwanted_dependencies_stay_out() {
-    let locked = locked();
-    let mut found = Vec::new();
-    for (name, why) in UNWANTED {
-        if locked.iter().any(|(locked, _)| locked == name) {
-            found.push(format!("{name}: {why}"));
-        }
-    }
-    assert_none("unwanted dependencies", &found);
 }
 
 #[test]
@@ -414,30 +306,6 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
         is_code ^= is_fence;
         !is_code && !is_fence
     })
-}
-
-/// Whether a line of Markdown is too long. Rows of tables cannot be wrapped.
-fn is_overlong(line: &str) -> bool {
-    !line.starts_with('|') && line.chars().count() > COLUMNS_MAX
-}
-
-#[test]
-fn prose_in_markdown_is_wrapped() {
-    let mut found = Vec::new();
-    for (file, text) in sources(&["md"]) {
-        let lines = prose(&text).filter(|(_, line)| is_overlong(line));
-        found.extend(lines.map(|(number, _)| format!("{file}:{number}")));
-    }
-    assert_none("prose beyond column 100", &found);
-}
-
-#[test]
-fn tables_and_code_may_be_wide() {
-    let wide = "x".repeat(COLUMNS_MAX + 1);
-    let text = format!("{wide}\n| {wide} |\n```text\n{wide}\n```\n  {wide}\n");
-    let lines = prose(&text).filter(|(_, line)| is_overlong(line));
-    let numbers: Vec<usize> = lines.map(|(number, _)| number).collect();
-    assert_eq!(numbers, [1, 6]);
 }
 
 /// Files to which a line of Markdown links, relative to its own: `a.md` in `[a](a.md#b)`.

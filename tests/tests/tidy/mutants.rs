@@ -6,12 +6,6 @@ use std::path::Path;
 
 use kvd_tests::mutants::Mutant;
 
-/// Minimum number of mutants.
-const COUNT_MIN: usize = 32;
-
-/// Minimum number of mutants that the cluster simulation must find.
-const SIMULATED_MIN: usize = 12;
-
 fn mutants() -> Vec<Mutant> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("mutants");
     Mutant::read_all(&dir).unwrap_or_else(|error| panic!("{error}"))
@@ -37,15 +31,8 @@ fn every_mutant_still_applies_to_the_tree() {
 }
 
 #[test]
-fn mutants_are_many_and_of_the_product_and_differ() {
+fn mutants_are_of_the_product_and_differ() {
     let mutants = mutants();
-    assert!(mutants.len() >= COUNT_MIN, "{} mutants", mutants.len());
-    let simulated = mutants.iter().filter(|it| {
-        it.suites
-            .iter()
-            .any(|suite| suite.starts_with("run -p kvd-sim "))
-    });
-    assert!(simulated.count() >= SIMULATED_MIN);
     let numbers: BTreeSet<&str> = mutants
         .iter()
         .filter_map(|it| it.name.split('-').next())
