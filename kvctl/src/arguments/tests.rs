@@ -5,11 +5,11 @@ use kvd_client::text::words;
 
 use super::*;
 
-/// Each command line in the help and the documents of release `b645346`, and what the parser of
-/// that release made of it. The file never changes.
-const RELEASED: &str = include_str!("b645346.tsv");
+/// Each command line in the help and the documents of a release, and what the parser of that
+/// release made of it. A file has only the lines that earlier ones lack, and never changes.
+const RELEASED: [&str; 2] = [include_str!("b645346.tsv"), include_str!("349aa18.tsv")];
 
-/// The commands of that release that have another name.
+/// The commands of `b645346` that have another name.
 const RENAMED: [(&str, &str); 9] = [
     ("cluster init", "init"),
     ("debug bundle", "debug"),
@@ -82,12 +82,13 @@ fn check_line(line: &str, command: &str, mut expected: Vec<&str>) {
 }
 
 #[test]
-fn every_line_of_the_release_has_the_same_command_and_arguments() {
+fn every_released_line_has_the_same_command_and_arguments() {
     let rows: Vec<&str> = RELEASED
-        .lines()
+        .into_iter()
+        .flat_map(str::lines)
         .filter(|row| !row.starts_with('#'))
         .collect();
-    assert!(rows.len() > 140, "{}", rows.len());
+    assert!(rows.len() > 240, "{}", rows.len());
     for row in rows {
         let fields: Vec<&str> = row.split('\t').collect();
         check_line(fields[0], fields[1], fields[2..].to_vec());

@@ -61,6 +61,7 @@ mod pages;
 mod prompt;
 mod quorum;
 mod released_data;
+mod released_paths;
 mod renewal;
 mod resume;
 mod rights;

@@ -97,7 +97,11 @@ fn member_add_prints_a_token_and_keeps_it_off_the_command_line() {
 /// `--help` ends each line once all its words are accepted. The system tier runs the examples.
 #[test]
 fn kvd_accepts_every_line_of_the_release() {
-    let lines = include_str!("../../testdata/released/b645346-kvd.txt").lines();
+    let files = [
+        include_str!("../../testdata/released/b645346-kvd.txt"),
+        include_str!("../../testdata/released/349aa18-kvd.txt"),
+    ];
+    let lines = files.into_iter().flat_map(str::lines);
     for line in lines.filter(|line| !line.starts_with('#')) {
         let mut kvd = Command::new(&binaries().kvd);
         kvd.args(line.split(' ').skip(1)).arg("--help");
