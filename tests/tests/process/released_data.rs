@@ -10,7 +10,7 @@ use kvd::durable_file;
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::store::Store;
 use kvd::recover::core_entries;
-use kvd_tests::{Cluster, run_command, scratch_root};
+use kvd_tests::{Cluster, http_request, run_command, scratch_root};
 use raft_core::EntryKind;
 use raft_log::fs::OsFs;
 use raft_log::{Binding, Options, Wal};
@@ -96,6 +96,37 @@ fn assert_whole_and_usable(cluster: &mut Cluster, dir: &Path) {
     assert_eq!(ask(cluster, "get counter").trim_end(), "3");
 }
 
+fn assert_history_and_lease(cluster: &Cluster, first_revision: u64) {
+    let first = ask(cluster, &format!("get color --rev {first_revision}"));
+    assert_eq!(first.trim_end(), "red");
+    let lease = ask(cluster, "lease list -o jsonl");
+    let lease: Value = serde_json::from_str(&lease).expect("one lease");
+    assert_eq!(
+        (&lease["ttl_ms"], &lease["keys"]),
+        (&3_600_000.into(), &1.into())
+    );
+}
+
+/// The user `ann` has her password, one right from the snapshot and one from the log. The
+/// client `robot` is revoked.
+fn assert_rights(cluster: &Cluster) {
+    let to = cluster.nodes[0].http;
+    let login = br#"{"user": "ann", "password": "released password"}"#;
+    let login = http_request(to, "POST", "/login", &[], login).expect("it runs");
+    let token = login.json()["token"]
+        .as_str()
+        .map(|it| format!("Bearer {it}"));
+    let token = token.unwrap_or_else(|| panic!("no token: {}", login.text()));
+    let get = |path| {
+        let answer = http_request(to, "GET", path, &[("Authorization", &token)], b"");
+        answer.expect("it runs").code
+    };
+    let paths = ["/get/shop/none", "/get/color", "/get/counter"];
+    assert_eq!(paths.map(get), [404, 200, 403]);
+    let listed: Value = serde_json::from_str(&ask(cluster, "cert list -o json")).expect("JSON");
+    assert_eq!(listed["revoked"][0]["who"], "robot", "{listed}");
+}
+
 #[test]
 fn data_of_ed58980_opens() {
     let dir = unpack("ed58980");
@@ -107,13 +138,17 @@ fn data_of_ed58980_opens() {
 fn data_of_b645346_opens_with_its_history_and_leases() {
     let dir = unpack("b645346");
     let mut cluster = start(dir.path());
-    assert_eq!(ask(&cluster, "get color --rev 1").trim_end(), "red");
-    let lease = ask(&cluster, "lease list -o jsonl");
-    let lease: Value = serde_json::from_str(&lease).expect("one lease");
-    assert_eq!(
-        (&lease["ttl_ms"], &lease["keys"]),
-        (&3_600_000.into(), &1.into())
-    );
+    assert_history_and_lease(&cluster, 1);
+    assert_whole_and_usable(&mut cluster, dir.path());
+}
+
+#[test]
+fn data_of_349aa18_opens_with_its_rights() {
+    let dir = unpack("349aa18");
+    let mut cluster = start(dir.path());
+    // With the etcd API, the first write has revision 2.
+    assert_history_and_lease(&cluster, 2);
+    assert_rights(&cluster);
     assert_whole_and_usable(&mut cluster, dir.path());
 }
 
@@ -126,6 +161,15 @@ fn backup_of_b645346_is_restored() {
 }
 
 #[test]
+fn backup_of_349aa18_is_restored_with_its_rights() {
+    let dir = unpack("349aa18");
+    let backup = dir.path().join("backup");
+    let cluster = Cluster::builder().nodes(1).restored_from(&backup).build();
+    assert_same_keys(&cluster, dir.path());
+    assert_rights(&cluster);
+}
+
+#[test]
 fn bundle_of_b645346_keeps_its_deny_list() {
     let dir = unpack("b645346");
     let (bundle, terms) =
@@ -134,10 +178,26 @@ fn bundle_of_b645346_keeps_its_deny_list() {
     assert!(terms.denied.concat().contains("robot"), "{terms:?}");
 }
 
-/// The hash covers every entry with its result, so a member of that release would agree.
+#[test]
+fn bundle_of_349aa18_keeps_its_etcd_address_and_revoked_clients() {
+    let dir = unpack("349aa18");
+    let (_, terms) = Bundle::read_file_with_terms(&dir.path().join("n4.kvd")).expect("a bundle");
+    assert_eq!(terms.etcd, Some(([127, 0, 0, 1], 39).into()));
+    assert_eq!(terms.revoked.expect("a list").entries, ["robot"]);
+}
+
 #[test]
 fn log_of_b645346_is_applied_to_the_same_hash() {
-    let dir = unpack("b645346-log");
+    assert_same_hash(&unpack("b645346-log"));
+}
+
+#[test]
+fn log_of_349aa18_is_applied_to_the_same_hash() {
+    assert_same_hash(&unpack("349aa18-log"));
+}
+
+/// The hash covers every entry with its result, so a member of that release would agree.
+fn assert_same_hash(dir: &TempDir) {
     let status = fs::read(dir.path().join("status.json")).expect("it was unpacked");
     let status: Value = serde_json::from_slice(&status).expect("JSON");
     let last = status["state_hash"]["applied"].as_u64().expect("an index");
