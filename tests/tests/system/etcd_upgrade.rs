@@ -2,16 +2,16 @@
 
 use std::net::TcpStream;
 
-use kvd_etcd_proto::client::tonic::Code;
-use kvd_etcd_proto::{Method, PutRequest, PutResponse};
-use kvd_tests::{Cluster, etcd_client, eventually, open_runtime};
+use kvd_etcd_proto::client::tonic::{Code, Status};
+use kvd_etcd_proto::{Method, PutRequest, PutResponse, RangeRequest, RangeResponse};
+use kvd_tests::{Cluster, EtcdAccess, etcd_client, eventually, open_runtime};
 
-use crate::released::with_each_release;
+use crate::released::{with_each_0_1_0, with_each_since_0_1_1};
 use crate::upgrade::{assert_all_serve, upgrade};
 
 #[test]
 fn etcd_api_writes_only_when_all_members_can_read_its_commands() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         let (old, runtime) = (&release.programs, open_runtime());
         let mut cluster = Cluster::builder().programs(old).build();
         cluster.kvctl_line("set before 1").ok();
@@ -48,4 +48,40 @@ fn etcd_api_writes_only_when_all_members_can_read_its_commands() {
         eventually("a write", || put().is_ok());
         assert_all_serve(&mut cluster, old);
     });
+}
+
+/// After each step, every node serves a write, and the next one has it.
+#[test]
+fn etcd_api_serves_through_old_and_new_nodes() {
+    with_each_since_0_1_1(|release| {
+        let builder = Cluster::builder().programs(&release.programs);
+        let (mut cluster, runtime) = (builder.etcd(EtcdAccess::Tls).build(), open_runtime());
+        for upgraded in 0..3 {
+            upgrade(&mut cluster, upgraded);
+            for node in 0..3 {
+                let key = format!("{upgraded}/{node}");
+                eventually("a write and a read", || {
+                    let passed = put_and_count(&cluster, [node, (node + 1) % 3], &key);
+                    let count = runtime.block_on(passed);
+                    count.inspect(|count| assert_eq!(*count, 1)).is_ok()
+                });
+            }
+        }
+    });
+}
+
+/// Writes a key through one node, and counts it through another one.
+async fn put_and_count(cluster: &Cluster, nodes: [usize; 2], key: &str) -> Result<i64, Status> {
+    let [writer, reader] = nodes.map(|node| cluster.etcd_client(node));
+    let put = PutRequest {
+        key: key.to_owned().into(),
+        ..PutRequest::default()
+    };
+    let range = RangeRequest {
+        key: put.key.clone(),
+        ..RangeRequest::default()
+    };
+    writer.call::<PutResponse>(Method::Put, put).await?;
+    let found = reader.call::<RangeResponse>(Method::Range, range).await?;
+    Ok(found.count)
 }

@@ -1,4 +1,4 @@
-//! Tests P-256 keys and host names beside the released programs, and the way to them from the
+//! Tests P-256 keys and host names beside the programs of 0.1.0, and the way to them from the
 //! Ed25519 keys of those programs.
 
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 use kvd_tests::{Binaries, Cluster, binaries};
 use raft_net::pki::{CertificateFacts, NewKey, add_key};
 
-use crate::released::with_each_release;
+use crate::released::with_each_0_1_0;
 use crate::upgrade::{assert_all_serve, upgrade};
 
 fn read(file: &Path) -> String {
@@ -21,7 +21,7 @@ fn facts(file: &Path) -> CertificateFacts {
 
 /// Runs a test on a cluster that a release has made, whose first node and `kvctl` are upgraded.
 fn with_upgraded_node(nodes: usize, test: impl Fn(Cluster, &Binaries)) {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         if release.is_first() {
             return;
         }
@@ -46,7 +46,7 @@ fn restart(cluster: &mut Cluster) {
 /// A write needs both nodes, so it shows that they accept each other.
 #[test]
 fn released_programs_run_with_new_certificates() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         let old = &release.programs;
         let mut cluster = Cluster::builder().nodes(2).not_started().build();
         cluster.nodes[1].program = old.kvd.clone();

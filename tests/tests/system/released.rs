@@ -1,15 +1,14 @@
 //! Builds the released programs, for tests of upgrades and of mixed clusters.
 
 use std::path::Path;
-use std::sync::OnceLock;
 
 use kvd_tests::{Binaries, build_tool, target_dir};
 use test_tier::{Missing, long, need_programs, skip};
 
 /// The first release. It can neither back up, nor renew certificates, nor recover.
 const FIRST: &str = "ed58980";
-/// The commits of all releases, the newest first.
-const COMMITS: [&str; 2] = ["b645346", FIRST];
+/// The commits and versions of all releases, the newest first.
+const RELEASES: [(&str, &str); 3] = [("349aa18", "0.1.1"), ("b645346", "0.1.0"), (FIRST, "0.1.0")];
 
 /// Exit code of the build script if this checkout lacks the commit.
 const NO_HISTORY: i32 = 3;
@@ -17,6 +16,7 @@ const NO_HISTORY: i32 = 3;
 /// The programs of a release.
 pub(crate) struct Release {
     pub(crate) commit: &'static str,
+    pub(crate) version: &'static str,
     pub(crate) programs: Binaries,
 }
 
@@ -28,27 +28,39 @@ impl Release {
 
 /// Runs a test with the newest release, and in the long form with every release. Skips it if they
 /// cannot be built.
-pub(crate) fn with_each_release(mut test: impl FnMut(&Release)) {
-    match releases() {
-        Ok(releases) => {
-            for release in releases {
-                println!("with release {}", release.commit);
-                test(release);
-            }
+pub(crate) fn with_each_release(test: impl FnMut(&Release)) {
+    with_each(|_| true, test);
+}
+
+/// As [`with_each_release`], among those that lack commands of version 6, rights, the etcd API and
+/// P-256 keys.
+pub(crate) fn with_each_0_1_0(test: impl FnMut(&Release)) {
+    with_each(|version| version == "0.1.0", test);
+}
+
+/// As [`with_each_release`], among those that have all this.
+pub(crate) fn with_each_since_0_1_1(test: impl FnMut(&Release)) {
+    with_each(|version| version != "0.1.0", test);
+}
+
+/// The newest release, and in the long form the first one.
+pub(crate) fn one_release() -> Result<Release, Missing> {
+    build(RELEASES[if long() { RELEASES.len() - 1 } else { 0 }])
+}
+
+fn with_each(fits: fn(&str) -> bool, mut test: impl FnMut(&Release)) {
+    let fitting = RELEASES.into_iter().filter(|(_, version)| fits(version));
+    for release in fitting.take(if long() { RELEASES.len() } else { 1 }) {
+        println!("with release {}", release.0);
+        match build(release) {
+            Ok(release) => test(&release),
+            Err(missing) => return skip(&missing),
         }
-        Err(missing) => skip(missing),
     }
 }
 
-/// The newest release, and in the long form the older ones after it.
-pub(crate) fn releases() -> Result<&'static [Release], &'static Missing> {
-    static BUILT: OnceLock<Result<Vec<Release>, Missing>> = OnceLock::new();
-    let commits = if long() { &COMMITS[..] } else { &COMMITS[..1] };
-    let built = BUILT.get_or_init(|| commits.iter().map(|commit| build(commit)).collect());
-    built.as_deref()
-}
-
-fn build(commit: &'static str) -> Result<Release, Missing> {
+/// The script builds each release only once.
+fn build((commit, version): (&'static str, &'static str)) -> Result<Release, Missing> {
     need_programs(&["bash", "flock", "git", "tar"])?;
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.ci/released-programs");
     let output = build_tool(script)
@@ -63,5 +75,9 @@ fn build(commit: &'static str) -> Result<Release, Missing> {
     assert!(output.status.success(), "cannot build {commit}:\n{message}");
     let dir = String::from_utf8_lossy(&output.stdout);
     let programs = Binaries::of_dir(Path::new(dir.trim_end()));
-    Ok(Release { commit, programs })
+    Ok(Release {
+        commit,
+        version,
+        programs,
+    })
 }

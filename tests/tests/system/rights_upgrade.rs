@@ -1,8 +1,8 @@
-//! Tests revocations and rights during the upgrade from the newest release.
+//! Tests revocations and rights during an upgrade.
 
 use kvd_tests::{Cluster, Load, binaries, dump, eventually};
 
-use crate::released::with_each_release;
+use crate::released::{with_each_0_1_0, with_each_since_0_1_1};
 use crate::upgrade::upgrade;
 
 /// Number of answers that each client gets between two steps.
@@ -16,7 +16,7 @@ fn is_refused(cluster: &Cluster, node: usize, name: &str) -> bool {
 
 #[test]
 fn deny_files_hold_throughout_and_are_replicated_after_the_last_upgrade() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         if release.is_first() {
             // It has no `cert revoke`.
             return;
@@ -56,5 +56,35 @@ fn deny_files_hold_throughout_and_are_replicated_after_the_last_upgrade() {
         let acknowledged = load.finish();
         assert_eq!(acknowledged.failures(), Vec::<String>::new());
         acknowledged.check(&dump(&cluster));
+    });
+}
+
+#[test]
+fn rights_and_revocations_hold_and_change_throughout() {
+    with_each_since_0_1_1(|release| {
+        let mut cluster = Cluster::builder().programs(&release.programs).build();
+        cluster.kvctl_line("cert issue app --prefix app/").ok();
+        cluster.kvctl_line("cert issue ann --prefix app/").ok();
+        cluster.kvctl_line("cert revoke ann").ok();
+        cluster.kvctl_line("auth enable").ok();
+        cluster.programs = binaries().clone();
+        for upgraded in 0..3 {
+            upgrade(&mut cluster, upgraded);
+            let granted = format!("granted/{upgraded}");
+            cluster
+                .kvctl_line(&format!("role grant app {granted}"))
+                .ok();
+            cluster.wait_converged();
+            for node in 0..3 {
+                let address = cluster.nodes[node].address;
+                let set = |key: &str| {
+                    let line = format!("-e {address} --cert app.pem --key app.key set {key} v");
+                    cluster.kvctl_line(&line).code
+                };
+                assert_eq!(["app/k", &granted, "other"].map(set), [0, 0, 6]);
+                let line = format!("-e {address} --cert ann.pem --key ann.key get app/k");
+                cluster.kvctl_line(&line).expect_code(6);
+            }
+        }
     });
 }

@@ -3,7 +3,7 @@
 use kvd_tests::older_disk::{N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3};
 use kvd_tests::{Binaries, Cluster, Load, binaries, dump, eventually, run_command};
 
-use crate::released::with_each_release;
+use crate::released::{with_each_0_1_0, with_each_release};
 
 /// Number of answers that each client gets between two steps.
 const SETTLED: u64 = 20;
@@ -75,7 +75,7 @@ fn old_and_new_nodes_link_whichever_has_the_lower_id() {
 /// Old nodes report no vitals and make no survey, and those of the first release send no reports.
 #[test]
 fn state_of_a_cluster_with_old_nodes_is_known() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         let mut cluster = Cluster::builder().programs(&release.programs).build();
         upgrade(&mut cluster, N1);
         cluster.programs = binaries().clone();
@@ -156,7 +156,7 @@ fn older_release_is_shut_out_too() {
 /// Members of an older release answer no questions, but they prove that they run.
 #[test]
 fn recovery_is_refused_beside_members_of_an_older_release() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         let mut cluster = Cluster::builder().programs(&release.programs).build();
         cluster.nodes[N1].stop();
         cluster.programs = binaries().clone();
@@ -174,7 +174,7 @@ fn recovery_is_refused_beside_members_of_an_older_release() {
 /// A member that joins a recovered line with an older program learns the line all the same.
 #[test]
 fn member_of_an_older_release_joins_a_recovered_line_and_is_upgraded() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         if release.is_first() {
             return;
         }
@@ -197,7 +197,7 @@ fn member_of_an_older_release_joins_a_recovered_line_and_is_upgraded() {
 }
 
 /// The first start converts the file `identity` of the first release. After that, its program
-/// refuses the data directory, and does not change it. The later release still opens it.
+/// refuses the data directory, and does not change it. Later releases still open it.
 #[test]
 fn way_back_after_an_upgrade_loses_nothing() {
     with_each_release(|release| {
@@ -232,10 +232,10 @@ fn status_tells_old_and_new_nodes_apart() {
         cluster.leader();
         cluster.programs = binaries().clone();
         let own = cluster.kvctl(&["version", "-o", "json"]).json()["version"].clone();
-        assert_ne!(own, "0.1.0");
+        assert_ne!(own, release.version);
         let status = cluster.kvctl(&["status", "-o", "json"]).json();
         assert_eq!(status["nodes"][0]["version"], own);
-        assert_eq!(status["nodes"][1]["version"], "0.1.0");
+        assert_eq!(status["nodes"][1]["version"], release.version);
     });
 }
 
@@ -290,7 +290,7 @@ fn old_node_is_renewed_or_named_as_too_old() {
 /// The old node leads in the second round, and must not get a command that it does not know.
 #[test]
 fn cut_read_is_reported_beside_an_old_member_and_undone_after_its_upgrade() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         if release.is_first() {
             return;
         }
@@ -324,7 +324,7 @@ fn cut_read_is_reported_beside_an_old_member_and_undone_after_its_upgrade() {
 /// The old node would run a repetition again. It leads in the second round.
 #[test]
 fn http_write_with_a_key_is_refused_until_the_last_member_is_upgraded() {
-    with_each_release(|release| {
+    with_each_0_1_0(|release| {
         let builder = Cluster::builder().nodes(2);
         let mut cluster = builder.programs(&release.programs).build();
         upgrade(&mut cluster, 0);

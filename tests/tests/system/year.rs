@@ -13,7 +13,7 @@ use raft_net::Credentials;
 use test_tier::{long, need_programs, need_root, skip};
 
 use crate::namespaces::is_inside;
-use crate::released::{Release, releases};
+use crate::released::{Release, one_release};
 use crate::site::{Site, with_site};
 
 const PAGE: &str = "operating.md";
@@ -201,9 +201,9 @@ fn no_request_fails_until_the_majority_is_lost() {
     if let Err(missing) = need_root().and_then(|()| need_programs(&["dpkg", "cargo-deb"])) {
         return skip(&missing);
     }
-    let old = match releases() {
-        Ok(releases) => releases.last().expect("there is a release"),
-        Err(missing) => return skip(missing),
+    let old = match one_release() {
+        Ok(release) => release,
+        Err(missing) => return skip(&missing),
     };
     let package = package();
     with_site(|site| {
@@ -213,8 +213,8 @@ fn no_request_fails_until_the_majority_is_lost() {
             load: None,
             typed: Vec::new(),
         };
-        operator.install_released(old);
-        // The release knows the command by its former name.
+        operator.install_released(&old);
+        // Only the former name of the command is known to all releases.
         operator.type_in(commands_of_chapter(PAGE, "Build a cluster"), |line| {
             line.replace("kvctl init", "kvctl cluster init")
         });

@@ -8,7 +8,7 @@ use kvd_tests::{PATIENCE, binaries, client_options, eventually, open_runtime};
 
 use super::disks::with_own_mounts;
 use super::{Small, VALUE_BYTES};
-use crate::released::with_each_release;
+use crate::released::with_each_0_1_0;
 
 /// Writes in flight: more than a segment holds, so that followers get entries that do not fit.
 const IN_FLIGHT: usize = 64;
@@ -171,7 +171,7 @@ fn nodes_that_are_killed_while_they_free_space_lose_nothing() {
 #[test]
 fn disks_that_a_release_has_filled_get_their_room_back_after_the_upgrade() {
     with_own_mounts(|| {
-        with_each_release(|release| {
+        with_each_0_1_0(|release| {
             if release.is_first() {
                 return; // It does not tell clients that its disks are full.
             }
