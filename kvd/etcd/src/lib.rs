@@ -27,6 +27,8 @@ mod rules;
 mod server;
 mod service;
 mod shared;
+#[cfg(test)]
+mod tests;
 mod to_the_end;
 mod upkeep;
 mod views;

@@ -1,11 +1,10 @@
-//! Tests the etcd API.
+//! Tests what the etcd API needs a real node for. The tests of the translation are in `kvd-etcd`.
 
 mod auth;
-mod bad_input;
 mod calls;
 mod door;
 mod keys;
-mod locks;
 mod operation;
+mod shared;
 mod slow_clients;
 mod watches;

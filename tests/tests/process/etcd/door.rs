@@ -15,6 +15,8 @@ use kvd_tests::{
 use raft_net::Identity;
 use raft_net::pki::{Authority, IssuedCertificate, Validity, read_certificate};
 
+use super::shared::SharedCluster;
+
 const PUT: (&str, &str) = ("/v3/kv/put", r#"{"key":"YQ==","value":"Yg=="}"#);
 const WATCH: (&str, &str) = ("/v3/watch", r#"{"create_request":{"key":"cXVpZXQ="}}"#);
 /// Only administrators get one.
@@ -23,6 +25,12 @@ const SNAPSHOT: (&str, &str) = ("/v3/maintenance/snapshot", "{}");
 /// One node that serves TLS, and plain callers who are no administrators.
 fn on_loopback() -> Cluster {
     Cluster::builder().nodes(1).etcd(EtcdAccess::Tls).build()
+}
+
+/// As [`on_loopback`], for tests that leave the node as it is, and use names of their own.
+fn shared_on_loopback() -> Arc<Cluster> {
+    static SHARED: SharedCluster = SharedCluster::new();
+    SHARED.get(on_loopback)
 }
 
 /// A client of the first node, with TLS.
@@ -185,7 +193,7 @@ fn beyond_loopback_the_api_needs_the_certificate_of_a_client() {
 
 #[test]
 fn an_open_connection_ends_when_its_certificate_is_revoked() {
-    let cluster = on_loopback();
+    let cluster = shared_on_loopback();
     let authority = cluster.authority();
     let [denied, good] = ["mallory", "good"].map(|it| Client::named(&cluster, &authority, it));
     let open = wait_for("a watch", PATIENCE, || denied.watch());
@@ -205,7 +213,7 @@ fn an_open_connection_ends_when_its_certificate_is_revoked() {
 
 #[test]
 fn an_open_connection_ends_when_its_certificate_expires() {
-    let cluster = on_loopback();
+    let cluster = shared_on_loopback();
     let (name, authority) = ("app".to_owned(), cluster.authority());
     let identity = Identity::Client {
         cluster: cluster.id,
@@ -237,7 +245,7 @@ fn a_renewed_certificate_of_the_node_is_shown() {
 
 #[test]
 fn clients_with_tls_1_2_are_served() {
-    let cluster = on_loopback();
+    let cluster = shared_on_loopback();
     let mut roots = rustls::RootCertStore::empty();
     let ca = read_certificate(&cluster.secret("ca.pem")).expect("a certificate");
     roots.add(ca).expect("an authority");

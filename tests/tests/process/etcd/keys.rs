@@ -3,13 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::Bytes;
 use kvd_etcd_proto::client::Client;
-use kvd_etcd_proto::{
-    Error, KeyValue, LeaseId, LeaseKeepAliveResponse, Method, PutRequest, RangeRequest,
-    RangeResponse, RangeStreamResponse, RequestOp, SortOrder, TxnRequest, TxnResponse, json,
-};
-use kvd_tests::http_request;
+use kvd_etcd_proto::{KeyValue, LeaseId, LeaseKeepAliveResponse, Method, PutRequest, RangeRequest};
 
 use super::calls::*;
 
@@ -37,24 +32,6 @@ fn both_apis_see_the_same_keys_revisions_and_leases() {
 }
 
 #[test]
-fn put_without_options_takes_the_key_from_its_lease() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
-        let lease = grant(&client).await;
-        let leased = PutRequest {
-            lease,
-            ..put_of("a", "old")
-        };
-        let created = try_put(&client, leased).await.unwrap();
-        assert_eq!(put(&client, "a", "new").await, created + 1);
-        cluster.kvctl_line(&format!("lease revoke {lease}")).ok();
-        let found = &range(&client, prefixed("a")).await.kvs[0];
-        let facts = (found.create_revision, found.version, found.lease);
-        assert_eq!(facts, (created, 2, 0));
-    });
-}
-
-#[test]
 fn put_beyond_the_limits_of_only_the_leader_takes_effect_once() {
     with_cluster(3, async |cluster| {
         let leader = cluster.leader();
@@ -66,25 +43,6 @@ fn put_beyond_the_limits_of_only_the_leader_takes_effect_once() {
         node.wait_logged("limits.value_bytes");
         assert_eq!(put(&client, "a", "yellow").await, first + 1);
         assert_eq!(range(&client, prefixed("a")).await.kvs[0].value, "yellow");
-    });
-}
-
-/// kvd's own limits are lower. Its pages must still get past such keys.
-#[test]
-fn keys_and_values_may_be_as_large_as_in_etcd() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
-        let value = Bytes::from(vec![b'v'; 1_500_000]);
-        for key in ["k".repeat(65_536), "l".repeat(5_000), "m".to_owned()] {
-            put(&client, &key, value.clone()).await;
-        }
-        assert_eq!(range(&client, prefixed("k")).await.kvs[0].value, value);
-        assert_eq!(
-            cluster.kvctl_line("export").ok().matches("vvv\n").count(),
-            3
-        );
-        let longer = put_of(&"k".repeat(65_537), "");
-        assert_refused(try_put(&client, longer).await, Error::RequestTooLarge);
     });
 }
 
@@ -138,71 +96,5 @@ fn calls_at_a_follower_succeed_once_each_while_the_leader_dies() {
         for writer in writers {
             writer.await.unwrap();
         }
-    });
-}
-
-/// The lists are too long for one slice, on several levels of the answer.
-#[test]
-fn long_lists_are_the_same_in_every_form_of_answer() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
-        fill(&client, "k", 6_000, vec![7; 100].into()).await;
-        let whole = range(&client, prefixed("k")).await;
-        assert_eq!(
-            (whole.kvs.len(), whole.count, whole.more),
-            (6_000, 6_000, false)
-        );
-
-        let mut parts = client
-            .stream(
-                Method::RangeStream,
-                futures_util::stream::iter([prefixed("k")]),
-            )
-            .await
-            .unwrap();
-        let (mut joined, mut count) = (RangeResponse::default(), 0);
-        while let Some(RangeStreamResponse { range_response }) = parts.message().await.unwrap() {
-            assert_eq!(joined.header, None);
-            let part = range_response.unwrap();
-            joined = RangeResponse {
-                kvs: [joined.kvs, part.kvs].concat(),
-                ..part
-            };
-            count += 1;
-        }
-        assert!(count > 1 && joined == whole);
-
-        let read = |order: SortOrder| RequestOp {
-            request_range: Some(
-                RangeRequest {
-                    sort_order: order as i32,
-                    ..prefixed("k")
-                }
-                .into(),
-            ),
-            ..RequestOp::default()
-        };
-        let of = |success| TxnRequest {
-            success,
-            ..TxnRequest::default()
-        };
-        let inner = RequestOp {
-            request_txn: Some(of(vec![read(SortOrder::Descend)]).into()),
-            ..RequestOp::default()
-        };
-        let txn = of(vec![read(SortOrder::None), inner]);
-        let http = http_request(
-            cluster.nodes[0].etcd(),
-            "POST",
-            "/v3/kv/txn",
-            &[],
-            &json::encode(&txn),
-        );
-        let answer: TxnResponse = client.call(Method::Txn, txn).await.unwrap();
-        assert!(json::decode(&http.unwrap().body) == Ok(answer.clone()));
-        let kvs = |txn: &TxnResponse| txn.responses[0].response_range.clone().unwrap().kvs;
-        let mut descending = kvs(answer.responses[1].response_txn.as_ref().unwrap());
-        descending.reverse();
-        assert!(kvs(&answer) == whole.kvs && descending == whole.kvs);
     });
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
-use kvd_etcd_proto::{AuthUserAddRequest, Empty, Error, Method, WatchCreateRequest, WatchRequest};
+use kvd_etcd_proto::{Empty, Error, Method, WatchCreateRequest, WatchRequest};
 use kvd_tests::{
     Cluster, EtcdAccess, EtcdFiles, Https, PATIENCE, Presented, etcd_client, http_request,
     open_runtime,
@@ -209,29 +209,6 @@ fn token_ends_after_its_lifetime() {
         let app = bearing(&plain, &log_in(&plain, PASSWORD).await.unwrap());
         soon("the end", async || read(&app, "app/").await.is_err()).await;
         assert_refused(read(&app, "app/").await, Error::InvalidAuthToken);
-    });
-}
-
-#[test]
-fn password_that_cannot_be_kept_is_refused_with_its_cause() {
-    with_cluster(1, async |cluster| {
-        for (password, hashed, cause) in [
-            (String::new(), "JDJhJDEw", "hashedPassword"),
-            ("x".repeat(1_025), "", "password"),
-        ] {
-            let request = AuthUserAddRequest {
-                name: "app".to_owned(),
-                password,
-                options: None,
-                hashed_password: hashed.to_owned(),
-            };
-            let added = cluster
-                .etcd_client(0)
-                .call::<Empty>(Method::UserAdd, request)
-                .await;
-            let status = added.unwrap_err();
-            assert!(status.message().contains(cause), "{status}");
-        }
     });
 }
 

@@ -1,7 +1,5 @@
 //! Tests the services `Lock` and `Election`.
 
-use std::process::Stdio;
-
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::Status;
 use kvd_etcd_proto::{
@@ -11,6 +9,7 @@ use kvd_etcd_proto::{
 use tokio::task::JoinHandle;
 
 use super::calls::*;
+use super::served::with_server;
 
 fn lock(client: &Client, lease: i64) -> JoinHandle<Result<LockResponse, Status>> {
     let (client, name) = (client.clone(), "job".into());
@@ -27,31 +26,13 @@ async fn unlock(client: &Client, held: LockResponse) {
 
 async fn wait_for_participants(client: &Client, count: i64) {
     let counted = async || range(client, prefixed("job/")).await.count == count;
-    soon("the participants", counted).await;
-}
-
-#[test]
-fn locks_of_both_apis_take_turns() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
-        let first = lock(&client, grant(&client).await).await.unwrap().unwrap();
-        let mut command = cluster.kvctl_command(&["lock", "job", "--", "cat"]);
-        let mut second = command.stdin(Stdio::piped()).spawn().unwrap();
-        wait_for_participants(&client, 2).await;
-        let third = lock(&client, 0);
-        wait_for_participants(&client, 3).await;
-
-        unlock(&client, first).await;
-        let while_second_holds = put(&client, "other", "").await;
-        assert!(second.wait().unwrap().success());
-        assert!(revision(third.await.unwrap().unwrap().header) > while_second_holds);
-    });
+    soon(counted).await;
 }
 
 #[test]
 fn waiter_leaves_with_its_call_or_its_lease_and_never_gets_the_lock() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
+    with_server(async |server| {
+        let client = server.client();
         let holder = lock(&client, 0).await.unwrap().unwrap();
         let id = grant(&client).await;
         let waiters = [lock(&client, id), lock(&client, grant(&client).await)];
@@ -75,8 +56,8 @@ fn waiter_leaves_with_its_call_or_its_lease_and_never_gets_the_lock() {
 /// The client has given up on the first call, and the server notices that late.
 #[test]
 fn cancelled_call_leaves_the_key_to_its_repetition() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
+    with_server(async |server| {
+        let client = server.client();
         let holder = lock(&client, 0).await.unwrap().unwrap();
         let lease = grant(&client).await;
         let first = lock(&client, lease);
@@ -89,18 +70,12 @@ fn cancelled_call_leaves_the_key_to_its_repetition() {
                 .iter()
                 .any(|kv| kv.version == 2)
         };
-        soon("the repetition", is_repeated).await;
+        soon(is_repeated).await;
 
         first.abort();
-        let is_cancelled = async || {
-            let metrics =
-                kvd_tests::http_request(cluster.nodes[0].etcd(), "GET", "/metrics", &[], b"");
-            metrics
-                .unwrap()
-                .text()
-                .contains(r#"grpc_code="Canceled",grpc_method="Lock""#)
-        };
-        soon("the end of the first call", is_cancelled).await;
+        let cancelled = r#"grpc_code="Canceled",grpc_method="Lock""#;
+        let is_cancelled = async || server.metrics().await.contains(cancelled);
+        soon(is_cancelled).await;
         put(&client, "after the attempt to leave", "").await;
         unlock(&client, holder).await;
         repeated.await.unwrap().unwrap();
@@ -110,36 +85,23 @@ fn cancelled_call_leaves_the_key_to_its_repetition() {
 
 #[test]
 fn key_leaves_with_the_last_of_its_calls() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
+    with_server(async |server| {
+        let client = server.client();
         lock(&client, 0).await.unwrap().unwrap();
         let lease = grant(&client).await;
         let calls = [lock(&client, lease), lock(&client, lease)];
         // Each call watches its own key and the one ahead.
-        let both_wait = async || metric(cluster, "etcd_debugging_mvcc_watcher_total") == 4;
-        soon("both calls", both_wait).await;
+        let both_wait = async || server.metric("etcd_debugging_mvcc_watcher_total").await == 4;
+        soon(both_wait).await;
         calls.iter().for_each(JoinHandle::abort);
         wait_for_participants(&client, 1).await;
     });
 }
 
 #[test]
-fn holder_with_a_negative_lease_keeps_kvctl_out() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
-        let request = kvd_etcd_proto::LeaseGrantRequest { ttl: 600, id: -26 };
-        let _: HeaderResponse = client.call(Method::LeaseGrant, request).await.unwrap();
-        assert_eq!(lock(&client, -26).await.unwrap().unwrap().key, "job/-1a");
-        cluster
-            .kvctl_line("lock job --no-wait -- true")
-            .expect_code(4);
-    });
-}
-
-#[test]
 fn observer_hears_every_leader_and_a_former_leader_cannot_proclaim() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
+    with_server(async |server| {
+        let client = server.client();
         let campaign = async |value: &'static str| {
             let request = CampaignRequest {
                 name: "job".into(),

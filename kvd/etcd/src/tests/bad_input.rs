@@ -1,13 +1,11 @@
 //! Tests requests that no library would send.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-
 use kvd_etcd_proto::client::tonic::Code;
 use kvd_etcd_proto::{Compare, Error, Method, RequestOp, TxnRequest, TxnResponse, json};
-use kvd_tests::{PATIENCE, http_request};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::calls::*;
+use super::served::with_server;
 
 fn nested(levels: usize) -> TxnRequest {
     (1..levels).fold(TxnRequest::default(), |inner, _| TxnRequest {
@@ -21,8 +19,8 @@ fn nested(levels: usize) -> TxnRequest {
 
 #[test]
 fn oversize_and_deep_requests_get_the_refusals_of_etcd() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
+    with_server(async |server| {
+        let client = server.client();
         let large = |bytes| try_put(&client, put_of("k", vec![0; bytes]));
         assert_refused(large(3 << 19).await, Error::RequestTooLarge);
         let status = large(20 << 20).await.unwrap_err();
@@ -37,20 +35,18 @@ fn oversize_and_deep_requests_get_the_refusals_of_etcd() {
         let txn = async |request| client.call::<TxnResponse>(Method::Txn, request).await;
         assert!(txn(nested(40)).await.unwrap().succeeded);
         assert_refused(txn(nested(100)).await, Error::TooManyOps);
-        let gateway = |body: &[u8]| {
-            http_request(cluster.nodes[0].etcd(), "POST", "/v3/kv/txn", &[], body).unwrap()
-        };
-        assert_eq!(gateway(&json::encode(&nested(40))).code, 200);
-        let deep = gateway(&json::encode(&nested(100)));
-        assert!(deep.code == 400 && deep.text().contains(Error::TooManyOps.text()));
+        let gateway = async |body: &[u8]| server.http("POST", "/v3/kv/txn", &[], body).await;
+        assert_eq!(gateway(&json::encode(&nested(40))).await.status(), 200);
+        let deep = gateway(&json::encode(&nested(100))).await;
+        assert!(deep.status() == 400 && deep.body().contains(Error::TooManyOps.text()));
     });
 }
 
 /// Such comparisons run in the loop of every node.
 #[test]
 fn comparisons_of_too_many_keys_are_refused() {
-    with_cluster(1, async |cluster| {
-        let client = cluster.etcd_client(0);
+    with_server(async |server| {
+        let client = server.client();
         fill(&client, "k", 2_048, "".into()).await;
         let all = prefixed("k");
         let compare = Compare {
@@ -78,8 +74,8 @@ fn comparisons_of_too_many_keys_are_refused() {
 /// A refusal of gRPC is in the headers, so HTTP/1.1 can carry these calls.
 #[test]
 fn broken_frames_and_unknown_calls_are_refused() {
-    with_cluster(1, async |cluster| {
-        let (to, put_path) = (cluster.nodes[0].etcd(), Method::Put.path());
+    with_server(async |server| {
+        let put_path = Method::Put.path();
         let cases: [(&str, &[u8], Code); 7] = [
             ("/etcdserverpb.KV/Sing", b"\0\0\0\0\0", Code::Unimplemented),
             ("/", b"", Code::Unimplemented),
@@ -90,63 +86,47 @@ fn broken_frames_and_unknown_calls_are_refused() {
             (put_path, b"\0\xff\xff\xff\xff", Code::ResourceExhausted),
         ];
         for (path, body, code) in cases {
-            let answer = http_request(
-                to,
-                "POST",
-                path,
-                &[("Content-Type", "application/grpc")],
-                body,
-            );
-            let head = answer.unwrap().head;
-            assert!(
-                head.contains(&format!("grpc-status: {}\r", code as i32)),
-                "{body:?}: {head}"
-            );
+            let grpc = [("Content-Type", "application/grpc")];
+            let answer = server.http("POST", path, &grpc, body).await;
+            let status = answer.headers().get("grpc-status");
+            assert_eq!(status, Some(&(code as i32).into()), "{body:?}: {answer:?}");
         }
         for body in ["{", "[]", r#"{"key":7}"#, r#"{"key":"*"}"#, "}"] {
-            let answer = http_request(to, "POST", "/v3/kv/put", &[], body.as_bytes()).unwrap();
-            assert_eq!(answer.code, 400, "{body}");
+            let answer = server
+                .http("POST", "/v3/kv/put", &[], body.as_bytes())
+                .await;
+            assert_eq!(answer.status(), 400, "{body}");
         }
 
-        let mut stream = TcpStream::connect(to).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let mut stream = server.connect();
         stream
             .write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &[0xff; 9]].concat())
+            .await
             .unwrap();
         stream
             .read_to_end(&mut Vec::new())
+            .await
             .expect("the server closes the connection");
-        assert_eq!(put(&cluster.etcd_client(0), "a", "").await, 2);
+        assert_eq!(put(&server.client(), "a", "").await, 2);
     });
 }
 
 #[test]
 fn web_pages_can_neither_write_nor_read() {
-    with_cluster(1, async |cluster| {
-        let (to, body) = (cluster.nodes[0].etcd(), json::encode(&put_of("a", "")));
+    with_server(async |server| {
+        let body = json::encode(&put_of("a", ""));
         let page = [("Origin", "https://page.example")];
-        assert_eq!(
-            http_request(to, "POST", "/v3/kv/put", &page, &body)
-                .unwrap()
-                .code,
-            403
-        );
-        assert_eq!(
-            http_request(to, "GET", "/v3/kv/put", &[], &body)
-                .unwrap()
-                .code,
-            405
-        );
-        assert_eq!(range(&cluster.etcd_client(0), prefixed("a")).await.count, 0);
+        let posted = server.http("POST", "/v3/kv/put", &page, &body).await;
+        assert_eq!(posted.status(), 403);
+        let got = server.http("GET", "/v3/kv/put", &[], &body).await;
+        assert_eq!(got.status(), 405);
+        assert_eq!(range(&server.client(), prefixed("a")).await.count, 0);
 
-        let mut stream = TcpStream::connect(to).unwrap();
-        write!(
-            stream,
-            "GET /metrics HTTP/1.0\r\nHost: page.example\r\n\r\n"
-        )
-        .unwrap();
+        let mut stream = server.connect();
+        let request = b"GET /metrics HTTP/1.0\r\nHost: page.example\r\n\r\n";
+        stream.write_all(request).await.unwrap();
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
+        stream.read_to_string(&mut answer).await.unwrap();
         assert!(answer.starts_with("HTTP/1.0 401"), "{answer}");
     });
 }
