@@ -10,17 +10,35 @@ pub use kvd_client::durable_file;
 
 #[cfg(feature = "node")]
 #[doc(hidden)]
-pub use crate::node::observe::records as events;
-#[doc(hidden)]
-pub use crate::peers::wire;
+pub use kvd_core::driver;
 #[cfg(feature = "node")]
 #[doc(hidden)]
-pub use crate::peers::{addresses, admission, lineage};
+pub use kvd_core::peers::{addresses, admission, lineage};
 #[cfg(feature = "node")]
 #[doc(hidden)]
-pub use crate::storage::{
+pub use kvd_core::records as events;
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub use kvd_core::storage::{
     data_dir, freshness, identity, log_cache, log_worker, open as recover, snapshots,
 };
+
+/// The messages of clients and of nodes.
+#[doc(hidden)]
+pub mod wire {
+    pub use kvd_api::{DecodeError, status};
+    #[cfg(feature = "node")]
+    pub use kvd_core::peers::wire::{addresses, lineage, memory, peer, records, relay, report};
+
+    /// The client protocol: [`kvd_api::protocol`].
+    pub mod client {
+        pub use kvd_api::protocol::*;
+
+        // An alias with `type` would not let programs import the variants of an enum.
+        /// The old name of [`MemberRequest`].
+        pub use kvd_api::protocol::MemberRequest as MemberChange;
+    }
+}
 
 /// `kvd demo` and `kvd dev`.
 #[cfg(feature = "server")]

@@ -3,7 +3,6 @@
 //! [`Config::load`] reads all layers and reports every problem at once, each with file, line and
 //! caret ([`ConfigError::render`]). The table of keys is [`key::KEYS`].
 
-mod budget;
 mod cgroup;
 mod check;
 pub mod key;
@@ -25,8 +24,8 @@ use raft_net::{Access, ClusterId};
 pub use problem::{ConfigError, Invalid, Origin, Problem};
 pub use show::default_file;
 
-pub(crate) use budget::{Budget, TooSmall, mebibytes};
 pub(crate) use check::SOCKET_PATH_BYTES_MAX;
+pub(crate) use kvd_core::budget::{Budget, TooSmall, mebibytes};
 pub(crate) use memory::FoundBudget;
 pub(crate) use show::quoted;
 

@@ -95,9 +95,6 @@ mod compat;
 #[cfg(feature = "node")]
 pub mod config;
 #[cfg(feature = "node")]
-#[doc(hidden)]
-pub mod driver;
-#[cfg(feature = "node")]
 pub mod exit;
 pub mod kv;
 pub mod machine;
@@ -107,11 +104,6 @@ pub mod node;
 mod offline;
 #[cfg(feature = "node")]
 mod open;
-mod peers;
-#[cfg(feature = "node")]
-mod storage;
-#[cfg(feature = "node")]
-mod tick;
 
 pub use compat::*;
 #[doc(inline)]

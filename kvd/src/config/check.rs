@@ -13,7 +13,6 @@ use kvd_api::names::{bracketed, check_address, check_name};
 use raft_log::{OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use raft_net::{Access, ClusterId};
 
-use super::budget::BUDGET_BYTES_MIN;
 use super::layer::{Setting, Settings, Value};
 use super::problem::{Origin, Problem};
 use super::unit::{format_bytes, format_duration, parse_bytes, parse_duration};
@@ -21,7 +20,8 @@ use super::{
     BackupConfig, ClusterConfig, Config, HttpConfig, LimitsConfig, LogConfig, NodeConfig,
     RaftConfig, SnapshotConfig, TlsConfig,
 };
-use crate::tick::TICK_MS;
+use kvd_core::budget::BUDGET_BYTES_MIN;
+use kvd_core::tick::TICK_MS;
 
 /// Followers must miss several heartbeats before they campaign. With fewer than five, one lost
 /// datagram and one slow scheduling round would be enough for an election.

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::budget::Budget;
 use super::cgroup;
+use kvd_core::budget::Budget;
 
 /// The memory budget in force, and where it comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

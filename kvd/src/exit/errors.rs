@@ -1,4 +1,6 @@
 //! Maps the errors of the lower layers to exit codes and advice.
+//!
+//! The errors of `kvd-core` are not exhaustive. A lint reports a variant that has no arm here.
 
 use kvd_api::DecodeError;
 use kvd_client::bootstrap::BootstrapError;
@@ -12,10 +14,10 @@ use raft_net::{BindError, CredentialError};
 use super::{ExitCode, Failure};
 use crate::config::ConfigError;
 use crate::config::TooSmall;
-use crate::peers::lineage::{Incarnation, Lacks, Refused};
-use crate::storage::identity::IdentityError;
-use crate::storage::open::RecoverError;
-use crate::storage::snapshots::SnapshotDirError;
+use kvd_core::peers::lineage::{Incarnation, Lacks, Refused};
+use kvd_core::storage::identity::IdentityError;
+use kvd_core::storage::open::RecoverError;
+use kvd_core::storage::snapshots::SnapshotDirError;
 
 /// Advice for damage that a node cannot repair by itself.
 const REPLACE: &str = "keep the directory for inspection, and replace this node under a new id";
@@ -218,6 +220,7 @@ impl From<WalError> for Failure {
     }
 }
 
+#[warn(clippy::wildcard_enum_match_arm)]
 impl From<IdentityError> for Failure {
     fn from(error: IdentityError) -> Self {
         let plain = |code| Failure::new(code, &error);
@@ -253,6 +256,7 @@ impl From<IdentityError> for Failure {
                 ref file,
                 ref source,
             } => Failure::storage(file, source),
+            _ => plain(ExitCode::StorageIo),
         }
     }
 }
@@ -267,6 +271,7 @@ impl From<BindError> for Failure {
     }
 }
 
+#[warn(clippy::wildcard_enum_match_arm)]
 impl From<RecoverError> for Failure {
     fn from(error: RecoverError) -> Failure {
         let what = error.to_string();
@@ -297,6 +302,7 @@ impl From<RecoverError> for Failure {
                 ..damaged()
             },
             RecoverError::UnknownKind(_) => Failure::new(ExitCode::FormatNewer, what),
+            _ => Failure::new(ExitCode::StorageIo, what),
         }
     }
 }
@@ -310,6 +316,7 @@ impl From<TooSmall> for Failure {
     }
 }
 
+#[warn(clippy::wildcard_enum_match_arm)]
 impl From<&SnapshotDirError> for Failure {
     fn from(error: &SnapshotDirError) -> Failure {
         let plain = |code| Failure::new(code, error);
@@ -333,6 +340,7 @@ impl From<&SnapshotDirError> for Failure {
             SnapshotDirError::Refused { .. } | SnapshotDirError::TooLarge { .. } => {
                 plain(ExitCode::DataDamaged)
             }
+            _ => plain(ExitCode::StorageIo),
         }
     }
 }

@@ -11,7 +11,7 @@ use self::streams::BackupStreams;
 use super::clients::connection::Connector;
 use super::inbox::Inbox;
 use crate::config::Config;
-use crate::driver::{Driver, Note};
+use kvd_core::driver::{Driver, Note};
 
 /// The part of the event loop that makes backups.
 pub(super) struct Backups {

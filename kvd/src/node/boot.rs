@@ -11,16 +11,16 @@ use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 use super::tls::certificates;
 use super::tls::certificates::Stamp;
 use crate::config::{Budget, Config};
-use crate::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum;
-use crate::peers::wire::peer::PEER_VERSION;
-use crate::storage::identity::NodeIdentity;
-use crate::storage::log_cache::CACHE_BYTES;
-use crate::storage::log_worker::LogWorker;
-use crate::storage::open::{RecoverOptions, recover_within};
-use crate::storage::snapshots::SnapshotDir;
-use crate::tick::TICK_MS;
+use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
+use kvd_core::peers::wire::peer::PEER_VERSION;
+use kvd_core::storage::identity::NodeIdentity;
+use kvd_core::storage::log_cache::CACHE_BYTES;
+use kvd_core::storage::log_worker::LogWorker;
+use kvd_core::storage::open::{RecoverOptions, recover_within};
+use kvd_core::storage::snapshots::SnapshotDir;
+use kvd_core::tick::TICK_MS;
 
 /// Requests of one node that may wait for an answer.
 const WAITING_COUNT_MAX: usize = 65_536;
@@ -110,9 +110,10 @@ pub(super) fn boot(config: &Config, budget: Budget, machines: Machines) -> Resul
     let (watchers, leases) = (config.watchers, config.leases);
     driver.step(Note::Coordination { watchers, leases }.into());
     driver.step(Note::RequestBytesMax(config.limits.request_bytes).into());
+    driver.step(Note::Version(env!("KVD_VERSION")).into());
     driver.step(Note::HasReserve.into());
     driver.step(Note::LogBytesBetweenSnapshots(log_share(config)).into());
-    let turn_keys = crate::driver::TURN_APPLY_KEYS;
+    let turn_keys = kvd_core::driver::TURN_APPLY_KEYS;
     driver.step(Note::HasHelper { turn_keys }.into());
     Ok(Booted {
         cluster,

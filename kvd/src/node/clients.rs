@@ -24,7 +24,7 @@ use self::connection::Connector;
 use self::stream::{read_requests, write_answers};
 use super::inbox::{Inbox, ViewReply};
 use super::outlet::{Answers, Outlet};
-use crate::driver::{ClientId, Input};
+use kvd_core::driver::{ClientId, Input};
 
 /// Unanswered requests of one connection. Beyond this limit the connection is not read, and the
 /// stream's window slows the client down.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::{Envelope, Message, NodeId};
 
-use crate::peers::wire::peer::PeerMessage;
+use kvd_core::peers::wire::peer::PeerMessage;
 
 /// How long a notice waits. A leader is busy if its last append came this soon after a notice.
 const HOLD: Duration = Duration::from_millis(1);

@@ -26,9 +26,9 @@ use self::log_thread::LogThread;
 use self::scrub_thread::ScrubThread;
 pub(crate) use self::snapshot_tasks::SnapshotTasks;
 use super::outlet::Answers;
-use crate::driver::{ApplyOrder, ClientId, Driver};
 use crate::exit::Failure;
-use crate::storage::log_worker::LogWorker;
+use kvd_core::driver::{ApplyOrder, ClientId, Driver};
+use kvd_core::storage::log_worker::LogWorker;
 
 /// The part of the event loop that hands work to the disk.
 pub(super) struct Disk {

@@ -43,7 +43,7 @@ use super::tls::certificates::Certificates;
 use super::tls::revocations::Revocations;
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
-use crate::tick::TICK_MS;
+use kvd_core::tick::TICK_MS;
 
 /// How long the last answers may take to reach their clients when the node stops.
 const DRAIN_PATIENCE: Duration = Duration::from_millis(500);

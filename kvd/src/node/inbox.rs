@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::intake::Intake;
 use super::outlet::Outlet;
-use crate::driver::Input;
+use kvd_core::driver::Input;
 
 /// Takes the answer to [`Input::View`].
 pub(super) type ViewReply = oneshot::Sender<Result<View, Refusal>>;

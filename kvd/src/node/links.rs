@@ -35,12 +35,12 @@ use super::observe::recent::Recent;
 use super::observe::recorder::Recorder;
 use super::shared::Shared;
 use crate::config::Config;
-use crate::driver::{Input, Note};
 use crate::exit::Failure;
-use crate::peers::admission::{Admission, AdmissionOptions};
-use crate::peers::lineage::Incarnation;
-use crate::peers::wire::peer::PeerMessage;
-use crate::storage::identity::NodeIdentity;
+use kvd_core::driver::{Input, Note};
+use kvd_core::peers::admission::{Admission, AdmissionOptions};
+use kvd_core::peers::lineage::Incarnation;
+use kvd_core::peers::wire::peer::PeerMessage;
+use kvd_core::storage::identity::NodeIdentity;
 
 /// The part of the event loop that deals with peers, apart from consensus.
 pub(super) struct Links {

@@ -6,10 +6,10 @@ use raft_log::fs::OsFs;
 use super::intake::Intake;
 use super::observe::process::anonymous_bytes;
 use crate::config::{FoundBudget, mebibytes};
-use crate::driver::{Driver, Note};
 use crate::exit::Failure;
-use crate::storage::snapshots::SnapshotDir;
-use crate::tick::TICK_MS;
+use kvd_core::driver::{Driver, Note};
+use kvd_core::storage::snapshots::SnapshotDir;
+use kvd_core::tick::TICK_MS;
 
 /// Ticks between two measurements of the process.
 const MEASURE_TICKS: u64 = 100 / TICK_MS;

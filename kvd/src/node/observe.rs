@@ -7,5 +7,4 @@ pub(crate) mod observer;
 pub(crate) mod process;
 pub(crate) mod recent;
 pub(crate) mod recorder;
-pub mod records;
 pub(crate) mod tally;

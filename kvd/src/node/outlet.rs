@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use kvd_api::protocol::{Response, ResponseFrame};
 use tokio::sync::mpsc;
 
-use crate::driver::answer_bytes;
+use kvd_core::driver::answer_bytes;
 
 /// A batch of answers ends when it has this many bytes.
 pub(super) const BATCH_BYTES: usize = 1 << 20;

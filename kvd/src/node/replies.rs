@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::NodeId;
 
-use crate::peers::wire::peer::PeerMessage;
+use kvd_core::peers::wire::peer::PeerMessage;
 
 /// Answers wait while more bytes than this are queued in the lane. That leaves room for one large
 /// answer, and for the entries on their way.

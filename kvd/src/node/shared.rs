@@ -7,10 +7,10 @@ use raft_core::NodeId;
 use raft_net::{Endpoint, Foreign, Lane, SendError};
 
 use super::known_problems::KnownProblems;
-use crate::driver::{Driver, Note};
-use crate::peers::admission::Admission;
-use crate::peers::wire::peer;
-use crate::peers::wire::peer::PeerMessage;
+use kvd_core::driver::{Driver, Note};
+use kvd_core::peers::admission::Admission;
+use kvd_core::peers::wire::peer;
+use kvd_core::peers::wire::peer::PeerMessage;
 
 pub(crate) struct Shared {
     pub(crate) driver: Driver,

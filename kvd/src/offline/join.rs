@@ -22,10 +22,10 @@ use crate::exit::Failure;
 use crate::offline::lost_quorum;
 use crate::offline::restore;
 use crate::offline::restore::Carried;
-use crate::storage::data_dir::{log_dir, snapshot_dir};
-use crate::storage::identity;
-use crate::storage::identity::{IdentityError, NewIdentity};
-use crate::storage::snapshots::SnapshotDirError;
+use kvd_core::storage::data_dir::{log_dir, snapshot_dir};
+use kvd_core::storage::identity;
+use kvd_core::storage::identity::{IdentityError, NewIdentity};
+use kvd_core::storage::snapshots::SnapshotDirError;
 
 /// The system user that runs the service.
 const USER: &str = "kvd";

@@ -24,7 +24,7 @@ use super::join::{Home, join_with_file};
 use super::restore;
 use crate::config::{Config, Places, SOCKET_PATH_BYTES_MAX, Sources};
 use crate::exit::{ExitCode, Failure};
-use crate::storage::identity;
+use kvd_core::storage::identity;
 
 const KEYS: &str = "keys";
 const DRAFT: &str = "keys.new";

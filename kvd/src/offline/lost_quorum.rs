@@ -10,7 +10,7 @@
 //! that directory, in the same place. Cluster and node keep their ids, so certificates and
 //! addresses stay valid.
 //!
-//! The new identity records [`Incarnation::LEFT_BEHIND`](crate::peers::lineage::Incarnation::LEFT_BEHIND)
+//! The new identity records [`Incarnation::LEFT_BEHIND`](kvd_core::peers::lineage::Incarnation::LEFT_BEHIND)
 //! for each other member, and for a random id that identifies the recovery. New members learn these
 //! marks as they learn of any other start. `docs/design/013` says what happens when nodes with
 //! different marks meet.

@@ -26,8 +26,8 @@ use raft_core::{Configuration, EntryId, LogIndex, NodeId, SnapshotMeta, Term};
 use raft_log::OsFs;
 
 use crate::config::Config;
-use crate::storage::data_dir::snapshot_dir;
-use crate::storage::snapshots::{
+use kvd_core::storage::data_dir::snapshot_dir;
+use kvd_core::storage::snapshots::{
     CLUSTER_VERSION, RECEIVED_BYTES_MAX, SnapshotDir, SnapshotDirError, SnapshotOptions,
 };
 

@@ -40,7 +40,11 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
 
     // Outside the checkout, whose workspace would claim the projects.
     let dir = tempfile::tempdir().expect("a directory for a test");
-    for name in LIBRARIES.map(|(name, _)| name).into_iter().chain(["kvctl"]) {
+    for name in LIBRARIES
+        .map(|(name, _)| name)
+        .into_iter()
+        .chain(["kvd-core", "kvctl"])
+    {
         unpack(name, &builds, dir.path());
     }
     let cluster = Cluster::builder().nodes(1).build();

@@ -8,15 +8,16 @@ use super::{assert_none, root, sources};
 /// The list of folders is the architecture, so it must be short enough to read.
 const TOP_LEVEL_MAX: usize = 14;
 
-/// Heading of the table of layers, in the order from the lowest to the highest.
-const HEADING: &str = "## Layers of kvd";
+/// The packages whose modules have layers.
+const FOLDERS: [&str; 2] = ["kvd/core/src", "kvd/src"];
 
-/// The modules of each row of the table in `docs/ARCHITECTURE.md`, with the number of the row.
-fn layers() -> BTreeMap<String, usize> {
+/// The modules in the folder's table in `docs/ARCHITECTURE.md`, with the number of their row.
+fn layers(folder: &str) -> BTreeMap<String, usize> {
     let text = std::fs::read_to_string(root().join("docs/ARCHITECTURE.md"));
     let text = text.expect("the checkout can be read");
-    let (_, section) = text.split_once(HEADING).expect("a table of layers");
-    let section = section.split("\n## ").next().unwrap_or_default();
+    let heading = format!("| modules of `{folder}`");
+    let (_, section) = text.split_once(&heading).expect("a table of layers");
+    let section = section.split("\n\n").next().unwrap_or_default();
     let rows = section.lines().filter(|line| line.starts_with("| `"));
     let mut layers = BTreeMap::new();
     for (row, line) in rows.enumerate() {
@@ -29,22 +30,36 @@ fn layers() -> BTreeMap<String, usize> {
     layers
 }
 
-fn imports_of_kvd() -> Imports {
-    let sources = sources(&["rs"]);
+fn imports_in(folder: &str) -> Imports {
+    let (sources, prefix) = (sources(&["rs"]), format!("{folder}/"));
     let files = sources.iter();
-    Imports::read(files.filter_map(|(file, text)| Some((file.strip_prefix("kvd/src/")?, &**text))))
+    Imports::read(files.filter_map(|(file, text)| Some((file.strip_prefix(&prefix)?, &**text))))
 }
 
 #[test]
 fn kvd_has_few_top_level_modules_and_each_has_a_layer() {
-    let imports = imports_of_kvd();
-    let modules: BTreeSet<&String> = imports.modules().map(|module| &module[0]).collect();
-    assert!(modules.len() <= TOP_LEVEL_MAX, "{modules:?}");
-    assert_eq!(
-        modules,
-        layers().keys().collect(),
-        "in docs/ARCHITECTURE.md"
-    );
+    for folder in FOLDERS {
+        let imports = imports_in(folder);
+        let modules: BTreeSet<&String> = imports.modules().map(|module| &module[0]).collect();
+        assert!(modules.len() <= TOP_LEVEL_MAX, "{modules:?}");
+        let layers = layers(folder);
+        assert_eq!(modules, layers.keys().collect(), "in docs/ARCHITECTURE.md");
+    }
+}
+
+/// Users filter the log by these targets.
+#[test]
+fn log_lines_of_kvd_core_name_a_module_of_kvd() {
+    let mut found = Vec::new();
+    for (file, text) in sources(&["rs"]) {
+        let calls = ["trace!(", "debug!(", "info!(", "warn!(", "error!("].into_iter();
+        let lacks_target = |rest: &str| !rest.trim_start().starts_with("target: \"kvd::");
+        let mut arguments = calls.flat_map(|call| text.split(call).skip(1));
+        if file.starts_with("kvd/core/src/") && arguments.any(lacks_target) {
+            found.push(file.clone());
+        }
+    }
+    assert_none("log lines without a target", &found);
 }
 
 /// The imports between top-level modules that do not point down.
@@ -61,8 +76,10 @@ fn upward_imports(imports: &Imports, layers: &BTreeMap<String, usize>) -> Vec<St
 
 #[test]
 fn no_module_of_kvd_uses_a_layer_above_its_own() {
-    let found = upward_imports(&imports_of_kvd(), &layers());
-    assert_none("upwards, or to the side", &found);
+    for folder in FOLDERS {
+        let found = upward_imports(&imports_in(folder), &layers(folder));
+        assert_none("upwards, or to the side", &found);
+    }
 }
 
 #[test]
@@ -110,7 +127,7 @@ fn leads_to(uses: &BTreeSet<(&String, &String)>, start: &String, goal: &String) 
 
 #[test]
 fn no_modules_of_node_use_each_other_in_a_circle() {
-    let imports = imports_of_kvd();
+    let imports = imports_in("kvd/src");
     let parents = imports.modules().filter(|module| module[0] == "node");
     let found: Vec<String> = parents.flat_map(|it| circles(&imports, it)).collect();
     assert_none("circles", &found);
@@ -119,7 +136,7 @@ fn no_modules_of_node_use_each_other_in_a_circle() {
 /// `node.rs` starts all its modules, so an item of it would close a circle.
 #[test]
 fn no_module_of_node_uses_an_item_of_its_root() {
-    let imports = imports_of_kvd();
+    let imports = imports_in("kvd/src");
     let modules: BTreeSet<&[String]> = imports.modules().map(Vec::as_slice).collect();
     let is_below = |path: &[String]| path.len() > 1 && path[0] == "node";
     let mut found = Vec::new();

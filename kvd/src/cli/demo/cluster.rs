@@ -27,7 +27,7 @@ use super::watcher::{Board, Watched};
 use crate::config::{Config, FoundBudget, Sources};
 use crate::exit::Failure;
 use crate::node::{Node, Paused};
-use crate::storage::data_dir::log_dir;
+use kvd_core::storage::data_dir::log_dir;
 
 /// Smaller than the default, so that a demo starts at once.
 const SEGMENT_BYTES: u64 = 8 << 20;

@@ -13,8 +13,8 @@ use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_client::backup::BackupHeader;
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 
-use crate::driver::{BackupOrder, ClientId, Input};
 use crate::node::inbox::Inbox;
+use kvd_core::driver::{BackupOrder, ClientId, Input};
 
 /// Concurrent backups. Each keeps old values in memory.
 const STREAMS_MAX: usize = 4;

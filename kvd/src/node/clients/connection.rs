@@ -12,10 +12,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::{ClientIds, IN_FLIGHT_MAX};
-use crate::driver::{ClientId, Input, answer_bytes};
 use crate::node::inbox::{Inbox, Stopped};
 use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, Outlet};
+use kvd_core::driver::{ClientId, Input, answer_bytes};
 
 /// Opens connections to one node, from any thread. It does not keep the node alive.
 #[derive(Clone)]

@@ -10,10 +10,10 @@ use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 
-use crate::driver::{ClientId, Input};
 use crate::node::inbox::Inbox;
 use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, WeakOutlet};
+use kvd_core::driver::{ClientId, Input};
 
 /// The most requests that follow another one into the inbox, where they share its place.
 const FOLLOWING_MAX: usize = 255;

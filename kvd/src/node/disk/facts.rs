@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use raft_log::fs::{Fs, OsFs};
 
-use crate::driver::Facts;
-use crate::storage::log_worker::LogReport;
+use kvd_core::driver::Facts;
+use kvd_core::storage::log_worker::LogReport;
 
 /// Syncs that the percentiles cover.
 const SYNCS_MAX: usize = 1024;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use raft_log::fs::OsFs;
 use raft_log::{ReadError, Reader};
 
-use crate::driver::Input;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
+use kvd_core::driver::Input;
 
 /// How long to wait before unreadable entries are requested again.
 const FETCH_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -24,7 +24,7 @@ pub(crate) fn start(
         let max_bytes = fetch.max_bytes;
         let read = tokio::task::spawn_blocking(move || reader.entries(range, max_bytes)).await;
         let read = read.expect("reading the log does not panic");
-        let entries = match read.map(crate::storage::open::core_entries) {
+        let entries = match read.map(kvd_core::storage::open::core_entries) {
             Ok(Ok(entries)) => Some(entries),
             // Purged meanwhile. The core decides what to do instead.
             Err(ReadError::Compacted { .. }) => None,

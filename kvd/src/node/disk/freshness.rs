@@ -1,4 +1,4 @@
-//! Keeps the file [`freshness`](crate::storage::freshness) of a running node up to date.
+//! Keeps the file [`freshness`](kvd_core::storage::freshness) of a running node up to date.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -11,11 +11,11 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::protocol::{Consistency, Request, RequestFrame, Response};
 
-use crate::driver::{ClientId, Input};
 use crate::node::outlet::Answers;
 use crate::node::shared::{Shared, now_ms};
-use crate::storage::data_dir::FRESHNESS;
-use crate::storage::freshness::{Freshness, Moment};
+use kvd_core::driver::{ClientId, Input};
+use kvd_core::storage::data_dir::FRESHNESS;
+use kvd_core::storage::freshness::{Freshness, Moment};
 
 /// Timeout of one read. After it the next read is made.
 const TIMEOUT_MS: u32 = 1_000;

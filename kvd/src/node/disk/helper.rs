@@ -3,9 +3,9 @@
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::log_thread::FromLog;
-use crate::driver::{ApplyOrder, Input};
 use crate::exit::{ExitCode, Failure};
 use crate::node::inbox::Inbox;
+use kvd_core::driver::{ApplyOrder, Input};
 
 /// Applies the entry, and reports the outcome to the inbox. A panic ends the node, which could
 /// otherwise go on as a leader that applies nothing.

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::disk_delay::DiskDelay;
 use crate::exit::{ExitCode, Failure};
-use crate::storage::log_worker::{LogJob, LogReport, LogWorker};
+use kvd_core::storage::log_worker::{LogJob, LogReport, LogWorker};
 
 /// How long after the last append the lazy control slot is synced. No acknowledgement depends on
 /// it. It bounds how much could be hidden by a power cut together with rot of the last group.

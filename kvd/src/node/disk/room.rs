@@ -5,9 +5,9 @@ use raft_core::LogIndex;
 use raft_log::fs::OsFs;
 
 use crate::config::LogConfig;
-use crate::driver::Driver;
-use crate::storage::open::Recovered;
-use crate::storage::snapshots::SnapshotDir;
+use kvd_core::driver::Driver;
+use kvd_core::storage::open::Recovered;
+use kvd_core::storage::snapshots::SnapshotDir;
 
 /// Segments that stay free beside the snapshot: one for the entries that delete keys, and two by
 /// which the state can still grow, because the tail and a spare are allocated when the log is full.

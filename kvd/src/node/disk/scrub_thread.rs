@@ -9,8 +9,8 @@ use raft_core::LogIndex;
 use raft_log::fs::Fs;
 use raft_log::{ReadError, Reader, Scrubbed};
 
-use crate::driver::{ClientId, Input};
 use crate::node::inbox::Inbox;
+use kvd_core::driver::{ClientId, Input};
 
 /// Stored bytes that are read in one step.
 const STEP_BYTES: u64 = 256 << 10;

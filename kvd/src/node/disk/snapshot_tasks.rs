@@ -10,13 +10,13 @@ use raft_net::{Endpoint, IncomingSnapshot};
 use tokio::sync::mpsc;
 
 use super::log_thread::FromLog;
-use crate::driver::{Input, SnapshotOrder, StagedSnapshot};
 use crate::exit::Failure;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
-use crate::peers::wire::peer;
-use crate::peers::wire::peer::PeerMessage;
-use crate::storage::snapshots::{Divergence, SnapshotDir, SnapshotDirError};
+use kvd_core::driver::{Input, SnapshotOrder, StagedSnapshot};
+use kvd_core::peers::wire::peer;
+use kvd_core::peers::wire::peer::PeerMessage;
+use kvd_core::storage::snapshots::{Divergence, SnapshotDir, SnapshotDirError};
 
 /// Chunks that are read ahead of the network, or received ahead of the disk.
 const CHUNKS_AHEAD: usize = 4;

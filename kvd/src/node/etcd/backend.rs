@@ -15,12 +15,12 @@ use kvd_store::view::{Freshness, View};
 use raft_net::Endpoint;
 
 use crate::config::Budget;
-use crate::driver::Driver;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
 use crate::node::intake::Share;
 use crate::node::logins::{LoginError, Logins};
 use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
+use kvd_core::driver::Driver;
 
 pub(in crate::node) struct Backend {
     pub(in crate::node) asker: Asker,

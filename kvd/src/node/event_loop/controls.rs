@@ -6,10 +6,10 @@ use raft_net::Impairment;
 
 use super::EventLoop;
 use crate::config::Config;
-use crate::driver::{Input, Note};
 use crate::node::boot;
 use crate::node::control::{Control, Crash};
 use crate::node::orders::Owner;
+use kvd_core::driver::{Input, Note};
 
 /// How long an orderly stop may take, including the transfer of leadership. After that the node
 /// stops anyway.

@@ -7,13 +7,14 @@ use kvd_store::store::ApplyRefusal;
 use raft_core::{LogIndex, NodeId};
 
 use super::EventLoop;
-use crate::driver::{ClientId, Note, Output};
 use crate::exit::{ExitCode, Failure};
 use crate::node::observe::names;
-use crate::peers::wire::peer::PeerMessage;
+use kvd_core::driver::{ClientId, Note, Output};
+use kvd_core::peers::wire::peer::PeerMessage;
 
 impl EventLoop {
     /// Carries out effects in order; true when the driver has nothing left to do.
+    #[warn(clippy::wildcard_enum_match_arm)]
     pub(super) fn carry_out(&mut self, effects: Vec<Output>) -> Result<bool, Failure> {
         let mut stopped = false;
         let now = Instant::now();
@@ -58,6 +59,7 @@ impl EventLoop {
                 Output::Discard(stores) => _ = tokio::task::spawn_blocking(move || drop(stores)),
                 Output::Stopped => stopped = true,
                 Output::Halt { index, refusal } => return Err(not_applicable(index, &refusal)),
+                other => unreachable!("kvd-core has this version, and no {other:?}"),
             }
         }
         self.send_due(now);

@@ -5,11 +5,11 @@ use raft_core::NodeId;
 use raft_net::{ClientStream, NetEvent};
 
 use super::EventLoop;
-use crate::driver::Input;
 use crate::exit::Failure;
 use crate::node::clients::{NewClient, principal_of};
 use crate::node::known_problems;
-use crate::peers::wire::peer;
+use kvd_core::driver::Input;
+use kvd_core::peers::wire::peer;
 
 impl EventLoop {
     pub(super) fn handle_network(&mut self, event: NetEvent) -> Result<(), Failure> {

@@ -35,7 +35,7 @@ use crate::node::replies::Replies;
 use crate::node::shared::Shared;
 use crate::node::tls::certificates::Certificates;
 use crate::node::tls::revocations::Revocations;
-use crate::storage::identity::FIRST_EPOCH;
+use kvd_core::storage::identity::FIRST_EPOCH;
 
 /// Events of tasks that may wait for the loop. A full channel slows down these tasks, and with them
 /// their clients.

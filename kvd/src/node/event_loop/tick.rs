@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::EventLoop;
-use crate::driver::{Input, Note};
 use crate::node::links;
+use kvd_core::driver::{Input, Note};
 
 /// Ticks between two measurements of the machine and checks of the certificate.
 const FACTS_TICKS: u64 = 100;

@@ -8,12 +8,12 @@ use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_api::table::Part;
 
 use super::{End, EventLoop, Woken};
-use crate::driver::{ClientId, Input, Note};
 use crate::exit::Failure;
 use crate::node::clients::Reply;
 use crate::node::disk::log_thread::FromLog;
 use crate::node::inbox::Queued;
 use crate::node::observe::events;
+use kvd_core::driver::{ClientId, Input, Note};
 
 /// Events of one kind that are taken in one turn before the effects are carried out.
 const TURN_MAX: usize = 2048;

@@ -11,7 +11,7 @@ use kvd_api::command::{CmpOp, Compare, IMPOSSIBLE_VERSION, Test};
 use ring::digest::{Context, SHA256};
 
 use super::conditions::Parsed;
-use crate::driver::session_of_key;
+use kvd_core::driver::session_of_key;
 
 const HEADER: &str = "Idempotency-Key";
 const KEY_BYTES_MAX: usize = 255;

@@ -1,5 +1,5 @@
 //! Learns where peers are if they are not at their addresses in the member table, and passes that
-//! on to other nodes. The rules are in [`addresses`](crate::peers::addresses).
+//! on to other nodes. The rules are in [`addresses`](kvd_core::peers::addresses).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -15,15 +15,15 @@ use raft_net::{Endpoint, Hello, Lane};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::config::Config;
-use crate::driver::Note;
 use crate::node::shared::Shared;
-use crate::peers::addresses::{AddressBook, may_replace, means_the_same};
-use crate::peers::wire::addresses::FoundAt;
-use crate::peers::wire::peer;
-use crate::peers::wire::peer::{LINEAGE_PROTOCOL, PeerMessage};
-use crate::storage::data_dir::ADDRESSES;
-use crate::storage::identity::NodeIdentity;
-use crate::tick::TICK_MS;
+use kvd_core::driver::Note;
+use kvd_core::peers::addresses::{AddressBook, may_replace, means_the_same};
+use kvd_core::peers::wire::addresses::FoundAt;
+use kvd_core::peers::wire::peer;
+use kvd_core::peers::wire::peer::{LINEAGE_PROTOCOL, PeerMessage};
+use kvd_core::storage::data_dir::ADDRESSES;
+use kvd_core::storage::identity::NodeIdentity;
+use kvd_core::tick::TICK_MS;
 
 /// Ticks between two checks whether linked members still answer at their addresses in the table.
 /// Longer than one check takes.

@@ -1,4 +1,4 @@
-//! Connects the [`Admission`](crate::peers::admission::Admission) of peers with the network, the
+//! Connects the [`Admission`](kvd_core::peers::admission::Admission) of peers with the network, the
 //! driver and the identity file of a running node.
 
 use std::collections::BTreeMap;
@@ -10,13 +10,13 @@ use raft_net::Lane;
 use super::identity_file::IdentityFile;
 use super::knocks::Knocks;
 use super::refusals::RefusalsFile;
-use crate::driver::{Input, Note};
 use crate::exit::Failure;
 use crate::node::shared::Shared;
-use crate::peers::admission::Action;
-use crate::peers::wire::lineage::LineageMessage;
-use crate::peers::wire::peer;
-use crate::peers::wire::peer::PeerMessage;
+use kvd_core::driver::{Input, Note};
+use kvd_core::peers::admission::Action;
+use kvd_core::peers::wire::lineage::LineageMessage;
+use kvd_core::peers::wire::peer;
+use kvd_core::peers::wire::peer::PeerMessage;
 
 /// Stores and carries out what the admission decides.
 pub(crate) struct Gate {

@@ -11,9 +11,9 @@ use super::addresses::Addresses;
 use crate::node::observe::recent::Recent;
 use crate::node::observe::recorder::{Recorder, now_us};
 use crate::node::shared::Shared;
-use crate::peers::wire::peer::{PeerMessage, RECORDS_PROTOCOL};
-use crate::peers::wire::records::{RecentRecords, RecordsAsk};
-use crate::tick::TICK_MS;
+use kvd_core::peers::wire::peer::{PeerMessage, RECORDS_PROTOCOL};
+use kvd_core::peers::wire::records::{RecentRecords, RecordsAsk};
+use kvd_core::tick::TICK_MS;
 
 /// Ticks between two questions to the leader, which alone records the writes.
 const LEADER_TICKS: u64 = 1_000 / TICK_MS;

@@ -14,8 +14,8 @@ use tokio::sync::{Mutex, mpsc};
 use super::knocks::Knocker;
 use crate::exit::Failure;
 use crate::node::disk::log_thread::FromLog;
-use crate::peers::lineage::{Incarnation, Lineage};
-use crate::storage::identity::{IdentityError, NodeIdentity};
+use kvd_core::peers::lineage::{Incarnation, Lineage};
+use kvd_core::storage::identity::{IdentityError, NodeIdentity};
 
 /// The identity file. It is synced, so each write runs on another thread; writes happen in order.
 pub(crate) struct IdentityFile {

@@ -1,4 +1,4 @@
-//! Lets the handshake of a peer wait until the [`Admission`](crate::peers::admission::Admission)
+//! Lets the handshake of a peer wait until the [`Admission`](kvd_core::peers::admission::Admission)
 //! has decided whether its link may be made.
 
 use std::collections::BTreeMap;
@@ -8,8 +8,8 @@ use raft_net::Hello;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::node::shared::Shared;
-use crate::peers::admission::Knock;
-use crate::peers::lineage::Incarnation;
+use kvd_core::peers::admission::Knock;
+use kvd_core::peers::lineage::Incarnation;
 
 /// A handshake that waits.
 pub(crate) struct Handshake {

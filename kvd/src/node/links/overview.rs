@@ -6,7 +6,7 @@ use kvd_api::health::{Contact, Survey, Vitals};
 use kvd_api::protocol::{Concern, MEMBERS_CEILING, MemberAddress};
 use kvd_api::status::{NodeRole, NodeStatus};
 
-use crate::peers::wire::report::MemberReport;
+use kvd_core::peers::wire::report::MemberReport;
 
 /// What is known of the cluster at one moment. The keys are ids of members.
 #[derive(Clone, Debug, Default)]

@@ -11,8 +11,8 @@ use raft_net::PeerStats;
 
 use super::addresses::Addresses;
 use crate::node::shared::Shared;
-use crate::peers::wire::peer::{PROBE_VERSION, PeerMessage};
-use crate::tick::TICK_MS;
+use kvd_core::peers::wire::peer::{PROBE_VERSION, PeerMessage};
+use kvd_core::tick::TICK_MS;
 
 /// Ticks between two probes. An idle link sends a keep-alive as often.
 const PROBE_TICKS: u64 = 250 / TICK_MS;

@@ -11,13 +11,13 @@ use raft_net::{Answer, Question};
 use tokio::sync::mpsc;
 
 use super::addresses::Addresses;
-use crate::driver::Note;
 use crate::node::shared::Shared;
-use crate::peers::admission::meeting::{Meeting, Party, meet};
-use crate::peers::lineage::Line;
-use crate::peers::wire::standing;
-use crate::peers::wire::standing::Standing;
-use crate::tick::TICK_MS;
+use kvd_core::driver::Note;
+use kvd_core::peers::admission::meeting::{Meeting, Party, meet};
+use kvd_core::peers::lineage::Line;
+use kvd_core::peers::wire::standing;
+use kvd_core::peers::wire::standing::Standing;
+use kvd_core::tick::TICK_MS;
 
 /// Ticks between two rounds of questions.
 const ROUND_TICKS: u64 = 2_000 / TICK_MS;

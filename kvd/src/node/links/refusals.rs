@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use kvd_api::codec;
 use tokio::sync::watch;
 
-use crate::peers::lineage::Lacks;
-use crate::storage::data_dir::REFUSALS;
+use kvd_core::peers::lineage::Lacks;
+use kvd_core::storage::data_dir::REFUSALS;
 
 /// Version of the file.
 const VERSION: u8 = 1;

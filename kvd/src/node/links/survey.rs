@@ -19,9 +19,9 @@ use super::overview::Overview;
 use super::probes::Probes;
 use crate::node::clients::Reply;
 use crate::node::shared::Shared;
-use crate::peers::wire::peer::{PeerMessage, VITALS_VERSION};
-use crate::peers::wire::report::MemberReport;
-use crate::tick::TICK_MS;
+use kvd_core::peers::wire::peer::{PeerMessage, VITALS_VERSION};
+use kvd_core::peers::wire::report::MemberReport;
+use kvd_core::tick::TICK_MS;
 
 /// Ticks for which a survey waits for members, in addition to the round trip to them.
 const PATIENCE_TICKS: u64 = 500 / TICK_MS;

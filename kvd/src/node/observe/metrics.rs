@@ -23,8 +23,8 @@ pub(crate) use self::etcd::EtcdFacts;
 pub(crate) use self::format::Format;
 use super::process::ProcessFacts;
 use super::tally::{OPS, RESULTS, Sums};
-use crate::driver::{Durations, MemoryUse, WriteTimes};
 use crate::node::backup::scheduled::BackupState;
+use kvd_core::driver::{Durations, MemoryUse, WriteTimes};
 
 /// Snapshots take longer than requests: their buckets reach from 10 ms to 22 minutes.
 const SNAPSHOT_UNIT_US: u64 = 100;

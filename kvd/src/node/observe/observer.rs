@@ -14,12 +14,12 @@ use super::metrics::Metrics;
 use super::names::name_ids;
 use super::recent::Recent;
 use super::recorder::Recorder;
-use super::records::Witness;
 use super::tally::Tally;
 use crate::config::Config;
-use crate::driver::WriteTimes;
 use crate::node::shared::Shared;
-use crate::peers::wire::peer::PeerMessage;
+use kvd_core::driver::WriteTimes;
+use kvd_core::peers::wire::peer::PeerMessage;
+use kvd_core::records::Witness;
 
 /// A write to the log that takes longer is worth a record.
 const SLOW_SYNC_US: u32 = SLOW_SYNC.as_micros() as u32;

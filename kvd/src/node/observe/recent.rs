@@ -12,7 +12,7 @@ use kvd_timeline::Record;
 use self::digest::Digest;
 pub(crate) use self::digest::{WINDOW_US, repeats};
 use self::peer::Peer;
-use crate::peers::wire::records::{RecentRecords, RecordPlace};
+use kvd_core::peers::wire::records::{RecentRecords, RecordPlace};
 
 /// Events that are kept for `GET /events`.
 const KEPT: usize = 256;

@@ -15,7 +15,7 @@ use kvd_client::events::{DIR, file_name, files, read};
 use kvd_timeline::{Event, Record};
 
 use super::recent::Recent;
-use crate::node::observe::records::is_synced;
+use kvd_core::records::is_synced;
 
 /// The event files are this many, so that removing the oldest loses little.
 const FILES: u64 = 8;

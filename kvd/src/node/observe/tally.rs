@@ -8,8 +8,8 @@ use kvd_api::protocol::{Outcome, Request, RequestFrame, Response, ResponseFrame}
 use kvd_api::table::Kind;
 use raft_log::record::HEADER_BYTES;
 
-use crate::driver::{ClientId, Durations};
-use crate::storage::log_worker::LogJob;
+use kvd_core::driver::{ClientId, Durations};
+use kvd_core::storage::log_worker::LogJob;
 
 /// What a request is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

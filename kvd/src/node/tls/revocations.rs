@@ -1,5 +1,5 @@
 //! Lets the listeners refuse the clients that the replicated table denies, and keeps a
-//! [copy](crate::storage::revoked) of them for the next start.
+//! [copy](kvd_core::storage::revoked) of them for the next start.
 //!
 //! The store decides about each request. This part refuses handshakes, and ends connections.
 
@@ -13,10 +13,10 @@ use kvd_api::wording::counted;
 use raft_net::Endpoint;
 use tokio::sync::watch;
 
-use crate::driver::{Driver, Note};
 use crate::node::shared::Shared;
-use crate::storage::data_dir::REVOKED;
-use crate::storage::revoked::Revoked;
+use kvd_core::driver::{Driver, Note};
+use kvd_core::storage::data_dir::REVOKED;
+use kvd_core::storage::revoked::Revoked;
 
 /// The pause after the copy could not be written.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

@@ -11,8 +11,8 @@ use kvd_client::durable_file;
 use raft_net::{Access, CREDENTIAL_FILES};
 
 use super::JoinError;
-use crate::storage::data_dir::REVOKED;
-use crate::storage::revoked::Revoked;
+use kvd_core::storage::data_dir::REVOKED;
+use kvd_core::storage::revoked::Revoked;
 
 fn io_error(file: &Path) -> impl FnOnce(io::Error) -> JoinError {
     move |source| JoinError::Io {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_core::NodeId;
 
 use super::plan::Plan;
-use crate::peers::wire::standing::Standing;
+use kvd_core::peers::wire::standing::Standing;
 
 /// What came of asking one member. A later kind tells more, and replaces an earlier one.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,9 +13,9 @@ use raft_log::{Binding, Options, Wal};
 use super::examine::Examined;
 use super::switch;
 use crate::exit::{ExitCode, Failure};
-use crate::storage::data_dir::{log_dir, snapshot_dir};
-use crate::storage::identity;
-use crate::storage::snapshots::{SnapshotDir, SnapshotOptions};
+use kvd_core::storage::data_dir::{log_dir, snapshot_dir};
+use kvd_core::storage::identity;
+use kvd_core::storage::snapshots::{SnapshotDir, SnapshotOptions};
 
 /// Writes the recovered state and puts it into effect. `term` must be higher than any term that a
 /// survivor has seen. Returns the path where the old state is kept.

@@ -15,9 +15,9 @@ use super::answers::{Answers, Reply};
 use super::directory::Directory;
 use crate::config::{Config, Places, Sources};
 use crate::exit::Failure;
-use crate::peers::addresses::AddressBook;
-use crate::peers::wire::standing;
-use crate::storage::data_dir::ADDRESSES;
+use kvd_core::peers::addresses::AddressBook;
+use kvd_core::peers::wire::standing;
+use kvd_core::storage::data_dir::ADDRESSES;
 
 /// How long a member may take to answer.
 const PATIENCE: Duration = Duration::from_secs(3);

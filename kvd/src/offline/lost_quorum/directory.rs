@@ -9,8 +9,8 @@ use raft_log::fs::ReadOnlyFs;
 use super::switch;
 use crate::config::{Config, Places, Sources};
 use crate::exit::{ExitCode, Failure};
-use crate::storage::identity;
-use crate::storage::identity::IdentityError;
+use kvd_core::storage::identity;
+use kvd_core::storage::identity::IdentityError;
 
 /// Where the files of a surviving node are.
 #[derive(Clone, Debug)]

@@ -18,13 +18,13 @@ use raft_log::{Corruption, Depth, Inspection, inspect};
 
 use super::plan::{Fault, Survivor};
 use crate::exit::{ExitCode, Failure};
-use crate::storage::data_dir::{FRESHNESS, LOCK, log_dir, snapshot_dir};
-use crate::storage::freshness;
-use crate::storage::freshness::Freshness;
-use crate::storage::identity;
-use crate::storage::identity::{IdentityError, Owner};
-use crate::storage::open::{RecoverError, core_entries};
-use crate::storage::snapshots::{Loaded, SnapshotDir, SnapshotOptions, meta_of};
+use kvd_core::storage::data_dir::{FRESHNESS, LOCK, log_dir, snapshot_dir};
+use kvd_core::storage::freshness;
+use kvd_core::storage::freshness::Freshness;
+use kvd_core::storage::identity;
+use kvd_core::storage::identity::{IdentityError, Owner};
+use kvd_core::storage::open::{RecoverError, core_entries};
+use kvd_core::storage::snapshots::{Loaded, SnapshotDir, SnapshotOptions, meta_of};
 
 /// The log is read in pieces of this size.
 const READ_BYTES: u64 = 4 << 20;
@@ -192,7 +192,7 @@ struct Reading {
 
 impl Reading {
     /// Loads the newest good snapshot that fits the log, as a start of the node does: see
-    /// [`recover`](crate::storage::open).
+    /// [`recover`](kvd_core::storage::open).
     fn begin(
         data: &Path,
         owner: &Owner,

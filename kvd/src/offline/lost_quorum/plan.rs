@@ -16,8 +16,8 @@ use std::path::PathBuf;
 use raft_core::{Configuration, EntryId, LogIndex, NodeId};
 use raft_net::ClusterId;
 
-use crate::peers::lineage::{Incarnation, Lacks, Line, Lineage};
-use crate::storage::freshness::Freshness;
+use kvd_core::peers::lineage::{Incarnation, Lacks, Line, Lineage};
+use kvd_core::storage::freshness::Freshness;
 
 /// The content of one data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]

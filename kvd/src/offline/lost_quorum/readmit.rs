@@ -12,9 +12,9 @@ use super::ask::Inquiry;
 use super::directory::Directory;
 use super::print::list;
 use crate::exit::{ExitCode, Failure};
-use crate::peers::lineage::{Incarnation, Lacks, Line, Lineage};
-use crate::storage::identity;
-use crate::storage::identity::NodeIdentity;
+use kvd_core::peers::lineage::{Incarnation, Lacks, Line, Lineage};
+use kvd_core::storage::identity;
+use kvd_core::storage::identity::NodeIdentity;
 
 /// Removes the stored refusal, and returns the text for the operator. The members in `abandoned`
 /// need not be asked.

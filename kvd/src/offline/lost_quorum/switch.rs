@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use raft_log::fs::{Fs as _, OsFs};
 
 use crate::exit::Failure;
-use crate::storage::data_dir::{FRESHNESS, IDENTITY, LOCK, LOG, SNAPSHOTS};
+use kvd_core::storage::data_dir::{FRESHNESS, IDENTITY, LOCK, LOG, SNAPSHOTS};
 
 /// Where the new state is written.
 const DRAFT: &str = "recovered.tmp";

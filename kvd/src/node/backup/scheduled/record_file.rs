@@ -8,7 +8,7 @@ use kvd_client::durable_file;
 use serde::{Deserialize, Serialize};
 
 use super::schedule::Record;
-use crate::storage::data_dir::BACKUPS;
+use kvd_core::storage::data_dir::BACKUPS;
 
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "version")]

@@ -11,7 +11,7 @@ use std::ops::Bound;
 
 use kvd_timeline::{Event, Record};
 
-use crate::peers::wire::records::RecordPlace;
+use kvd_core::peers::wire::records::RecordPlace;
 
 /// How long samples are kept: the longest time that the live page shows.
 pub(crate) const WINDOW_US: u64 = 15 * 60 * SECOND_US;

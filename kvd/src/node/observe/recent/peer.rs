@@ -3,7 +3,7 @@
 use kvd_timeline::Record;
 
 use super::digest::Digest;
-use crate::peers::wire::records::RecentRecords;
+use kvd_core::peers::wire::records::RecentRecords;
 
 /// Clocks that differ less count as equal. An answer that took longer says nothing about them.
 const CLOCK_TOLERANCE_US: u64 = 1_000_000;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::offline::lost_quorum::plan::tests::survivor;
-use crate::peers::lineage::{Incarnation, Known, Line};
+use kvd_core::peers::lineage::{Incarnation, Known, Line};
 
 /// The plan for n1 of five.
 fn plan() -> Plan {

@@ -1,7 +1,7 @@
 use raft_core::Term;
 
 use super::*;
-use crate::storage::freshness::Moment;
+use kvd_core::storage::freshness::Moment;
 
 fn id(index: u64, term: u64) -> EntryId {
     EntryId {

@@ -1,0 +1,55 @@
+//! The warnings of `status` and `health` about memory.
+
+use kvd_api::protocol::Concern;
+
+use super::data_bytes;
+use crate::budget::{Budget, mebibytes};
+use crate::driver::replica::Replica;
+
+impl Replica {
+    /// A node speaks for itself, and a leader also for an absent member that limits the cluster,
+    /// and for a learner that is too small.
+    pub(in crate::driver) fn memory_warnings(&self) -> Vec<Concern> {
+        let data_bytes = data_bytes(&self.store);
+        let own = self.memory.reports.get(&self.id);
+        let own = match own.is_some_and(|it| it.is_exhausted) {
+            true => Some(exhausted(self.budget())),
+            false => nearly_full(data_bytes, self.budget()),
+        };
+        let (smallest, member) = self.smallest_budget();
+        let is_absent = self.is_leader() && !self.reaches(member);
+        let absent = nearly_full(data_bytes, smallest).filter(|_| is_absent);
+        let concern = |(id, text): (_, Option<String>)| {
+            let (member, text) = (self.name_of(id), text?);
+            Some(Concern { member, text })
+        };
+        let warnings = [(self.id, own), (member, absent)];
+        let learners = self.node.configuration().learners.iter();
+        let learners = learners.filter(|_| self.is_leader()).map(|id| {
+            let budget = self.too_small_to_vote(*id);
+            (*id, budget.map(|it| self.why_no_vote(it)))
+        });
+        let warnings = warnings.into_iter().chain(learners);
+        warnings.filter_map(concern).collect()
+    }
+}
+
+fn exhausted(budget: Budget) -> String {
+    format!(
+        "its process uses nearly all of its memory budget of {budget}, so writes that set keys are \
+         refused; close connections and backups, or raise limits.memory_bytes"
+    )
+}
+
+/// The warning from four fifths of the limit on.
+fn nearly_full(data_bytes: u64, budget: Budget) -> Option<String> {
+    let limit = budget.data_bytes();
+    (data_bytes > limit / 5 * 4).then(|| {
+        format!(
+            "the data takes {} of memory, and its budget of {budget} allows {}; at that size \
+             writes that add data are refused: delete keys, or raise limits.memory_bytes",
+            mebibytes(data_bytes),
+            mebibytes(limit)
+        )
+    })
+}

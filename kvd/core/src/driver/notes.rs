@@ -1,0 +1,46 @@
+//! Stores settings and facts about the surroundings.
+
+use super::{Driver, Note};
+
+impl Driver {
+    pub(super) fn handle_note(&mut self, note: Note) {
+        let replica = &mut self.replica;
+        match note {
+            Note::Clock(us) => replica.clock_us = us,
+            Note::TimeOfDay(unix_ms) => replica.unix_ms = Some(unix_ms),
+            Note::RightsSeenAt(index) => replica.rights_seen_at = index,
+            Note::ClientSlow(client) => _ = replica.slow_clients.insert(client),
+            Note::ClientCaughtUp(client) => _ = replica.slow_clients.remove(&client),
+            Note::Outsiders(outsiders) => replica.outsiders = outsiders,
+            Note::PeerRefused(peer) => replica.node.on_peer_refused(peer),
+            Note::MemberMoved { member, from, to } => {
+                self.members.note_moved(member, &from, &to, replica)
+            }
+            Note::Version(version) => self.version = version,
+            Note::Line(line) => replica.line = line,
+            Note::OtherLine(alarm) => replica.other_line = alarm,
+            Note::SecondHistory(why) => self.halt(why),
+            Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
+            Note::BackupFailure(why) => self.backup_failure = why,
+            Note::Memory {
+                budget_bytes,
+                is_exhausted,
+            } => replica.note_own_memory(budget_bytes, is_exhausted),
+            Note::HasReserve => replica.reserve.exists = true,
+            Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
+            Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,
+            Note::LogBytesBetweenSnapshots(bytes) => self.snapshots.log_bytes_max = bytes,
+            Note::Coordination { watchers, leases } => {
+                replica.watchers_max = watchers;
+                replica.leases_max = leases;
+            }
+            Note::Options {
+                limits,
+                snapshot_every_bytes,
+            } => {
+                replica.options.limits = limits;
+                replica.options.snapshot_every_bytes = snapshot_every_bytes;
+            }
+        }
+    }
+}

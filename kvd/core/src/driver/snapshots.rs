@@ -1,0 +1,325 @@
+//! When this node writes a snapshot, and how one from the leader replaces the store.
+
+use kvd_store::snapshot::SnapshotHeader;
+use kvd_store::store::Store;
+use raft_core::{Entry, EntryId, Envelope, LogIndex, Persist, SnapshotMeta, Storage as _};
+
+use super::Output;
+use super::replica::Replica;
+use crate::storage::log_worker::LogJob;
+use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
+
+/// A snapshot from a peer that is complete, verified and durable here, but not yet accepted by the
+/// core.
+#[derive(Debug)]
+pub struct StagedSnapshot {
+    /// The shell's number for it, see [`Output::SnapshotTaken`].
+    pub ticket: u64,
+    /// The peer's message.
+    pub envelope: Envelope,
+    /// The header of the file.
+    pub header: SnapshotHeader,
+    /// The state that it holds.
+    pub store: Store,
+}
+
+/// The bytes of an entry in the log beside its payload: local prefix, header, padding, and its slot
+/// in the seal index.
+const STORED_OVERHEAD_BYTES: u64 = 88;
+
+/// Ticks to wait after a failed snapshot, because the disk may be full for a while.
+const RETRY_TICKS: u64 = 100;
+
+/// A state has shrunk when it has lost an eighth of its size, and at least this many bytes.
+const SHRUNK_BYTES_MIN: u64 = 64 << 10;
+
+/// Beyond this size of the state, the log between two snapshots grows in proportion to it.
+/// Otherwise each write would pay for a larger snapshot, the more data there is.
+const PROPORTIONAL_FROM_BYTES: u64 = 512 << 20;
+
+/// When the next snapshot is due.
+#[derive(Debug)]
+pub(super) struct Snapshots {
+    newest: LogIndex,
+    bytes_since: u64,
+    /// A large state does not delay its snapshot beyond this many bytes of log.
+    pub(super) log_bytes_max: u64,
+    writing: bool,
+    wanted: bool,
+    /// An administrator wants a snapshot that covers this entry.
+    wanted_through: LogIndex,
+    /// The log has become full: a snapshot may make room.
+    wants_room: bool,
+    /// A disk is full, so a snapshot should replace all older ones and the log. A full follower
+    /// then gets this snapshot instead of entries that it has no room for.
+    wants_only_one: bool,
+    /// The snapshot in progress was ordered because of `wants_only_one`.
+    writes_only_one: bool,
+    /// The state has shrunk, and no disk was known to be full since then.
+    has_shrunk: bool,
+    /// The largest size of the state since it last shrank.
+    peak_bytes: u64,
+    /// The most memory that the state took since the newest snapshot, that one included.
+    replay_bytes: u64,
+    /// The log is damaged at this entry. A snapshot should cover it, so that the log can be purged
+    /// up to there.
+    instead_of: Option<LogIndex>,
+    /// After a failed snapshot, the next one is not tried before this tick.
+    not_before: u64,
+    /// The snapshot that is being offered to the core.
+    offered: Option<StagedSnapshot>,
+    /// The snapshot that the core has accepted. The core installs it at once, or as soon as the log
+    /// up to it is durable.
+    accepted: Option<StagedSnapshot>,
+}
+
+impl Snapshots {
+    pub(super) fn new(newest: Option<SnapshotMeta>) -> Snapshots {
+        let id = newest.map_or(EntryId::default(), |meta| meta.id);
+        Snapshots {
+            newest: id.index,
+            bytes_since: 0,
+            log_bytes_max: 0,
+            writing: false,
+            wanted: false,
+            wanted_through: LogIndex(0),
+            wants_room: false,
+            wants_only_one: false,
+            writes_only_one: false,
+            has_shrunk: false,
+            peak_bytes: 0,
+            replay_bytes: 0,
+            instead_of: None,
+            not_before: 0,
+            offered: None,
+            accepted: None,
+        }
+    }
+
+    /// Wants a snapshot in place of the damaged entry at `index`, which is applied.
+    pub(super) fn want_instead_of(&mut self, index: LogIndex) {
+        self.instead_of = self.instead_of.max(Some(index));
+    }
+
+    /// Stops relying on the newest snapshot.
+    pub(super) fn forget_newest(&mut self) {
+        self.newest = LogIndex(0);
+    }
+
+    /// The core has accepted the snapshot that ends with `id`. It replaces any that was accepted
+    /// before.
+    pub(super) fn accept(&mut self, id: EntryId, replica: &mut Replica) {
+        let offered = self.offered.take();
+        assert!(
+            offered
+                .as_ref()
+                .is_some_and(|it| it.header.index == id.index.0),
+            "the core accepted snapshot {id}, and was offered another"
+        );
+        if let Some(replaced) = std::mem::replace(&mut self.accepted, offered) {
+            replica.helper.discard(replaced.store);
+        }
+    }
+
+    /// The log has become full.
+    pub(super) fn want_room(&mut self) {
+        self.wants_room = true;
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        self.writing
+    }
+
+    /// The state was replaced by another node's snapshot.
+    pub(super) fn restart(&mut self) {
+        self.bytes_since = 0;
+    }
+
+    /// Counts an entry that is applied.
+    pub(super) fn count(&mut self, entry: &Entry) {
+        self.bytes_since += entry.payload.len() as u64 + STORED_OVERHEAD_BYTES;
+    }
+}
+
+impl Snapshots {
+    /// Writes a snapshot as soon as possible, however little was applied since the last one.
+    pub(super) fn want(&mut self) {
+        self.wanted = true;
+    }
+
+    /// An administrator wants the log discarded.
+    pub(super) fn want_discard(&mut self, replica: &Replica) {
+        self.wanted_through = LogIndex(replica.store.applied_index());
+        self.wants_only_one |= replica.knows_of_a_full_disk();
+    }
+
+    /// Frees the space of deleted data if a disk is full. A node may learn of the full disk only
+    /// later: when it becomes the leader, or when a full member returns.
+    fn watch_size(&mut self, bytes: u64, replica: &Replica) {
+        self.peak_bytes = self.peak_bytes.max(bytes);
+        let shrinks = self.peak_bytes - bytes >= SHRUNK_BYTES_MIN.max(self.peak_bytes / 8);
+        if shrinks {
+            self.peak_bytes = bytes;
+            self.has_shrunk = true;
+        }
+        let looks = shrinks || self.has_shrunk && replica.now.is_multiple_of(RETRY_TICKS);
+        if looks && replica.knows_of_a_full_disk() {
+            self.has_shrunk = false;
+            self.wants_only_one = true;
+        }
+    }
+
+    /// A restart and a new member pass through every state since the newest snapshot. Wants a
+    /// snapshot if those need too much memory, compared with the present one.
+    fn watch_memory(&mut self, replica: &Replica) {
+        let present = replica.store.needed_bytes();
+        self.replay_bytes = self.replay_bytes.max(present);
+        let limit = replica.budget().replay_bytes_max(present);
+        self.wanted |= present <= limit && limit < self.replay_bytes;
+    }
+
+    /// Orders a snapshot when one is due.
+    ///
+    /// A snapshot covers only entries that are synced here, so that the log continues from it. The
+    /// exception is a full log, because nothing else makes room; see `docs/design/008`.
+    pub(super) fn maybe_write(&mut self, replica: &mut Replica) {
+        let applied = LogIndex(replica.store.applied_index());
+        // The state has diverged; or it was rebuilt, and is ahead of what is committed here.
+        if replica.is_quarantined || applied > replica.node.commit_index() {
+            return;
+        }
+        let state_bytes = replica.store.snapshot_bytes();
+        self.watch_size(state_bytes, replica);
+        self.watch_memory(replica);
+        // A full log blocks all writes, so the count of applied bytes never triggers a snapshot. If
+        // the disk is full for another reason, a snapshot makes no room. So only one is written,
+        // not one after each entry.
+        let waits_for_room = self.wants_room && replica.space.is_full()
+            || replica.space.has_starved(replica.now)
+            || replica.is_blocked();
+        let starved = waits_for_room && replica.node.storage().first_index() <= applied;
+        let every_bytes = replica.options.snapshot_every_bytes;
+        let due = self.wanted
+            || self.wanted_through > self.newest
+            || self.bytes_since >= interval(every_bytes, state_bytes, self.log_bytes_max);
+        let new = applied > self.newest;
+        let first = replica.node.storage().first_index();
+        self.instead_of.take_if(|index| *index < first); // Purged meanwhile.
+        let damaged = self.instead_of.is_some_and(|index| index <= applied);
+        let only_one = starved || damaged || self.wants_only_one && applied > LogIndex(0);
+        if !(due && new || only_one)
+            || self.writing
+            || replica.now < self.not_before
+            || applied > replica.node.persisted_index() && !starved
+        {
+            return;
+        }
+        let Some((configuration_index, configuration)) = replica.node.configuration_at(applied)
+        else {
+            return;
+        };
+        let configuration = configuration.clone();
+        let id = EntryId {
+            index: applied,
+            term: replica.applied_term,
+        };
+        let meta = SnapshotMeta {
+            id,
+            configuration,
+            configuration_index,
+        };
+        self.writing = true;
+        self.wanted = false;
+        self.wants_room = false;
+        self.writes_only_one = std::mem::take(&mut self.wants_only_one);
+        self.bytes_since = 0;
+        self.replay_bytes = replica.store.needed_bytes();
+        replica
+            .effects
+            .push(Output::WriteSnapshot(Box::new(SnapshotOrder {
+                view: replica.store.clone(),
+                meta,
+                only_one,
+            })));
+    }
+
+    pub(super) fn handle_written(
+        &mut self,
+        written: Option<WrittenSnapshot>,
+        replica: &mut Replica,
+    ) {
+        self.writing = false;
+        let Some(written) = written else {
+            self.wanted = true;
+            self.wants_room = true;
+            self.wants_only_one |= self.writes_only_one;
+            self.not_before = replica.now + RETRY_TICKS;
+            return;
+        };
+        if written.meta.id.index < self.newest || replica.is_quarantined {
+            return;
+        }
+        self.newest = written.meta.id.index;
+        replica.node.storage_mut().set_snapshot(written.meta);
+        self.purge(written.oldest_kept, replica);
+    }
+
+    fn purge(&mut self, through: EntryId, replica: &mut Replica) {
+        if through.index >= replica.node.storage().first_index() {
+            replica.node.storage_mut().purge(through);
+            replica.effects.push(Output::Log(LogJob::Purge { through }));
+        }
+    }
+
+    /// Offers a staged snapshot to the core. The next `Ready` shows whether the core takes it.
+    pub(super) fn offer(&mut self, staged: StagedSnapshot, replica: &mut Replica) {
+        let envelope = staged.envelope.clone();
+        self.offered = Some(staged);
+        if let Err(rejected) = replica.node.step(envelope) {
+            tracing::info!(target: "kvd::driver::snapshots", %rejected, "snapshot not needed");
+        }
+    }
+
+    /// The snapshot that was offered last, unless the core has accepted it.
+    pub(super) fn take_declined(&mut self) -> Option<StagedSnapshot> {
+        self.offered.take()
+    }
+
+    /// Replaces the store if the core installs a snapshot with this part of the log. Returns the
+    /// last entry that it covers.
+    pub(super) fn install(&mut self, persist: &Persist, replica: &mut Replica) -> Option<LogIndex> {
+        let id = persist.snapshot.as_ref()?.id;
+        let accepted = self.accepted.take();
+        let staged = accepted.expect("the core installs only what it has accepted");
+        assert_eq!(
+            id.index.0, staged.header.index,
+            "the core installs another snapshot than the accepted one"
+        );
+        replica.replace_store(staged.store, id.term);
+        self.newest = id.index;
+        self.bytes_since = 0;
+        self.replay_bytes = 0;
+        Some(id.index)
+    }
+}
+
+/// The bytes of log after which a snapshot of `state_bytes` is due.
+fn interval(every_bytes: u64, state_bytes: u64, log_bytes_max: u64) -> u64 {
+    let product = u128::from(every_bytes) * u128::from(state_bytes);
+    let scaled = u64::try_from(product / u128::from(PROPORTIONAL_FROM_BYTES));
+    every_bytes.max(scaled.unwrap_or(u64::MAX).min(log_bytes_max))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_interval_grows_with_a_large_state_as_far_as_the_log_has_room() {
+        let mib = |state: u64, log: u64| interval(256 << 20, state << 20, log << 20) >> 20;
+        let states = [0, 512, 1024, 2048, 1 << 20];
+        assert_eq!(states.map(|it| mib(it, 1024)), [256, 256, 512, 1024, 1024]);
+        assert_eq!(states.map(|it| mib(it, 0)), [256; 5]);
+        assert_eq!(interval(u64::MAX, u64::MAX, 1), u64::MAX);
+    }
+}

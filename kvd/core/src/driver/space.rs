@@ -1,0 +1,258 @@
+//! Tracks the log space that a leader may use for proposals, and handles a lack of it.
+//!
+//! ```text
+//!              full, or a write starves             for 200 ms, snapshots apart
+//!   has room ---------------------> snapshot ordered -------------------------> lacks room
+//!      ^                                  |                                         |
+//!      +----------------------------------+------------- the log has room ----------+
+//! ```
+//!
+//! A leader that lacks room hands over, and a follower tells its leader. Writes wait for that as
+//! long as a quorum has room. Otherwise they are refused before they are proposed, unless they free
+//! space (`reserve.rs`). See `docs/design/008`.
+
+use std::collections::VecDeque;
+
+use kvd_api::protocol::Refusal;
+use raft_core::{Persist, PersistId};
+
+use super::replica::Replica;
+use crate::storage::log_worker::LogReport;
+
+/// The bytes of a write in the log beside its command, rounded up: local prefix, header, envelope
+/// and padding.
+pub(super) const ENTRY_OVERHEAD_BYTES: u64 = 256;
+
+/// Room in the log that is kept for the first entries of a few leaders. Even entries that free
+/// space must not use it.
+const ELECTION_BYTES: u64 = 16 * ENTRY_OVERHEAD_BYTES;
+
+/// Ticks after which a lack of room cannot be explained by a segment that is being prepared.
+const STARVED_TICKS: u64 = 100;
+
+/// Ticks after which a log that is full, or starves a write, is no longer expected to get room by
+/// itself. The time of a snapshot does not count, because the log can be purged after it.
+const FULL_TICKS: u64 = 20;
+
+/// Ticks after which an unfinished part in a full log counts as waiting for room, not just for its
+/// sync.
+const BLOCKED_TICKS: u32 = 20;
+
+/// Ticks for which a log counts as recently full. The first step of a compaction may free just
+/// enough for a few writes, and the space of the later steps must still be freed.
+const LATELY_TICKS: u64 = 6_000;
+
+/// The prepared space in the log that is still unused. A leader proposes nothing beyond it.
+#[derive(Debug)]
+pub(super) struct LogSpace {
+    prepared: u64,
+    /// Bytes that were proposed and are not part of a persist yet.
+    proposed: u64,
+    /// Bytes of each persist that the log has been given and has not reported yet.
+    spent: VecDeque<(PersistId, u64)>,
+    full: bool,
+    /// For how long it has been full, without the time in which a snapshot was being written.
+    full_ticks: u64,
+    /// The tick since which a write has waited for room.
+    starved_since: Option<u64>,
+    /// Ticks of that wait beyond [`STARVED_TICKS`], without the time in which a snapshot was being
+    /// written.
+    overdue_ticks: u64,
+    /// Writes have waited for room in vain, and no room has been added since.
+    lacks_room: bool,
+    /// The last tick at which the log was short of room.
+    short_at: Option<u64>,
+    /// Whether the core was last told that the log lacks room.
+    reported_lack: bool,
+}
+
+impl LogSpace {
+    pub(super) fn new(report: &LogReport) -> LogSpace {
+        LogSpace {
+            prepared: report.prepared_bytes,
+            proposed: 0,
+            spent: VecDeque::new(),
+            full: report.full,
+            full_ticks: 0,
+            starved_since: None,
+            overdue_ticks: 0,
+            lacks_room: false,
+            short_at: None,
+            reported_lack: false,
+        }
+    }
+
+    /// Takes the log's report, and returns whether the log has just become full.
+    pub(super) fn report(&mut self, report: &LogReport) -> bool {
+        // A log that stops being full may have had its segments all along.
+        if report.prepared_bytes > self.prepared || self.full && !report.full {
+            self.lacks_room = false;
+            self.overdue_ticks = 0;
+        }
+        self.prepared = report.prepared_bytes;
+        let was_full = std::mem::replace(&mut self.full, report.full);
+        if !self.full {
+            self.full_ticks = 0;
+        }
+        if let Some(persisted) = report.persisted {
+            while self.spent.front().is_some_and(|(id, _)| *id <= persisted) {
+                self.spent.pop_front();
+            }
+        }
+        self.full && !was_full
+    }
+
+    /// Bytes of proposals that the core has taken.
+    pub(super) fn propose(&mut self, bytes: u64) {
+        self.proposed += bytes;
+    }
+
+    /// Everything proposed so far is in this persist part, or was truncated.
+    pub(super) fn spend(&mut self, persist: &Persist) {
+        self.proposed = 0;
+        let written = persist.repaired.iter().chain(&persist.entries);
+        let bytes = written
+            .map(|entry| entry.payload.len() as u64 + ENTRY_OVERHEAD_BYTES)
+            .sum();
+        self.spent.push_back((persist.id, bytes));
+    }
+
+    /// One tick has gone by.
+    pub(super) fn tick(&mut self, now: u64, is_writing_snapshot: bool) {
+        if self.is_short() {
+            self.short_at = Some(now);
+        }
+        if !is_writing_snapshot {
+            self.full_ticks += u64::from(self.full);
+            self.overdue_ticks += u64::from(self.has_starved(now));
+        }
+    }
+
+    /// Notes at each turn of a leader whether a write waits for room.
+    pub(super) fn note_starved(&mut self, starved: bool, now: u64) {
+        if starved {
+            self.starved_since.get_or_insert(now);
+            self.lacks_room |= self.overdue_ticks >= FULL_TICKS;
+        } else {
+            self.starved_since = None;
+            self.overdue_ticks = 0;
+        }
+    }
+
+    /// Whether writes have waited longer than it takes to prepare the next segment.
+    pub(super) fn has_starved(&self, now: u64) -> bool {
+        let begun = self.starved_since;
+        begun.is_some_and(|since| since + STARVED_TICKS <= now)
+    }
+
+    /// Whether this node cannot store new writes. A full log counts only after `patience` more
+    /// ticks.
+    fn lacks_room(&self, patience: u64) -> bool {
+        self.lacks_room || self.full_ticks >= FULL_TICKS + patience
+    }
+
+    /// Whether operators are told of a lack of room: the log is full, or its prepared space is too
+    /// small for this leader's writes. This lasts until a segment is added, even while no write
+    /// waits, because the next write would be refused too.
+    pub(super) fn is_short(&self) -> bool {
+        self.full || self.lacks_room
+    }
+
+    pub(super) fn was_short_lately(&self, now: u64) -> bool {
+        self.is_short() || self.short_at.is_some_and(|at| now < at + LATELY_TICKS)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.full
+    }
+
+    /// Whether parts in the log wait for room. `age_ticks` is the age of the oldest one.
+    pub(super) fn is_blocked(&self, age_ticks: u32) -> bool {
+        self.full && age_ticks >= BLOCKED_TICKS
+    }
+
+    /// The bytes that may still be proposed. The rest of a full log is kept for entries that free
+    /// space.
+    pub(super) fn left(&self) -> u64 {
+        match self.full {
+            true => 0,
+            false => self.unspent(),
+        }
+    }
+
+    /// The bytes of space-freeing entries that may still be proposed. Some room is kept for an
+    /// election: a leader cannot answer reads without the first entry of its term.
+    pub(super) fn left_to_free(&self) -> u64 {
+        self.unspent().saturating_sub(ELECTION_BYTES)
+    }
+
+    fn unspent(&self) -> u64 {
+        let spent: u64 = self.spent.iter().map(|(_, bytes)| bytes).sum();
+        self.prepared.saturating_sub(spent + self.proposed)
+    }
+}
+
+impl Replica {
+    /// The refusal of a write that timed out while it waited for room. Clients treat *no space* as
+    /// final, so it is not used while a snapshot may still make room.
+    pub(super) fn no_room(&self) -> Refusal {
+        match self.space.lacks_room(0) {
+            true => Refusal::NoSpace,
+            false => making_room(),
+        }
+    }
+
+    /// Tells the core whether the log has room: at each tick, and when the log has reported.
+    ///
+    /// A leader reports a lack of room more than a heartbeat later than its followers; an election
+    /// timeout has at least five heartbeats. So it knows which followers are full, and does not
+    /// hand over to one whose disk filled up together with its own.
+    pub(super) fn report_room(&mut self) {
+        let patience = match self.is_leader() {
+            true => self.options.election_timeout_ticks / 4,
+            false => 0,
+        };
+        let lacks_room = self.space.lacks_room(patience);
+        if lacks_room != std::mem::replace(&mut self.space.reported_lack, lacks_room) {
+            match lacks_room {
+                true => {
+                    tracing::warn!(target: "kvd::driver::space", "the log has no room: this node can store no writes")
+                }
+                false => tracing::info!(target: "kvd::driver::space", "the log has room again"),
+            }
+        }
+        self.node.report_room(!lacks_room);
+    }
+}
+
+/// The refusal of a write that may get room soon. Clients try again.
+pub(super) fn making_room() -> Refusal {
+    let detail = "the leader is making room in its log".into();
+    Refusal::NoLeader { detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn starved_log_has_room_again_when_it_stops_being_full() {
+        let report = |full| LogReport {
+            persisted: None,
+            repaired: None,
+            prepared_bytes: 1 << 20,
+            size_bytes: 2 << 20,
+            floor: raft_core::EntryId::default(),
+            full,
+            sync_us: None,
+        };
+        let mut space = LogSpace::new(&report(true));
+        for now in 0..=STARVED_TICKS + FULL_TICKS {
+            space.tick(now, false);
+            space.note_starved(true, now);
+        }
+        assert!(space.lacks_room);
+        space.report(&report(false));
+        assert!(!space.is_short() && !space.lacks_room(0));
+    }
+}

@@ -1,0 +1,89 @@
+//! Writes with an `Idempotency-Key`. Each key takes a session, so their number is bounded: they must
+//! leave room for the sessions of other clients (design note 002).
+
+use kvd_api::auth::Principal;
+use kvd_api::command::STRICT_VERSION;
+use kvd_api::envelope::SessionRef;
+use kvd_api::limits::SessionLimits;
+use kvd_api::protocol::{Refusal, Response};
+use kvd_api::wording::agreeing;
+
+use super::ticket::envelope;
+use super::{Writes, response_of};
+use crate::driver::replica::Replica;
+use crate::peers::wire::peer::ForwardedWrite;
+
+/// The highest 32 bits in the name of the session of a key. They are not UTF-8, so no text that is
+/// used as a request id has them.
+const TAG: u128 = 0xff4b_4559;
+const HASH_BITS: u32 = 96;
+
+/// The name of the session for a key with this hash.
+pub fn session_of_key(hash: u128) -> u128 {
+    (TAG << HASH_BITS) | (hash & ((1 << HASH_BITS) - 1))
+}
+
+fn is_keyed(write: &ForwardedWrite) -> bool {
+    matches!(write.session, SessionRef::Named(name) if name >> HASH_BITS == TAG)
+}
+
+/// Whether a write may register the session of a key.
+pub(super) fn opens_session(write: &ForwardedWrite) -> bool {
+    is_keyed(write) && write.sequence == 1
+}
+
+/// The answer to a retry, if this replica has applied the first attempt. It needs no log entry, so
+/// no limit refuses it, and it does not count as a use of the session. A write with a timeout of
+/// zero asks only for this answer, and is refused if there is none.
+pub(super) fn first_answer(
+    principal: &Principal,
+    write: &ForwardedWrite,
+    replica: &Replica,
+) -> Option<Response> {
+    if !is_keyed(write) {
+        return None;
+    }
+    let envelope = envelope(principal.borrowed(), write, replica.log_time_ms());
+    let earlier = replica.store.earlier_result(&envelope).map(response_of);
+    earlier.or_else(|| (write.timeout_ms == 0).then(|| Response::Refused(replica.no_leader())))
+}
+
+/// Refuses a new key while a member is known to ignore the header, and so would run a repetition
+/// again. The header came with the release that has strict transactions.
+pub(super) fn check_members(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
+    if !opens_session(write) {
+        return Ok(());
+    }
+    let names = replica.met_older_than(STRICT_VERSION);
+    if names.is_empty() {
+        return Ok(());
+    }
+    let verb = agreeing(names.len(), "ignores", "ignore");
+    let older = format!("{} {verb} the header Idempotency-Key", names.join(", "));
+    Err(Refusal::OlderMembers { older })
+}
+
+impl Writes {
+    /// Refuses a new key while three quarters of the table are too young to be evicted. Only the
+    /// leader can tell: on a follower, log time stands still between two entries.
+    pub(super) fn check_share(
+        &self,
+        write: &ForwardedWrite,
+        replica: &Replica,
+    ) -> Result<(), Refusal> {
+        if !opens_session(write) || !replica.is_leader() {
+            return Ok(());
+        }
+        let limits = SessionLimits::default();
+        let share = limits.count / 4 * 3;
+        let newer = share.saturating_sub(self.new_keys + 1);
+        let used_at_ms = replica.store.sessions().used_at_ms(newer);
+        match used_at_ms.is_some_and(|ms| replica.log_time_ms() < ms + limits.kept_at_least_ms) {
+            true => Err(Refusal::Overloaded {
+                what: "idempotency keys and sessions in a minute".into(),
+                limit: share as u64,
+            }),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! The encoding of messages between nodes.
+//!
+//! Pure code: it turns a frame into a value or a typed error. `raft-net` splits streams into
+//! frames.
+
+#![warn(clippy::wildcard_enum_match_arm)]
+
+pub mod addresses;
+pub mod lineage;
+pub mod memory;
+pub mod peer;
+pub mod records;
+pub mod relay;
+pub mod report;
+pub mod standing;

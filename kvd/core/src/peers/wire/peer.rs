@@ -1,0 +1,592 @@
+//! Messages between nodes: one frame is one [`PeerMessage`].
+//!
+//! ```text
+//!  version (1)  head (postcard)  tail
+//! ```
+//!
+//! If a message has log entries, its tail consists of their records, one after the other, exactly
+//! as they are stored in the log. The leader encodes each record once, with checksums that are
+//! seeded with the cluster id. Encoding a message copies no payload. Decoding checks both checksums
+//! of every record, and returns slices of the frame. The tail of a forwarded write is the client's
+//! command.
+
+use bytes::{Bytes, BytesMut};
+use kvd_api::auth::{Principal, PrincipalRef};
+use kvd_api::bounded::vec_at_most;
+use kvd_api::command::{HISTORY_VERSION, HashAt, STATE_HASH_VERSION, STRICT_VERSION};
+use kvd_api::envelope::SessionRef;
+use kvd_api::health::Vitals;
+use kvd_api::protocol::Response;
+use kvd_api::{DecodeError, codec};
+use raft_core::{Entry, EntryKind, Envelope, LogIndex, Message, Term, UnknownEntryKind};
+use raft_log::record::{self, RecordError, RecordHeader};
+use serde::{Deserialize, Serialize};
+
+use self::head::RaftHead;
+use super::addresses::{FOUND_CEILING, FoundAt};
+use super::lineage::{LineageBody, LineageMessage};
+use super::memory::MemoryReport;
+use super::records::{RecentRecords, RecordsAsk};
+use super::relay::RelayedChange;
+use super::report::MemberReport;
+
+mod head;
+#[cfg(test)]
+mod tests;
+
+/// The newest version of the encoding. A node also reports it in the handshake.
+pub const PEER_VERSION: u8 = 5;
+
+/// Version of the messages that every release knows. Each later message is encoded in the version
+/// that introduced it, so that an older program does not mistake it for a malformed one.
+const FIRST_VERSION: u8 = 1;
+
+/// Version that introduced [`PeerMessage::StateHash`] and [`PeerMessage::StateAsk`].
+const STATE_VERSION: u8 = 2;
+
+/// Version that introduced [`PeerMessage::Lineage`], [`PeerMessage::Addresses`] and reports.
+const LINEAGE_VERSION: u8 = 3;
+
+/// From this protocol version on, nodes prove their starts to each other, and exchange addresses of
+/// members.
+pub const LINEAGE_PROTOCOL: u16 = LINEAGE_VERSION as u16;
+
+/// From this protocol version on, nodes know past revisions, leases and transactions with them. It
+/// brought no new message.
+pub const HISTORY_PROTOCOL: u16 = 4;
+
+/// From this protocol version on, nodes know strict transactions.
+const STRICT_PROTOCOL: u16 = 5;
+
+/// Version that introduced [`PeerMessage::UseReserve`].
+pub(crate) const RESERVE_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Relay`] and [`PeerMessage::RelayReply`].
+pub(crate) const RELAY_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Memory`].
+pub(crate) const MEMORY_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Vitals`].
+pub const VITALS_VERSION: u8 = 5;
+/// Version that introduced [`PeerMessage::Probe`] and [`PeerMessage::Echo`].
+pub const PROBE_VERSION: u8 = 5;
+/// Version that introduced [`LineageBody::StatementWithLog`] and calls.
+const CALL_VERSION: u8 = 5;
+
+/// From this protocol version on, nodes state their last index, and answer calls.
+pub const CALL_PROTOCOL: u16 = CALL_VERSION as u16;
+
+/// Version that introduced [`PeerMessage::RecordsAsk`] and [`PeerMessage::Records`].
+const RECORDS_VERSION: u8 = 5;
+
+/// From this protocol version on, nodes send their recent records when they are asked.
+pub const RECORDS_PROTOCOL: u16 = RECORDS_VERSION as u16;
+
+/// A shorter payload is cheaper to copy than to send as a part of its own.
+const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
+
+/// The newest command version that a node knows, according to its protocol version in the
+/// handshake.
+pub fn command_version(protocol: u16) -> u8 {
+    if protocol < u16::from(STATE_VERSION) {
+        2
+    } else if protocol < HISTORY_PROTOCOL {
+        STATE_HASH_VERSION
+    } else if protocol < STRICT_PROTOCOL {
+        HISTORY_VERSION
+    } else {
+        STRICT_VERSION
+    }
+}
+
+/// A message from one node to another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PeerMessage {
+    /// A message of the consensus core.
+    Raft(Envelope),
+    /// A client's write, from a follower to the leader.
+    Forward {
+        /// Chosen by the sender, and returned in the reply.
+        request: u64,
+        /// The client, as the sender has authenticated it.
+        principal: Principal,
+        /// The write.
+        write: ForwardedWrite,
+    },
+    /// The result of a forwarded write.
+    ForwardReply {
+        /// The number of the request.
+        request: u64,
+        /// The answer for the client.
+        response: Response,
+    },
+    /// The state hash of the sender at one index, sent to the leader. Version 2.
+    StateHash(HashAt),
+    /// The sender's state has diverged from that of the majority, and it requests a snapshot. Only
+    /// a node that agreed with the majority at that index or later may answer. Version 2.
+    StateAsk {
+        /// The state hash of the majority.
+        agreed: HashAt,
+        /// The snapshot must cover at least this index.
+        covering: LogIndex,
+    },
+    /// The starts of the sender, and what it knows of other members. Version 3.
+    Lineage(LineageMessage),
+    /// Addresses where members were reached. Version 3.
+    Addresses(Vec<FoundAt>),
+    /// Asks for a [`PeerMessage::Report`]. Version 3.
+    ReportAsk,
+    /// What the sender reports of itself. Version 3.
+    Report(Box<MemberReport>),
+    /// The leader can commit nothing without the receiver, whose disk is full. The receiver stores
+    /// the entries that wait in the space that should stay free. Version 5.
+    UseReserve,
+    /// The vitals of the sender, ahead of its [`PeerMessage::Report`]. Version 5.
+    Vitals(Box<Vitals>),
+    /// Asks for [`PeerMessage::Records`]. Version 5.
+    RecordsAsk(RecordsAsk),
+    /// Recent records of the sender, for the live page of the receiver. Version 5.
+    Records(RecentRecords),
+    /// Asks for a [`PeerMessage::Echo`], to measure the round trip. Version 5.
+    Probe {
+        /// The clock of the sender, in microseconds.
+        sent_us: u64,
+    },
+    /// The answer to a [`PeerMessage::Probe`]. Version 5.
+    Echo {
+        /// The time in the probe.
+        sent_us: u64,
+    },
+    /// A follower passes a change of the members on to the leader. Version 5.
+    Relay(Box<RelayedChange>),
+    /// The answer to a [`PeerMessage::Relay`]. Version 5.
+    RelayReply {
+        /// The number of the request.
+        request: u64,
+        /// The answer for the client.
+        response: Response,
+    },
+    /// The memory budget of the sender. Version 5.
+    Memory(MemoryReport),
+}
+
+impl PeerMessage {
+    /// Whether the message must not wait behind data. This holds for elections, heartbeats,
+    /// reads and probes.
+    pub fn is_urgent(&self) -> bool {
+        let PeerMessage::Raft(envelope) = self else {
+            return matches!(self, PeerMessage::Probe { .. } | PeerMessage::Echo { .. });
+        };
+        match envelope.message {
+            Message::PreVote(_)
+            | Message::PreVoteResponse(_)
+            | Message::Vote(_)
+            | Message::VoteResponse(_)
+            | Message::Heartbeat(_)
+            | Message::HeartbeatResponse(_)
+            | Message::ReadIndex(_)
+            | Message::ReadIndexResponse(_)
+            | Message::TimeoutNow => true,
+            Message::Append(_)
+            | Message::AppendResponse(_)
+            | Message::Commit(_)
+            | Message::InstallSnapshot(_)
+            | Message::SnapshotResponse(_)
+            | Message::RepairAsk(_)
+            | Message::RepairAnswer(_)
+            | Message::Repairing(_)
+            | Message::SnapshotAsk(_)
+            | Message::RepairSnapshot(_) => false,
+        }
+    }
+}
+
+/// A client's write on its way to the leader. The fields are those of
+/// [`Request::Write`](super::client::Request::Write).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ForwardedWrite {
+    /// The session of the write.
+    pub session: SessionRef,
+    /// The number of the write in its session.
+    pub sequence: u64,
+    /// The client needs no answers below this number.
+    pub done_below: u64,
+    /// The encoded command, as the client sent it.
+    pub command: Bytes,
+    /// The client's checksum of the command.
+    pub crc: u32,
+    /// How long the client will still wait.
+    pub timeout_ms: u32,
+}
+
+/// Why a frame is not a valid message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum WireError {
+    /// The head cannot be decoded, or there are bytes after the end.
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    /// An entry is damaged.
+    #[error("record {position} of {count}: {error}")]
+    Record {
+        /// Position of the entry, from 0.
+        position: u32,
+        /// Number of entries.
+        count: u32,
+        /// What is wrong with it.
+        error: RecordError,
+    },
+    /// An entry has a kind that this program does not know.
+    #[error(transparent)]
+    EntryKind(#[from] UnknownEntryKind),
+    /// The configuration of a snapshot cannot be decoded.
+    #[error(transparent)]
+    Configuration(#[from] raft_core::ConfigurationError),
+}
+
+/// The head of a message. Variants may only be appended.
+#[derive(Serialize, Deserialize)]
+enum Head<'a> {
+    #[serde(borrow)]
+    Raft(RaftHead<'a>),
+    Forward {
+        request: u64,
+        #[serde(borrow)]
+        principal: PrincipalRef<'a>,
+        session: SessionRef,
+        sequence: u64,
+        done_below: u64,
+        crc: u32,
+        timeout_ms: u32,
+    },
+    ForwardReply {
+        request: u64,
+        response: Response,
+    },
+    StateHash(HashAt),
+    StateAsk {
+        agreed: HashAt,
+        covering: u64,
+    },
+    Lineage(LineageMessage),
+    Addresses(#[serde(deserialize_with = "vec_at_most::<_, _, FOUND_CEILING>")] Vec<FoundAt>),
+    ReportAsk,
+    Report(Box<MemberReport>),
+    UseReserve,
+    Vitals(Box<Vitals>),
+    RecordsAsk(RecordsAsk),
+    Records(RecentRecords),
+    Probe {
+        sent_us: u64,
+    },
+    Echo {
+        sent_us: u64,
+    },
+    Relay(Box<RelayedChange>),
+    RelayReply {
+        request: u64,
+        response: Response,
+    },
+    Memory(MemoryReport),
+}
+
+impl Head<'_> {
+    /// The version that introduced this kind of message.
+    fn version(&self) -> u8 {
+        match self {
+            Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => FIRST_VERSION,
+            Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
+            Head::UseReserve => RESERVE_VERSION,
+            Head::Memory(_) => MEMORY_VERSION,
+            Head::Vitals(_) => VITALS_VERSION,
+            Head::Relay(_) | Head::RelayReply { .. } => RELAY_VERSION,
+            Head::Probe { .. } | Head::Echo { .. } => PROBE_VERSION,
+            Head::RecordsAsk(_) | Head::Records(_) => RECORDS_VERSION,
+            Head::Lineage(message) => match message.body {
+                LineageBody::Statement(_)
+                | LineageBody::News(_)
+                | LineageBody::Open
+                | LineageBody::Refused(_) => LINEAGE_VERSION,
+                LineageBody::StatementWithLog { .. }
+                | LineageBody::Call(_)
+                | LineageBody::Here { .. } => CALL_VERSION,
+            },
+            Head::Addresses(_) | Head::ReportAsk | Head::Report(_) => LINEAGE_VERSION,
+        }
+    }
+}
+
+/// Encodes a message as one frame, in parts to be sent in order.
+pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
+    match message {
+        PeerMessage::Raft(envelope) => {
+            let configuration = head::configuration_bytes(&envelope.message);
+            let (head, entries) = RaftHead::of(envelope, &configuration);
+            encode_entries(cluster, &Head::Raft(head), entries)
+        }
+        PeerMessage::Forward {
+            request,
+            principal,
+            write,
+        } => {
+            let head = Head::Forward {
+                request: *request,
+                principal: principal.borrowed(),
+                session: write.session,
+                sequence: write.sequence,
+                done_below: write.done_below,
+                crc: write.crc,
+                timeout_ms: write.timeout_ms,
+            };
+            vec![
+                codec::encode(head.version(), &head).into(),
+                write.command.clone(),
+            ]
+        }
+        PeerMessage::ForwardReply { request, response } => {
+            let head = Head::ForwardReply {
+                request: *request,
+                response: response.clone(),
+            };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::StateHash(hash) => {
+            let head = Head::StateHash(*hash);
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::StateAsk { agreed, covering } => {
+            let head = Head::StateAsk {
+                agreed: *agreed,
+                covering: covering.0,
+            };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Lineage(message) => {
+            let head = Head::Lineage(message.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Addresses(found) => {
+            let head = Head::Addresses(found.iter().take(FOUND_CEILING).cloned().collect());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::ReportAsk => {
+            let head = Head::ReportAsk;
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::UseReserve => {
+            let head = Head::UseReserve;
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Memory(report) => {
+            let head = Head::Memory(*report);
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Vitals(vitals) => {
+            let head = Head::Vitals(vitals.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::RecordsAsk(ask) => {
+            let head = Head::RecordsAsk(*ask);
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Records(records) => {
+            let head = Head::Records(records.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Probe { sent_us } => {
+            let head = Head::Probe { sent_us: *sent_us };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Echo { sent_us } => {
+            let head = Head::Echo { sent_us: *sent_us };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Relay(relayed) => {
+            let head = Head::Relay(relayed.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::RelayReply { request, response } => {
+            let (request, response) = (*request, response.clone());
+            let head = Head::RelayReply { request, response };
+            vec![codec::encode(head.version(), &head).into()]
+        }
+        PeerMessage::Report(report) => {
+            let head = Head::Report(report.clone());
+            vec![codec::encode(head.version(), &head).into()]
+        }
+    }
+}
+
+/// The record headers and the short payloads share one allocation. Long payloads are not copied.
+fn encode_entries(cluster: u32, head: &Head<'_>, entries: &[Entry]) -> Vec<Bytes> {
+    let is_short = |entry: &&Entry| entry.payload.len() < SHARED_PAYLOAD_BYTES_MIN;
+    let short = entries.iter().filter(is_short).map(|it| it.payload.len());
+    let bytes = entries.len() * record::HEADER_BYTES + short.sum::<usize>();
+    let mut records = BytesMut::with_capacity(bytes);
+    let mut parts = vec![codec::encode(head.version(), head).into()];
+    for entry in entries {
+        records.extend_from_slice(&record::encode_header(cluster, &record_header(entry)));
+        match is_short(&entry) {
+            true => records.extend_from_slice(&entry.payload),
+            false => parts.extend([records.split().freeze(), entry.payload.clone()]),
+        }
+    }
+    if !records.is_empty() {
+        parts.push(records.freeze());
+    }
+    parts
+}
+
+fn record_header(entry: &Entry) -> RecordHeader {
+    let payload_bytes =
+        u32::try_from(entry.payload.len()).expect("payloads are bounded far below 4 GiB");
+    RecordHeader {
+        index: entry.index.0,
+        term: entry.term.0,
+        kind: entry.kind as u8,
+        payload_bytes,
+        payload_crc: entry.checksum,
+    }
+}
+
+/// Decodes a frame. Payloads and commands in the message are slices of it.
+///
+/// # Errors
+/// The frame is not a message of this cluster that this program knows.
+pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
+    let (head, tail) = codec::decode_prefix::<Head<'_>>(PEER_VERSION, &frame)?;
+    if frame.first() != Some(&head.version()) {
+        return Err(DecodeError::Malformed.into());
+    }
+    match head {
+        Head::Raft(head) => {
+            let entries = decode_entries(cluster, &frame, tail, head.entry_count())?;
+            Ok(PeerMessage::Raft(head.into_envelope(entries)?))
+        }
+        Head::Forward {
+            request,
+            principal,
+            session,
+            sequence,
+            done_below,
+            crc,
+            timeout_ms,
+        } => {
+            let command = frame.slice_ref(tail);
+            let principal = principal.to_owned();
+            let write = ForwardedWrite {
+                session,
+                sequence,
+                done_below,
+                command,
+                crc,
+                timeout_ms,
+            };
+            Ok(PeerMessage::Forward {
+                request,
+                principal,
+                write,
+            })
+        }
+        Head::ForwardReply { request, response } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::ForwardReply { request, response })
+        }
+        Head::StateHash(hash) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::StateHash(hash))
+        }
+        Head::StateAsk { agreed, covering } => {
+            no_tail(tail)?;
+            let covering = LogIndex(covering);
+            Ok(PeerMessage::StateAsk { agreed, covering })
+        }
+        Head::Lineage(message) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Lineage(message))
+        }
+        Head::Addresses(found) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Addresses(found))
+        }
+        Head::ReportAsk => {
+            no_tail(tail)?;
+            Ok(PeerMessage::ReportAsk)
+        }
+        Head::UseReserve => {
+            no_tail(tail)?;
+            Ok(PeerMessage::UseReserve)
+        }
+        Head::Memory(report) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Memory(report))
+        }
+        Head::Vitals(vitals) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Vitals(vitals))
+        }
+        Head::RecordsAsk(ask) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::RecordsAsk(ask))
+        }
+        Head::Probe { sent_us } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Probe { sent_us })
+        }
+        Head::Echo { sent_us } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Echo { sent_us })
+        }
+        Head::Relay(relayed) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Relay(relayed))
+        }
+        Head::RelayReply { request, response } => {
+            no_tail(tail)?;
+            Ok(PeerMessage::RelayReply { request, response })
+        }
+        Head::Records(records) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Records(records))
+        }
+        Head::Report(report) => {
+            no_tail(tail)?;
+            Ok(PeerMessage::Report(report))
+        }
+    }
+}
+
+fn no_tail(tail: &[u8]) -> Result<(), DecodeError> {
+    if tail.is_empty() {
+        Ok(())
+    } else {
+        Err(DecodeError::TrailingBytes { bytes: tail.len() })
+    }
+}
+
+/// The memory that this allocates is bounded by the size of the frame, whatever `count` says.
+fn decode_entries(
+    cluster: u32,
+    frame: &Bytes,
+    mut tail: &[u8],
+    count: u32,
+) -> Result<Vec<Entry>, WireError> {
+    let mut entries = Vec::with_capacity((count as usize).min(tail.len() / record::HEADER_BYTES));
+    for position in 0..count {
+        let (header, payload, used) =
+            record::decode(cluster, tail).map_err(|error| WireError::Record {
+                position,
+                count,
+                error,
+            })?;
+        entries.push(Entry {
+            index: LogIndex(header.index),
+            term: Term(header.term),
+            kind: EntryKind::try_from(header.kind)?,
+            payload: frame.slice_ref(payload),
+            checksum: header.payload_crc,
+        });
+        tail = &tail[used..];
+    }
+    no_tail(tail)?;
+    Ok(entries)
+}
