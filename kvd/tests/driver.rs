@@ -39,5 +39,6 @@ mod sizes;
 mod slow_disk;
 mod snapshots;
 mod space;
+mod starved;
 mod views;
 mod world;

@@ -2,7 +2,8 @@
 //!
 //! Inputs go in ([`Driver::step`]), outputs come out ([`Driver::run_turn`]). The driver owns the
 //! consensus core, the replicated store and all unanswered requests. It touches no file, socket,
-//! clock or thread, so the simulator runs the same code as the daemon. Time is [`Input::Tick`].
+//! clock or thread, so the simulator runs the same code as the daemon. Time comes in as
+//! [`Note::Clock`] and [`Input::Tick`].
 //!
 //! The caller hands over everything that has arrived, then calls `run_turn` once. Writes that
 //! arrived together become one batch of entries, reads one read-index round. The outputs are to be
@@ -54,6 +55,7 @@ mod space;
 mod standstill;
 mod status;
 mod syncs;
+mod time;
 mod views;
 mod voters;
 mod watches;
@@ -86,7 +88,7 @@ pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
 pub use self::writes::{WriteTimes, session_of_key};
 pub use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
-pub use crate::tick::TICK_MS;
+pub use crate::tick::{PAUSE_MS, TICK_MS};
 
 /// The id that the shell gives to a stream of requests: a client connection, or one HTTP request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -409,7 +411,7 @@ impl Driver {
         self.replica.node.storage().last_index()
     }
 
-    /// Ticks since the driver was made.
+    /// Ticks that the driver has handled.
     pub fn ticks(&self) -> u64 {
         self.replica.now
     }
@@ -498,8 +500,7 @@ impl Driver {
 
     fn handle_tick(&mut self) {
         let replica = &mut self.replica;
-        replica.now += 1;
-        replica.advance_clock();
+        replica.count_tick();
         let age = replica.syncs.age_ticks(replica.now);
         replica.node.report_sync_age(age);
         replica.space.tick(replica.now, self.snapshots.is_writing());

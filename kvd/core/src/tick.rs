@@ -1,7 +1,13 @@
-//! The unit of time of the pure parts.
+//! The units of time of the pure parts.
 
-/// Length of one tick of the driver's clock, in milliseconds.
+/// Time between two ticks, in milliseconds.
 ///
-/// Timeouts are counted in ticks, so this is also their resolution; at 10 ms an idle node wakes a
+/// Timeouts are checked at ticks, so this is also their resolution; at 10 ms an idle node wakes a
 /// hundred times a second.
 pub const TICK_MS: u64 = 10;
+
+/// The most that counts against leases of a time in which the leader does not run, in milliseconds.
+///
+/// A starved process waits for its processor for less, so its leases end on time. The shortest
+/// lease lasts a second and is renewed after a third of it, so it survives a pause of any length.
+pub const PAUSE_MS: u64 = 500;

@@ -207,7 +207,7 @@ impl EventLoop {
                 () = tokio::task::yield_now(), if self.shared.driver.has_more() => Woken::More,
             };
             let begun = Instant::now();
-            self.shared.begin_turn();
+            self.shared.tell_time();
             self.observer.record_pause(&self.shared);
             if let Some(end) = self.run_turn(woken)? {
                 return Ok(end);

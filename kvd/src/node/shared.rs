@@ -22,7 +22,7 @@ pub(crate) struct Shared {
     pub(super) problems: KnownProblems,
     /// When the loop began.
     pub(crate) started: Instant,
-    /// Microseconds since then, at the start of this turn.
+    /// Microseconds since then, as the driver was told last.
     pub(crate) clock_us: u64,
     /// When the last read was asked that a quorum has confirmed, in milliseconds since 1970.
     pub(crate) confirmed_ms: Option<u64>,
@@ -36,8 +36,8 @@ impl Shared {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Sets the clock for the turn that begins.
-    pub(crate) fn begin_turn(&mut self) {
+    /// Tells the driver the time.
+    pub(crate) fn tell_time(&mut self) {
         self.clock_us = self.read_clock_us();
         self.driver.step(Note::Clock(self.clock_us).into());
         self.driver.step(Note::TimeOfDay(now_ms()).into());

@@ -73,6 +73,7 @@ mod shared;
 mod signals;
 mod slow_disk;
 mod spellings;
+mod starved;
 mod stopping;
 mod stress;
 mod timeline;

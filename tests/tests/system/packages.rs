@@ -40,11 +40,7 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
 
     // Outside the checkout, whose workspace would claim the projects.
     let dir = tempfile::tempdir().expect("a directory for a test");
-    for name in LIBRARIES
-        .map(|(name, _)| name)
-        .into_iter()
-        .chain(["kvd-core", "kvctl"])
-    {
+    for name in libraries().chain(["kvctl"]) {
         unpack(name, &builds, dir.path());
     }
     let cluster = Cluster::builder().nodes(1).build();
@@ -64,6 +60,14 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
             assert!(printed.contains(expected), "{name}: {printed}");
         }
     }
+}
+
+/// All libraries, also the one without a first program.
+fn libraries() -> impl Iterator<Item = &'static str> {
+    LIBRARIES
+        .map(|(name, _)| name)
+        .into_iter()
+        .chain(["kvd-core"])
 }
 
 fn unpack(name: &str, builds: &Path, dir: &Path) {
@@ -107,9 +111,9 @@ fn build_first_program(name: &str, dir: &Path, builds: &Path) {
         "git = \"file:///src/kvd\"",
         &format!("version = '={VERSION}'"),
     );
-    let patches = LIBRARIES
-        .map(|(it, _)| format!("{it}.path = '../{it}-{VERSION}'\n"))
-        .concat();
+    let patches: String = libraries()
+        .map(|it| format!("{it}.path = '../{it}-{VERSION}'\n"))
+        .collect();
     let manifest = format!(
         "[package]\nname = 'first-{name}'\nedition = '2024'\n{dependencies}[patch.crates-io]\n{patches}"
     );

@@ -131,12 +131,13 @@ fn every_crate_forbids_or_denies_unsafe_code() {
     assert_none("crates", &found);
 }
 
-/// An ignored test would be a second way to skip one, without a reason in the output.
+/// The system tier runs all ignored tests, so the attribute is no way to skip one.
 #[test]
-fn no_test_is_ignored() {
+fn only_slow_tests_are_ignored() {
     let attribute = ["#[", "ignore"].concat();
+    let slow = format!("{attribute} = \"slow\"]");
     let mut found = sources(&["rs"]);
-    found.retain(|(_, text)| text.contains(&attribute));
+    found.retain(|(_, text)| text.replace(&slow, "").contains(&attribute));
     let found: Vec<String> = found.into_iter().map(|(file, _)| file).collect();
     assert_none("use test_tier::skip, or the system tier", &found);
 }

@@ -27,7 +27,8 @@ pub fn run_again(wrapper: &mut Command) {
 fn run_named(wrapper: &mut Command, test: &str) {
     let mut child = wrapper
         .arg(std::env::current_exe().expect("a test knows its program"))
-        .args(["--exact", test, "--nocapture", "--color=never"])
+        .args(["--exact", test, "--include-ignored"])
+        .args(["--nocapture", "--color=never"])
         .env("PATH", search_path())
         .stdout(Stdio::piped())
         .spawn()

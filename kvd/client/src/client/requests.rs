@@ -40,6 +40,9 @@ const ATTEMPT_DOUBLINGS_MAX: u32 = 6;
 /// The timeout of the node ends this much earlier than that of the client, so that its last
 /// response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
+/// The last quarter of a write's time, and at most this much, is kept for the refusal of a node
+/// that is short of processor time. Without the refusal, the outcome of the write is unknown.
+const REFUSAL_MARGIN_MAX: Duration = Duration::from_millis(500);
 
 /// A watch that a node has no room for tries other nodes, up to this many attempts in all.
 const WATCH_ATTEMPTS: u32 = 4;
@@ -197,6 +200,8 @@ struct Session {
 struct Unanswered {
     call: Call,
     deadline: Duration,
+    /// The time before the deadline that is kept for a refusal. Set when the request is first sent.
+    refusal_margin: Duration,
     /// Session and sequence number. Assigned when the write is first sent.
     place: Option<(usize, u64)>,
     /// The write is sent without a session.
@@ -270,6 +275,7 @@ impl Requests {
         let request = Unanswered {
             call,
             deadline,
+            refusal_margin: Duration::ZERO,
             place,
             is_bare: false,
             frame: None,
@@ -341,7 +347,8 @@ impl Requests {
         let mut frames = Vec::with_capacity(self.waiting.len());
         let mut waiting = std::mem::replace(&mut self.waiting, SortedQueue::new());
         waiting.retain(|ticket| {
-            let waits = self.would_overtake_bare(ticket);
+            let waits =
+                self.would_overtake_bare(ticket) || self.unanswered[&ticket].stays_refused(now);
             if !waits {
                 let (frame, timeout) = self.attempt(ticket, now);
                 longest = longest.max(timeout);
@@ -392,7 +399,10 @@ impl Requests {
         } else {
             ATTEMPT * 2_u32.pow(doublings)
         };
-        let timeout = timeout.min(remaining.saturating_sub(ANSWER_MARGIN));
+        if request.attempts == 0 {
+            request.refusal_margin = REFUSAL_MARGIN_MAX.min(remaining / 4);
+        }
+        let timeout = timeout.min(remaining.saturating_sub(request.margin()));
         request.frame = Some(id);
         request.attempts += 1;
         request.open += 1;
@@ -633,6 +643,26 @@ impl Unanswered {
         matches!(self.call, Call::Write { .. })
     }
 
+    /// Whether it is a write that can be repeated, and that has certainly had no effect so far.
+    fn is_unwritten(&self) -> bool {
+        self.call.changes_something() && !self.is_bare && self.open == 0
+    }
+
+    /// How much earlier than the deadline the timeout of the next attempt ends.
+    fn margin(&self) -> Duration {
+        if self.is_unwritten() {
+            self.refusal_margin.max(ANSWER_MARGIN)
+        } else {
+            ANSWER_MARGIN
+        }
+    }
+
+    /// Whether it is too late for another attempt, which might turn a refusal into an unknown
+    /// outcome.
+    fn stays_refused(&self, now: Duration) -> bool {
+        self.attempts > 0 && self.is_unwritten() && self.deadline <= now + self.refusal_margin
+    }
+
     fn timed_out(self) -> CallError {
         let is_write = self.call.changes_something();
         if !is_write || self.open == 0 {
@@ -698,5 +728,24 @@ mod tests {
             assert_eq!(requests.expire(deadline).len(), 1);
         }
         assert_eq!(requests.sessions.len(), 2);
+    }
+
+    #[test]
+    fn write_is_refused_and_not_unknown_if_every_refusal_is_late() {
+        let (deadline, delay) = (Duration::from_secs(5), Duration::from_millis(300));
+        let refusal = Refusal::NoLeader { detail: "".into() };
+        let mut requests = Requests::new(1, false);
+        let command = Bytes::from_static(b"command");
+        let ticket = requests.add(Call::Write { command }, deadline);
+        let mut now = Duration::ZERO;
+        while let (frames, timeout) = requests.take_to_send(now)
+            && let [frame] = &frames[..]
+        {
+            now += timeout + delay;
+            assert!(now < deadline, "the refusal comes after {now:?}");
+            requests.on_response(frame.id, Response::Refused(refusal.clone()), || 2);
+        }
+        let timed_out = CallError::TimedOut(Some(refusal));
+        assert_eq!(requests.expire(deadline), [(ticket, timed_out)]);
     }
 }

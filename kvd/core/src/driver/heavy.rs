@@ -18,13 +18,12 @@ use raft_core::{Entry, LogIndex};
 use super::Output;
 use super::replica::Replica;
 use super::watches::ChangedKeys;
-use crate::tick::TICK_MS;
 
 /// Keys that the entries of one turn may change or compare: about 10 ms of work.
 pub const TURN_APPLY_KEYS: u64 = 4096;
 
-/// Ticks after which the entries behind a heavy one count as held up.
-const SLOW_TICKS: u64 = 100 / TICK_MS;
+/// Time after which the entries behind a heavy one count as held up.
+const SLOW_MS: u64 = 100;
 
 /// An entry that is to be applied outside the event loop.
 #[derive(Debug)]
@@ -62,7 +61,7 @@ struct Job {
 /// The entries that were committed when a heavy one began. Further heavy ones may be among them.
 #[derive(Debug, Default)]
 struct Backlog {
-    /// The tick of the order.
+    /// The uptime of the order.
     since: u64,
     last: LogIndex,
 }
@@ -119,7 +118,7 @@ impl Replica {
     /// Whether heavy entries have been holding up the others for a noticeable time.
     pub(super) fn is_held_up(&self) -> bool {
         let Backlog { since, last } = self.helper.backlog;
-        self.store.applied_index() < last.0 && since + SLOW_TICKS < self.now
+        self.store.applied_index() < last.0 && since + SLOW_MS <= self.uptime_ms()
     }
 
     /// Hands the next entry to the helper thread.
@@ -127,7 +126,7 @@ impl Replica {
         self.helper.job = Some(Job { is_stale: false });
         if self.helper.backlog.last < entry.index {
             self.helper.backlog = Backlog {
-                since: self.now,
+                since: self.uptime_ms(),
                 last: self.node.commit_index(),
             };
         }

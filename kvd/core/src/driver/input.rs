@@ -19,7 +19,7 @@ use crate::storage::log_worker::LogReport;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Input {
-    /// [`TICK_MS`] went by.
+    /// Due every [`TICK_MS`]. Missed ticks are left out: a burst would look like an election timeout.
     Tick,
     /// A message came from a peer whose certificate says that it is `from`.
     Peer {
@@ -116,7 +116,11 @@ pub enum Input {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Note {
-    /// The time in microseconds, from any monotonic clock. It is used only to measure writes.
+    /// Microseconds since the driver was made, by a monotonic clock. Deadlines and leases follow it;
+    /// without this note they count ticks.
+    ///
+    /// Give it before the inputs of a turn, and again after them. A lease that began at an earlier
+    /// time than its request would end early.
     Clock(u64),
     /// The time in milliseconds since 1970. It dates changes and ends join tokens. Without this
     /// note, changes have neither author nor time.

@@ -21,15 +21,15 @@ use super::writes::Origin;
 use crate::peers::wire::peer::ForwardedWrite;
 use crate::tick::TICK_MS;
 
-/// Ticks between two entries with renewals.
-const RENEW_TICKS: u64 = 100 / TICK_MS;
+/// Time between two entries with renewals.
+const RENEW_MS: u64 = 100;
 
 /// The longest log time without an entry while there are leases. A change of the leader loses at
 /// most this much.
 pub(super) const STAMP_MS: u64 = 1_000;
 
-/// Ticks between two refusals of all renewals while the disks are full.
-const NO_ROOM_TICKS: u64 = 500 / TICK_MS;
+/// Time between two refusals of all renewals while the disks are full.
+const NO_ROOM_MS: u64 = 500;
 
 /// The most renewals that may wait for an answer.
 const RENEWALS_MAX: usize = 1 << 20;
@@ -57,8 +57,10 @@ pub(super) struct Leases {
     proposed: Option<(EntryId, Vec<Renewal>)>,
     /// The entry that ends leases, or only records the time.
     ending: Option<EntryId>,
-    /// No renewal is proposed before this tick.
+    /// No renewal is proposed before this uptime.
     not_before: u64,
+    /// The uptime from which renewals are refused again if the disks are full.
+    next_refusal: u64,
 }
 
 impl Leases {
@@ -122,7 +124,8 @@ impl Leases {
     }
 
     fn propose_renewals(&mut self, replica: &mut Replica) -> bool {
-        if self.waiting.is_empty() || self.proposed.is_some() || replica.now < self.not_before {
+        let now = replica.uptime_ms();
+        if self.waiting.is_empty() || self.proposed.is_some() || now < self.not_before {
             return false;
         }
         // The entry is that of the cluster, so only the leader can check the rights.
@@ -141,7 +144,7 @@ impl Leases {
             Ok(entry) => {
                 let renewed = self.waiting.drain(..count).collect();
                 self.proposed = Some((entry, renewed));
-                self.not_before = replica.now + RENEW_TICKS;
+                self.not_before = now + RENEW_MS;
                 true
             }
             // The core refuses during a transfer, or while too much is uncommitted. The renewals
@@ -168,7 +171,7 @@ impl Leases {
             return false;
         }
         let now_ms = replica.log_time_ms();
-        // A grant or renewal has the time of the tick before it, so its lease needs one tick more.
+        // The time of a grant or renewal is rounded down, by a tick at most.
         let due = replica.store.leases().due(now_ms.saturating_sub(TICK_MS));
         let ids: Vec<u64> = due.take(LEASES_PER_COMMAND).collect();
         if ids.is_empty() && now_ms < replica.store.log_time_ms() + STAMP_MS {
@@ -222,8 +225,12 @@ impl Leases {
     /// Refuses the renewals that have timed out. If no quorum has room, it periodically refuses all
     /// of them, before the forwarding nodes time out.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.now;
-        let is_hopeless = !replica.node.quorum_has_room() && now.is_multiple_of(NO_ROOM_TICKS);
+        let now = replica.uptime_ms();
+        let is_due = now >= self.next_refusal;
+        if is_due {
+            self.next_refusal = now + NO_ROOM_MS;
+        }
+        let is_hopeless = is_due && !replica.node.quorum_has_room();
         let is_late = |it: &mut Renewal| is_hopeless || it.deadline <= now;
         for renewal in self.waiting.extract_if(.., is_late) {
             let refusal = match replica.can_renew() {

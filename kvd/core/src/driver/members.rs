@@ -49,7 +49,7 @@ pub(super) struct Members {
     /// Index of the last change of the table that the shell was given.
     reported: u64,
     /// Requests that wait for the end of the turn, or for the first commit of a new leader. Each
-    /// has its deadline in ticks.
+    /// has its deadline.
     asked: VecDeque<(u64, Asked)>,
     /// The request that waits for its answer.
     job: Option<Job>,
@@ -334,7 +334,7 @@ impl Members {
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
         self.relays.expire(replica);
-        let now = replica.now;
+        let now = replica.uptime_ms();
         let asked = std::mem::take(&mut self.asked).into_iter();
         let (late, open): (VecDeque<_>, VecDeque<_>) =
             asked.partition(|(deadline, _)| *deadline <= now);

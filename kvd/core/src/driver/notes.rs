@@ -6,7 +6,7 @@ impl Driver {
     pub(super) fn handle_note(&mut self, note: Note) {
         let replica = &mut self.replica;
         match note {
-            Note::Clock(us) => replica.clock_us = us,
+            Note::Clock(us) => replica.read_clock(us),
             Note::TimeOfDay(unix_ms) => replica.unix_ms = Some(unix_ms),
             Note::RightsSeenAt(index) => replica.rights_seen_at = index,
             Note::ClientSlow(client) => _ = replica.slow_clients.insert(client),

@@ -417,7 +417,7 @@ impl Reads {
             .map(|(id, _)| *id)
             .collect();
         self.failed(&stale);
-        let now = replica.now;
+        let now = replica.uptime_ms();
         let mut late = Vec::new();
         let mut expire =
             |reads: &mut Vec<Read>| late.extend(reads.extract_if(.., |read| read.deadline <= now));

@@ -16,19 +16,18 @@ use raft_core::{
 };
 
 use super::heavy::Helper;
-use super::leases::STAMP_MS;
 use super::memory::Memory;
 use super::reserve::Reserve;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
+use super::time::Time;
 use super::voters::Laggards;
 use super::{ClientId, DriverOptions, Output};
 use crate::peers::lineage::{Line, Outsiders};
 use crate::peers::wire::peer::{PeerMessage, command_version};
 use crate::storage::log_cache::LogCache;
 use crate::storage::log_worker::LogReport;
-use crate::tick::TICK_MS;
 
 /// The default limit for requests that wait for changes.
 const WATCHERS_MAX: usize = 100_000;
@@ -62,9 +61,9 @@ pub(super) struct Replica {
     /// The nodes with a join token that had a link to this one in time. Followers note them too,
     /// because there may be no leader until the time is over.
     pub(super) punctual: BTreeSet<u64>,
-    /// Ticks since the driver was made.
+    /// Ticks that this node has handled since the driver was made.
     pub(super) now: u64,
-    /// Microseconds by a clock of the shell; 0 without one. Only measurements may use it.
+    /// The last reading of the monotonic clock, in microseconds; 0 without one.
     pub(super) clock_us: u64,
     /// How long the current event waited before it was handled.
     pub(super) waited_us: u64,
@@ -72,11 +71,7 @@ pub(super) struct Replica {
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
     pub(super) term: Term,
-    /// The log time in milliseconds, as this node has counted it since its election.
-    pub(super) clock_ms: u64,
-    /// The log time of the applied entries, and the tick since which it is unchanged under this
-    /// leader.
-    stamp: (u64, u64),
+    pub(super) time: Time,
     /// Clients with many unread answers.
     pub(super) slow_clients: BTreeSet<ClientId>,
     /// Peers with a link.
@@ -131,8 +126,7 @@ impl Replica {
             leader: None,
             role: node.role(),
             term: node.term(),
-            clock_ms: 0,
-            stamp: (0, 0),
+            time: Time::default(),
             slow_clients: BTreeSet::new(),
             links: BTreeSet::new(),
             protocols: BTreeMap::new(),
@@ -169,52 +163,6 @@ impl Replica {
     pub(super) fn report_fit(&mut self) {
         self.node
             .report_fit(!self.is_quarantined && !self.is_drained);
-    }
-
-    /// The tick at which a request with this timeout expires.
-    pub(super) fn deadline(&self, timeout_ms: u32) -> u64 {
-        self.now + u64::from(timeout_ms).div_ceil(TICK_MS).max(1)
-    }
-
-    /// The current log time: the time of the applied entries, plus the time that has passed on this
-    /// leader since. It never comes from a wall clock.
-    pub(super) fn log_time_ms(&self) -> u64 {
-        self.clock_ms.max(self.store.log_time_ms())
-    }
-
-    /// Lets a tick of log time pass, if this node could accept the renewal of a lease and answer
-    /// it soon.
-    ///
-    /// An entry of the previous leader may be applied after the election, with a time far ahead of
-    /// the entries before it. The clock goes on from there.
-    pub(super) fn advance_clock(&mut self) {
-        if self.can_renew() && !self.is_held_up() {
-            self.clock_ms = self.log_time_ms() + TICK_MS;
-        }
-        if self.stamp.0 != self.store.log_time_ms() {
-            self.stamp = (self.store.log_time_ms(), self.now - 1);
-        }
-    }
-
-    /// The leader has changed. The new one continues from the time of the applied entries.
-    pub(super) fn restart_clock(&mut self) {
-        self.clock_ms = self.store.log_time_ms();
-        self.stamp = (self.clock_ms, self.now);
-    }
-
-    /// Whether this node leads, and the renewal of a lease could be stored.
-    pub(super) fn can_renew(&self) -> bool {
-        self.is_leader() && self.has_room_for_internal() && self.node.quorum_has_room()
-    }
-
-    /// The current log time, for display. A follower knows it only while there are leases: if no
-    /// entry has arrived for [`STAMP_MS`], the leader's clock stands still.
-    pub(super) fn estimated_time_ms(&self) -> u64 {
-        let (stamp_ms, since) = self.stamp;
-        if self.is_leader() || stamp_ms != self.store.log_time_ms() {
-            return self.log_time_ms();
-        }
-        stamp_ms + ((self.now - since) * TICK_MS).min(STAMP_MS)
     }
 
     /// Whether a peer has announced this protocol version, or a later one.

@@ -93,7 +93,7 @@ impl Driver {
                     .or_else(|| self.checkpoints.alarm().cloned()),
             },
             certificate_expires: self.facts.certificate_expires.clone(),
-            uptime_s: self.replica.now * TICK_MS / 1000,
+            uptime_s: self.replica.uptime_ms() / 1000,
             version: self.version.into(),
             repair: self.replica.repair_progress(),
             longest_turn_us: self.facts.longest_turn_us,

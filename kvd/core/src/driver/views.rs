@@ -13,12 +13,11 @@ use kvd_store::store::Store;
 
 use super::ClientId;
 use super::replica::Replica;
-use crate::tick::TICK_MS;
 
 /// The most views at a time. Each keeps old values in memory.
 const VIEWS_MAX: usize = 64;
-/// Ticks without a request after which a view is dropped.
-const IDLE_TICKS: u64 = 60_000 / TICK_MS;
+/// Time without a request after which a view is dropped.
+const IDLE_MS: u64 = 60_000;
 
 /// All views that are kept.
 #[derive(Debug, Default)]
@@ -42,9 +41,9 @@ impl Views {
     }
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.now;
+        let now = replica.uptime_ms();
         self.kept.retain(|_, view| {
-            let stays = view.used_at + IDLE_TICKS > now;
+            let stays = view.used_at + IDLE_MS > now;
             self.ended.extend((!stays).then(|| view.store.clone()));
             stays
         });
@@ -73,7 +72,7 @@ impl Views {
         let view = View {
             store: replica.store.clone(),
             local,
-            used_at: replica.now,
+            used_at: replica.uptime_ms(),
         };
         self.kept.insert(client, view);
         let ended = self.ended.len();
@@ -97,7 +96,7 @@ impl Views {
             let why = "the state that was read is kept for a minute without a question: read again from the beginning";
             return Response::Refused(Refusal::BadRequest { why: why.into() });
         };
-        view.used_at = replica.now;
+        view.used_at = replica.uptime_ms();
         let page = Response::Range {
             result: view.store.query(query),
             applied: view.store.applied_index(),

@@ -308,7 +308,7 @@ impl Watches {
             self.give_up(why, replica);
         }
         while let Some((deadline, wait)) = self.deadlines.first().copied()
-            && deadline <= replica.now
+            && deadline <= replica.uptime_ms()
         {
             self.answer_position(wait, replica);
         }

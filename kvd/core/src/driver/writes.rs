@@ -65,7 +65,7 @@ pub(super) struct Writes {
     new_keys: usize,
     /// The id of the last ticket.
     last: u64,
-    /// No ticket expires before this tick.
+    /// No ticket expires before this uptime.
     first_deadline: u64,
     /// The last entry that this node proposed as leader.
     last_proposed: Option<(LogIndex, Term)>,
@@ -337,7 +337,7 @@ impl Writes {
 
     /// Answers the writes whose time is over.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.now;
+        let now = replica.uptime_ms();
         if now < self.first_deadline {
             return;
         }

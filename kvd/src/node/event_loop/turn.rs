@@ -43,6 +43,8 @@ impl EventLoop {
         self.observer.record_pause(&self.shared);
         self.drain()?;
         self.links.follow_admission(&mut self.shared)?;
+        // A lease must not begin before its request came, even if this turn was interrupted.
+        self.shared.tell_time();
         let effects = self.shared.driver.run_turn();
         self.logins.post(self.shared.driver.store());
         self.revocations.follow(&mut self.shared);

@@ -62,6 +62,13 @@ pub enum Fault {
         /// Duration.
         ms: u64,
     },
+    /// The process runs for only 20 ms of each 100, as under the limit of a container.
+    Starve {
+        /// The machine.
+        node: Place,
+        /// Duration.
+        ms: u64,
+    },
     /// Packets in one direction are lost.
     Cut {
         /// The sender.
@@ -260,6 +267,7 @@ impl Fault {
             | Fault::Restore { down_ms, .. }
             | Fault::Wipe { down_ms, .. } => down_ms,
             Fault::Pause { ms, .. }
+            | Fault::Starve { ms, .. }
             | Fault::Cut { ms, .. }
             | Fault::Isolate { ms, .. }
             | Fault::Split { ms, .. }
@@ -293,6 +301,7 @@ impl Fault {
             | Fault::Kill { node, .. }
             | Fault::Stop { node, .. }
             | Fault::Pause { node, .. }
+            | Fault::Starve { node, .. }
             | Fault::SlowDisk { node, .. }
             | Fault::SyncError { node, .. }
             | Fault::Full { node, .. }
@@ -331,6 +340,7 @@ impl Fault {
             | Fault::Kill { node, .. }
             | Fault::Stop { node, .. }
             | Fault::Pause { node, .. }
+            | Fault::Starve { node, .. }
             | Fault::Isolate { node, .. }
             | Fault::Clog { node, .. }
             | Fault::SlowDisk { node, .. }
@@ -389,6 +399,7 @@ impl fmt::Display for Fault {
             Fault::Kill { node, down_ms } => write!(f, "kill n{} {down_ms}", n(node)),
             Fault::Stop { node, down_ms } => write!(f, "stop n{} {down_ms}", n(node)),
             Fault::Pause { node, ms } => write!(f, "pause n{} {ms}", n(node)),
+            Fault::Starve { node, ms } => write!(f, "starve n{} {ms}", n(node)),
             Fault::Cut { from, to, ms } => write!(f, "cut n{} n{} {ms}", n(from), n(to)),
             Fault::Isolate { node, ms } => write!(f, "isolate n{} {ms}", n(node)),
             Fault::Split { side, ms } => write!(f, "split {side:b} {ms}"),
@@ -588,6 +599,7 @@ fn parse_node(name: &str, words: &mut Words<'_>) -> Option<Fault> {
             down_ms: first,
         },
         "pause" => Fault::Pause { node, ms: first },
+        "starve" => Fault::Starve { node, ms: first },
         "isolate" => Fault::Isolate { node, ms: first },
         "clog" => Fault::Clog { node, ms: first },
         "slow-disk" => Fault::SlowDisk {
@@ -646,6 +658,7 @@ mod tests {
                 "stop n2 40",
             ),
             (Fault::Copy { node: 0 }, "copy n1"),
+            (Fault::Starve { node: 1, ms: 900 }, "starve n2 900"),
             (
                 Fault::StartCopy {
                     node: 0,

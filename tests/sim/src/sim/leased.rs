@@ -1,5 +1,5 @@
 //! Random scenarios about leases and locks: the faults of [`swarm`], long idle times, disks that are
-//! all full at once, and programs that meddle with the keys and leases of others.
+//! all full at once, starved processes, and programs that meddle with the keys and leases of others.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -17,6 +17,8 @@ const IDLE_MS_MAX: [u64; 4] = [10_000, 30_000, 30_000, 120_000];
 const CHANGE_MS: std::ops::Range<u64> = 2_500..8_000;
 /// How long all disks are full, in milliseconds. The logs need seconds to use up their segments.
 const FULL_MS: std::ops::Range<u64> = 5_000..20_000;
+/// How long a process is starved, in milliseconds.
+const STARVED_MS: std::ops::Range<u64> = 1_000..30_000;
 
 /// The scenario of this seed.
 ///
@@ -40,6 +42,15 @@ pub fn leased(seed: u64) -> Scenario {
     }
     for _ in 0..rng.random_range(0..=2) {
         scenario = with_idle_time(scenario, &mut rng);
+    }
+    if rng.random_ratio(1, 3) {
+        for node in 0..scenario.nodes {
+            let (at, ms) = (
+                rng.random_range(0..scenario.ms),
+                rng.random_range(STARVED_MS),
+            );
+            scenario = scenario.with(at, Fault::Starve { node, ms });
+        }
     }
     scenario
 }

@@ -60,6 +60,9 @@ pub(super) struct Process {
     /// Received snapshots that the driver has not installed yet, with their transfers.
     pub(super) staged: BTreeMap<u64, u64>,
     pub(super) tickets: u64,
+    /// Its monotonic clock, and the true time at which that was read last.
+    pub(super) clock_us: u64,
+    clock_read_at: Option<Us>,
 }
 
 /// A machine, running or not.
@@ -78,7 +81,8 @@ pub(super) struct SimNode {
     pub(super) settled_index: u64,
     /// When its process starts again, if it is down.
     pub(super) back_at: Us,
-    /// Until when its process is paused.
+    /// Since and until when its process is paused.
+    pub(super) paused_since: Us,
     pub(super) paused_until: Us,
     /// Until when each sync takes longer, and by how much.
     pub(super) slow_disk: (Us, Us),
@@ -169,6 +173,7 @@ impl SimNode {
             process_number: 0,
             settled_index: 0,
             back_at: 0,
+            paused_since: 0,
             paused_until: 0,
             slow_disk: (0, 0),
             clock: (0, 100),
@@ -262,6 +267,8 @@ impl SimNode {
             is_preparing: false,
             staged: BTreeMap::new(),
             tickets: 0,
+            clock_us: 0,
+            clock_read_at: None,
         })
     }
 
@@ -292,11 +299,25 @@ impl SimNode {
         }
     }
 
+    /// The speed of its clock, in percent.
+    fn clock_rate(&self, now: Us) -> u64 {
+        let (until, percent) = self.clock;
+        if now < until { percent.max(1) } else { 100 }
+    }
+
     /// Duration of one tick of its clock, in simulated microseconds.
     pub(super) fn tick_us(&self, now: Us) -> Us {
-        let (until, percent) = self.clock;
-        let percent = if now < until { percent.max(1) } else { 100 };
-        kvd::driver::TICK_MS * 1_000 * 100 / percent
+        kvd::driver::TICK_MS * 1_000 * 100 / self.clock_rate(now)
+    }
+
+    /// Lets its process read the monotonic clock.
+    pub(super) fn tell_time(&mut self, now: Us) {
+        let percent = self.clock_rate(now);
+        if let Some(process) = &mut self.process {
+            let before = process.clock_read_at.replace(now).unwrap_or(now);
+            process.clock_us += (now - before) * percent / 100;
+            process.driver.step(Note::Clock(process.clock_us).into());
+        }
     }
 
     /// Additional time that a sync currently takes.

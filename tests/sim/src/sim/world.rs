@@ -363,6 +363,10 @@ impl World {
                 self.free_disk(place);
                 Ok(())
             }
+            Due::Starve { node, until } => {
+                self.starve(node, until);
+                Ok(())
+            }
             Due::Client { number } => self.wake_client(number),
             Due::Answer {
                 client,
@@ -413,6 +417,7 @@ impl World {
             return Ok(());
         }
         self.record_input(place, &event);
+        self.nodes[place].tell_time(self.now);
         if let Some(process) = &mut self.nodes[place].process {
             process.driver.step(event);
             self.turn(place)?;

@@ -66,9 +66,15 @@ impl Cargo {
         let with_suite = |error: std::io::Error| format!("`{suite}`: {error}");
         let file = self.target_dir.join("suite.txt");
         let output = File::create(&file).map_err(with_suite)?;
+        let slow_tests: &[&str] = match (suite.starts_with("test "), suite.contains(" -- ")) {
+            (true, true) => &["--include-ignored"],
+            (true, false) => &["--", "--include-ignored"],
+            (false, _) => &[],
+        };
         let begun = Instant::now();
         let mut child = self
             .command(suite)
+            .args(slow_tests)
             .stdout(output.try_clone().map_err(with_suite)?)
             .stderr(output)
             .process_group(0)

@@ -93,7 +93,7 @@ impl Relays {
     }
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.now;
+        let now = replica.uptime_ms();
         for (_, relay) in self.waiting.extract_if(.., |_, it| it.deadline <= now) {
             let why =
                 "the leader has not answered in time; the change may still take effect".into();

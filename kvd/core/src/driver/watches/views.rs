@@ -50,7 +50,7 @@ impl AwaitedViews {
 
     /// Answers the requests whose time is over, with the present state.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.now;
+        let now = replica.uptime_ms();
         for awaited in self.0.extract_if(.., |it| it.deadline <= now) {
             awaited.by.hand_view(replica);
         }

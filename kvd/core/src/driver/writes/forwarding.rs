@@ -8,7 +8,6 @@ use super::ticket::Ticket;
 use super::{Origin, Writes, check};
 use crate::driver::replica::Replica;
 use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
-use crate::tick::TICK_MS;
 
 /// No write is forwarded while this many bytes of earlier ones are unanswered. The link drops what
 /// exceeds its queue of 16 MiB, and nothing would send it again. A leader has as many bytes on their
@@ -94,7 +93,7 @@ fn refusal(ticket: &Ticket, leader: NodeId, replica: &Replica) -> Option<Refusal
 }
 
 fn message(ticket: &Ticket, leader: NodeId, replica: &Replica) -> PeerMessage {
-    let left_ms = (ticket.deadline - replica.now) * TICK_MS;
+    let left_ms = ticket.deadline.saturating_sub(replica.uptime_ms());
     let principal = ticket.principal(replica.knows_command(leader, STRICT_VERSION));
     PeerMessage::Forward {
         request: ticket.id,

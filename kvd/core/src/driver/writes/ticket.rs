@@ -18,7 +18,7 @@ pub(super) struct Ticket {
     pub(super) origin: Origin,
     pub(super) principal: Arc<Principal>,
     pub(super) write: ForwardedWrite,
-    /// The tick at which it expires.
+    /// The uptime at which it expires.
     pub(super) deadline: u64,
     /// Microseconds, by the clock of the shell.
     pub(super) arrived_us: u64,

@@ -9,8 +9,8 @@ use kvd::lineage::Incarnation;
 use kvd::wire::client::Response;
 use kvd_store::view::View;
 
-use crate::sim::Place;
 use crate::sim::past::Past;
+use crate::sim::{Place, Us};
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -68,6 +68,8 @@ pub(super) enum Due {
     TwinOff { place: Place, process: u64 },
     /// A full disk has space again.
     Space { place: Place },
+    /// The next period of a starved process begins.
+    Starve { node: Place, until: Us },
     /// A client acts.
     Client { number: usize },
     /// An answer reaches its client.
@@ -115,6 +117,7 @@ impl Due {
             | Due::Packet { to: place, .. } => Some(*place),
             Due::Transfer { .. }
             | Due::Space { .. }
+            | Due::Starve { .. }
             | Due::Client { .. }
             | Due::Answer { .. }
             | Due::Actors
@@ -142,6 +145,7 @@ impl Due {
             Due::Packet { .. }
             | Due::Transfer { .. }
             | Due::Space { .. }
+            | Due::Starve { .. }
             | Due::Client { .. }
             | Due::Answer { .. }
             | Due::Actors

@@ -22,6 +22,7 @@ const TURN_US: Us = 50;
 impl World {
     /// One turn of a node.
     pub(super) fn turn(&mut self, place: Place) -> Result<(), Violation> {
+        self.nodes[place].tell_time(self.now);
         let Some(process) = &mut self.nodes[place].process else {
             return Ok(());
         };

@@ -62,6 +62,7 @@ impl World {
             Fault::SyncError { node, down_ms } => self.fail_next_sync(node, down_ms * 1_000),
             Fault::Stop { node, down_ms } => self.stop(node, down_ms * 1_000)?,
             Fault::Pause { node, .. } => self.pause(node, until),
+            Fault::Starve { node, .. } => self.starve(node, until),
             Fault::Cut { from, to, .. } => self.network.cut(from, to, until),
             Fault::Isolate { node, .. } => self.network.isolate(node, until),
             Fault::Split { side, .. } => self.network.split(side, until),
@@ -195,6 +196,9 @@ impl World {
 
     fn jump(&mut self, place: Place, ms: u64) -> Result<(), Violation> {
         for _ in 0..ms / kvd::driver::TICK_MS {
+            if let Some(process) = &mut self.nodes[place].process {
+                process.clock_us += kvd::driver::TICK_MS * 1_000;
+            }
             self.handle(place, kvd::driver::Input::Tick)?;
         }
         Ok(())
@@ -320,9 +324,23 @@ impl World {
         last.map_or(0, |((at, _), _)| at - self.now)
     }
 
+    /// Pauses a process for most of each period, until this time.
+    pub(super) fn starve(&mut self, place: Place, until: Us) {
+        const PERIOD_US: Us = 100_000;
+        const RUNS_US: Us = 20_000;
+        if self.now < until {
+            self.pause(place, self.now + PERIOD_US - RUNS_US);
+            let node = place;
+            self.plan_in(PERIOD_US, Due::Starve { node, until });
+        }
+    }
+
     /// Pauses a process. If it is paused already, it continues at the later of the two times.
     fn pause(&mut self, place: Place, until: Us) {
         let before = self.nodes[place].paused_until;
+        if before <= self.now {
+            self.nodes[place].paused_since = self.now;
+        }
         if until > before {
             self.nodes[place].paused_until = until;
             self.move_waiting(place, before, until);

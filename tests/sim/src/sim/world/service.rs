@@ -9,11 +9,13 @@ use super::World;
 use crate::check::leases::{Service, ServiceHistory};
 use crate::sim::Us;
 use crate::sim::ledger::Ledger;
-use crate::sim::node::Process;
+use crate::sim::node::{Process, SimNode};
 
 /// A leader that needs longer than this to commit an entry is impaired. The end of a lease may have
 /// to wait for two other entries, and all three must fit into the second by which it may be late.
 const PROMPT_US: Us = 250_000;
+/// The beginning of a pause, which may count against a lease.
+const PAUSE_US: Us = 500_000;
 /// A log with less prepared room takes no renewal, in bytes.
 const ROOM_MIN_BYTES: u64 = 1 << 10;
 /// A log with less prepared room may have promised all of it to writes in flight, in bytes.
@@ -70,17 +72,21 @@ impl World {
     }
 
     fn service(&self, records: &mut Records) -> Service {
-        let awake = self.nodes.iter().filter(|it| it.paused_until <= self.now);
-        let awake = awake.filter_map(|it| it.process.as_ref());
-        let accepts = |it: &&Process| {
+        let is_out =
+            |it: &&SimNode| it.paused_until > self.now && self.now - it.paused_since >= PAUSE_US;
+        let awake = self.nodes.iter().filter(|it| !is_out(it));
+        let awake = awake.filter_map(|it| Some((it, it.process.as_ref()?)));
+        let accepts = |(_, it): &(&SimNode, &Process)| {
             it.driver.node().role() == Role::Leader && it.room_bytes >= ROOM_MIN_BYTES
         };
-        let Some(leader) = awake
+        let Some((machine, leader)) = awake
             .filter(accepts)
-            .max_by_key(|it| it.driver.node().term())
+            .max_by_key(|(_, it)| it.driver.node().term())
         else {
             return Service::Down;
         };
+        let runs = machine.paused_until <= self.now
+            || machine.paused_until - machine.paused_since < PROMPT_US;
         let core = leader.driver.node();
         let is_prompt = records.is_prompt(leader, self.now);
         // Any full log may be one that the quorum needs.
@@ -89,9 +95,10 @@ impl World {
             && running.all(|it| it.room_bytes >= ROOM_MIN_BYTES);
         // A heavy entry holds up the ends of leases, and may stop their clock.
         let has_applied = leader.driver.store().applied_index() >= core.commit_index().0;
-        match is_prompt && has_room && has_applied {
-            true => Service::Up,
-            false => Service::Impaired,
+        if runs && is_prompt && has_room && has_applied {
+            Service::Up
+        } else {
+            Service::Impaired
         }
     }
 

@@ -67,6 +67,40 @@ fn full_disks_end_no_lease() {
 }
 
 #[test]
+fn leases_of_starved_nodes_end_in_time() {
+    for seed in seeds(3) {
+        let ((), figures) = play(&owners(seed, 8), |world| {
+            pass(world, 2_000)?;
+            for node in 0..world.nodes() {
+                let ms = ALL_ENDED_MS;
+                world.hit(Fault::Starve { node, ms })?;
+            }
+            pass(world, ALL_ENDED_MS)
+        });
+        assert!(figures.leases.expired > 0, "{figures}");
+    }
+}
+
+/// A single node is still the leader when it wakes.
+#[test]
+fn long_pause_ends_no_lease() {
+    for seed in seeds(3) {
+        let scenario = Scenario {
+            nodes: 1,
+            ..owners(seed, 8)
+        };
+        let ((), figures) = play(&scenario, |world| {
+            pass(world, 2_000)?;
+            let (node, ms) = (0, ALL_ENDED_MS);
+            world.hit(Fault::Pause { node, ms })?;
+            pass(world, 2 * ALL_ENDED_MS)
+        });
+        assert!(figures.leases.down_us > 20_000_000, "{figures}");
+        assert!(figures.leases.expired > 0, "{figures}");
+    }
+}
+
+#[test]
 fn lock_has_one_holder_while_its_keys_are_deleted_and_its_leases_revoked() {
     for seed in seeds(3) {
         let scenario = Scenario {

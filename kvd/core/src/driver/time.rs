@@ -1,0 +1,94 @@
+//! The uptime, which ends requests, and the log time, which ends leases. Both follow the monotonic
+//! clock.
+//!
+//! Ticks are another measure: a node that does not run misses them. They count how long the node
+//! waits for a peer or a disk, so that it blames neither for its own delay.
+
+use super::leases::STAMP_MS;
+use super::replica::Replica;
+use crate::tick::{PAUSE_MS, TICK_MS};
+
+#[derive(Debug, Default)]
+pub(super) struct Time {
+    /// Milliseconds since the driver was made.
+    uptime_ms: u64,
+    /// The clock was read since the last tick.
+    is_read: bool,
+    /// The log time in milliseconds, as this node has counted it since its election.
+    counted_ms: u64,
+    /// The log time of the applied entries, and the uptime since which it is unchanged under this
+    /// leader.
+    stamp: (u64, u64),
+}
+
+impl Replica {
+    /// Milliseconds since the driver was made.
+    pub(super) fn uptime_ms(&self) -> u64 {
+        self.time.uptime_ms
+    }
+
+    /// The uptime at which a request with this timeout expires.
+    pub(super) fn deadline(&self, timeout_ms: u32) -> u64 {
+        self.uptime_ms() + u64::from(timeout_ms).max(1)
+    }
+
+    /// Takes a reading of the monotonic clock.
+    pub(super) fn read_clock(&mut self, us: u64) {
+        let ms = (us / 1_000).saturating_sub(self.clock_us / 1_000);
+        self.clock_us = us;
+        self.time.is_read = true;
+        if ms > 0 {
+            self.pass_time(ms);
+        }
+    }
+
+    /// Counts a tick. For a caller that reads no clock, ticks are the time.
+    pub(super) fn count_tick(&mut self) {
+        self.now += 1;
+        if !std::mem::take(&mut self.time.is_read) {
+            self.pass_time(TICK_MS);
+        }
+    }
+
+    /// Log time passes only if this node could accept the renewal of a lease and answer it soon.
+    ///
+    /// An entry of the previous leader may be applied after the election, with a time far ahead of
+    /// the entries before it. The clock goes on from there.
+    fn pass_time(&mut self, ms: u64) {
+        if self.time.stamp.0 != self.store.log_time_ms() {
+            self.time.stamp = (self.store.log_time_ms(), self.uptime_ms());
+        }
+        let is_held_up = self.is_held_up();
+        self.time.uptime_ms += ms;
+        if self.can_renew() && !is_held_up {
+            self.time.counted_ms = self.log_time_ms() + ms.min(PAUSE_MS);
+        }
+    }
+
+    /// The leader has changed. The new one continues from the time of the applied entries.
+    pub(super) fn restart_clock(&mut self) {
+        self.time.counted_ms = self.store.log_time_ms();
+        self.time.stamp = (self.store.log_time_ms(), self.uptime_ms());
+    }
+
+    /// Whether this node leads, and the renewal of a lease could be stored.
+    pub(super) fn can_renew(&self) -> bool {
+        self.is_leader() && self.has_room_for_internal() && self.node.quorum_has_room()
+    }
+
+    /// The current log time: the time of the applied entries, plus the time that has passed on this
+    /// leader since. It never comes from a wall clock.
+    pub(super) fn log_time_ms(&self) -> u64 {
+        self.time.counted_ms.max(self.store.log_time_ms())
+    }
+
+    /// The current log time, for display. A follower knows it only while there are leases: if no
+    /// entry has arrived for [`STAMP_MS`], the leader's clock stands still.
+    pub(super) fn estimated_time_ms(&self) -> u64 {
+        let (stamp_ms, since_ms) = self.time.stamp;
+        if self.is_leader() || stamp_ms != self.store.log_time_ms() {
+            return self.log_time_ms();
+        }
+        stamp_ms + (self.uptime_ms() - since_ms).min(STAMP_MS)
+    }
+}
