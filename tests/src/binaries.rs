@@ -114,8 +114,6 @@ fn is_set_by_cargo(name: &str) -> bool {
             "CARGO_PRIMARY_PACKAGE",
             "CARGO_TARGET_TMPDIR",
             "OUT_DIR",
-            // Set by `build.rs`, which would run again if it saw the variable.
-            "RUST_TEST_THREADS",
             // Set by `tests/runner`. Some build scripts look at it.
             "RUSTC_BOOTSTRAP",
         ]

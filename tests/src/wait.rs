@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 /// on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-const PAUSE: Duration = Duration::from_millis(50);
+/// The pause between two questions grows with the wait, because many questions start a process.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Calls `ask` until it returns a value.
 ///
@@ -22,7 +24,7 @@ pub fn wait_for<T>(what: &str, patience: Duration, mut ask: impl FnMut() -> Opti
             start.elapsed() < patience,
             "waited {patience:?} in vain for {what}"
         );
-        std::thread::sleep(PAUSE);
+        std::thread::sleep((start.elapsed() / 5).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 

@@ -27,6 +27,7 @@ async fn three_nodes_bear_the_death_of_their_leader() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_joins_by_command_and_comes_back_as_the_same() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = Node::open_cluster(&dir, 3, Bank).unwrap();

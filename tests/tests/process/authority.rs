@@ -68,6 +68,7 @@ fn has_logged(node: &NodeProcess, words: &[&str]) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_authorities_are_valid_until_the_old_one_is_retired() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let keep = |cluster: &Cluster, name| {

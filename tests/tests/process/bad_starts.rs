@@ -135,6 +135,7 @@ fn write_certificate(tls: &Path, made: &IssuedCertificate) {
 /// The clock of a machine may be late after booting. So a node waits until its certificate is
 /// valid, and can be stopped meanwhile.
 #[test]
+#[ignore = "slow"]
 fn a_certificate_that_is_not_valid_yet_is_waited_for() {
     let mut cluster = joined(1);
     let own = cluster.authority();

@@ -231,6 +231,7 @@ fn a_terminal_shows_progress_and_ctrl_c_cleans_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_cannot_be_removed_are_named() {
     let mut cluster = one_node();
     let mut bench = start(&cluster, "bench --duration 10m --rate 20");

@@ -119,6 +119,7 @@ fn signal(child: &Child, signal: rustix::process::Signal) {
 /// The holder dies, and the next one is stopped for longer than its lease. Both times another client
 /// gets the lock, and the late holder can do no harm.
 #[test]
+#[ignore = "slow"]
 fn lock_passes_on_when_its_holder_dies_or_sleeps() {
     let cluster = Cluster::start();
     let lock = ["--timeout", "60s", "lock", "job", "--ttl", "5s", "--"];

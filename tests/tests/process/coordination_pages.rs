@@ -12,6 +12,7 @@ const PAGES: [&str; 3] = ["watches.md", "locks.md", "transactions.md"];
 
 /// One shell runs all commands of a page, because some of them set variables.
 #[test]
+#[ignore = "slow"]
 fn commands_succeed_twice() {
     for page in PAGES {
         let cluster = Cluster::start();

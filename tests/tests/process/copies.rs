@@ -51,6 +51,7 @@ fn assert_originals_go_on(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_of_an_idle_cluster_end_and_their_originals_go_on() {
     let mut cluster = Cluster::start();
     let mut copies = [snapshot(&cluster, N1, "c1"), snapshot(&cluster, N2, "c2")];
@@ -62,6 +63,7 @@ fn copies_of_an_idle_cluster_end_and_their_originals_go_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_of_a_busy_cluster_end_and_no_write_is_lost() {
     let mut cluster = Cluster::start();
     let load = Load::writing(&cluster, 2, "busy");
@@ -77,6 +79,7 @@ fn copies_of_a_busy_cluster_end_and_no_write_is_lost() {
 
 /// The copies are told each other's addresses, and elect a leader while the originals are paused.
 #[test]
+#[ignore = "slow"]
 fn copies_that_have_met_each_other_end_too() {
     let mut cluster = Cluster::start();
     let mut copies = [snapshot(&cluster, N1, "c1"), snapshot(&cluster, N2, "c2")];

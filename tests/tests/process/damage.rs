@@ -69,6 +69,7 @@ fn wait_repaired(cluster: &Cluster, node: usize) {
 /// A node without peers refuses to start if any bit of a synced record is flipped, and names the
 /// file, the offset and the index. After the bit is restored, it starts with all its data.
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_in_the_synced_log_of_a_single_node_is_refused() {
     let places = if long() { 100 } else { 10 };
     let mut rng = seeded_rng();

@@ -139,6 +139,7 @@ fn watches_locks_and_transactions_by_script() {
 /// With a slow and lossy network and slow disks the demo works, damage to a log is found and
 /// repaired, and a picture of everything is drawn at the end.
 #[test]
+#[ignore = "slow"]
 fn bad_conditions_damage_and_a_drawing() {
     let home = home();
     let options = [
@@ -243,6 +244,7 @@ fn leadership_is_transferred_while_the_first_election_goes_on() {
 
 /// An impossible command ends the script, and leaves no files behind.
 #[test]
+#[ignore = "slow"]
 fn members_that_cannot_change_are_refused() {
     let home = home();
     for (line, why) in [

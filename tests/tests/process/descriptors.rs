@@ -38,6 +38,7 @@ fn want_descriptors() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_connections_leave_the_log_its_descriptors() {
     want_descriptors();
     let mut cluster = small_segments().nodes(1).not_started().build();

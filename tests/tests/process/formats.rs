@@ -260,6 +260,7 @@ fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str,
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_command_has_every_format_for_people() {
     run_all(
         &Cluster::start(),
@@ -269,6 +270,7 @@ fn every_command_has_every_format_for_people() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_command_has_every_format_for_programs() {
     let cluster = Cluster::start();
     let mut validator = Validator::new();

@@ -113,6 +113,7 @@ fn revisions_only_rise_for_clients_that_move() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_short_lease_lives_as_long_as_in_etcd() {
     let (source, target) = (source(1), target());
     let lease = source.kvctl_line("lease grant --ttl 4s").ok();
@@ -156,6 +157,7 @@ fn a_key_whose_lease_ends_during_the_copy_is_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn following_outlasts_a_hanging_member_and_the_leader_of_the_target() {
     let (mut source, mut target) = (source(3), Cluster::start());
     source.leader();

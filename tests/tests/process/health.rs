@@ -99,6 +99,7 @@ fn last_voter_counts_itself_as_well() {
 
 /// The new leader has never learned how far its predecessor was.
 #[test]
+#[ignore = "slow"]
 fn dead_leader_is_not_said_to_be_behind() {
     let mut cluster = Cluster::start();
     cluster.kvctl_line("set color red --timeout 60s").ok();

@@ -94,6 +94,7 @@ fn an_import_and_a_counter_survive_the_death_of_the_leader() {
 /// All three processes are killed at once under the load of 16 clients, and restarted, several
 /// times.
 #[test]
+#[ignore = "slow"]
 fn nothing_acknowledged_is_missing_after_all_were_killed() {
     let rounds = if long() { 10 } else { 3 };
     let mut cluster = Cluster::start();

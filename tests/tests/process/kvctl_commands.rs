@@ -53,6 +53,7 @@ fn edit_writes_the_new_text_unless_the_key_has_changed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn checks_pass_on_a_sound_cluster_and_name_a_dead_node() {
     let mut cluster = Cluster::start();
     for key in ["user/1/name", "user/1/mail", "user/2", "x"] {

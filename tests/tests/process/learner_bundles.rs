@@ -58,6 +58,7 @@ fn learner_that_never_started_gets_its_bundle_and_becomes_a_voter() {
 
 /// The learner runs only while the cluster has no leader, so it never becomes a voter.
 #[test]
+#[ignore = "slow"]
 fn learner_that_has_run_gets_no_second_bundle() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let mut learner = add_learner(&cluster);

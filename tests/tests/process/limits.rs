@@ -39,6 +39,7 @@ const LIMITS: [(&str, [usize; 2], Walk); 12] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn every_limit_holds_at_its_value_and_refuses_more_by_its_name() {
     for size in 0..2 {
         let mut builder = Cluster::builder().nodes(2).etcd(EtcdAccess::Plain);

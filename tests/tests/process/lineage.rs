@@ -54,6 +54,7 @@ fn wait_noted(cluster: &mut Cluster, index: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restored_disk_is_refused_at_every_start() {
     let (cluster, kept) = new_without_n3(Cluster::start(), copy_stopped_n1);
     restore_disk(&cluster.nodes[N1], &kept);
@@ -86,6 +87,7 @@ fn status_says_why_a_member_was_refused_after_the_others_have_restarted() {
 /// Each start of the old copy increases its boot counter. The copy must stay refused, even if the
 /// counter exceeds the value that its peers know.
 #[test]
+#[ignore = "slow"]
 fn restored_disk_that_was_started_without_peers_is_refused() {
     let (mut cluster, kept) = new_without_n3(Cluster::start(), copy_stopped_n1);
     restore_disk(&cluster.nodes[N1], &kept);
@@ -99,6 +101,7 @@ fn restored_disk_that_was_started_without_peers_is_refused() {
 
 /// A copy that was taken while the node ran contains all its starts; only its log is too short.
 #[test]
+#[ignore = "slow"]
 fn copy_of_a_running_disk_is_refused() {
     let (cluster, kept) = new_without_n3(Cluster::start(), |cluster| {
         // Paused for the copy, so that it is consistent like a volume snapshot.
@@ -115,6 +118,7 @@ fn copy_of_a_running_disk_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wiped_disk_that_joined_again_with_its_old_bundle_is_refused() {
     let (cluster, ()) = new_without_n3(Cluster::start(), |_| ());
     cluster.join_again(N1);
@@ -125,6 +129,7 @@ fn wiped_disk_that_joined_again_with_its_old_bundle_is_refused() {
 /// Two of three disks are lost. Their machines must not form a new, empty cluster under the old
 /// name while the third one is down.
 #[test]
+#[ignore = "slow"]
 fn two_wiped_disks_acknowledge_nothing_without_the_third() {
     let mut cluster = Cluster::start();
     set(&cluster, "kept");

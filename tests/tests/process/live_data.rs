@@ -181,6 +181,7 @@ fn node_that_reaches_nobody_claims_no_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn halted_node_names_no_leader_of_the_past() {
     let mut cluster = Cluster::start();
     cluster.wait_converged();

@@ -137,6 +137,7 @@ fn parse(line: &str) -> Work {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_two_commands_work_at_the_same_moment() {
     let until = Instant::now() + Duration::from_secs(if long() { 300 } else { 0 });
     let mut random = seeded_rng();

@@ -119,6 +119,7 @@ fn candidate_whose_key_is_deleted_queues_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn candidates_outlast_an_outage() {
     let mut cluster = Cluster::builder().nodes(1).build();
     let mut first = Candidate::start(&cluster, "first", "4s");
@@ -201,6 +202,7 @@ fn hold(cluster: &Cluster, script: &str) -> (Child, impl Fn() -> bool + use<>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn children_of_the_command_end_before_the_lock_does() {
     let cluster = Cluster::builder().nodes(1).build();
     let orphan = "trap '' TERM; (sleep 90 & echo $!)";

@@ -1,7 +1,8 @@
 //! Tests kvd as users run it: real processes on loopback, created and controlled with `kvctl`.
 //!
 //! These tests need no root and no other software, and wait for no long fixed time; the others are
-//! in `system`. `KVD_TEST_LONG=1` selects the long forms.
+//! in `system`. Those that take over 10 s run with `--ignored`. `KVD_TEST_LONG=1` selects the long
+//! forms.
 
 mod allocations;
 mod authority;

@@ -124,6 +124,7 @@ fn assert_shut_out(node: &mut NodeProcess) {
 /// n1 is paused while the others continue under load. Then all are killed, and only the disk of n1
 /// is left.
 #[test]
+#[ignore = "slow"]
 fn cluster_comes_back_from_one_disk_and_lacks_at_most_what_the_plan_named() {
     let mut cluster = Cluster::start();
     let stop = AtomicBool::new(false);
@@ -330,6 +331,7 @@ fn other_cluster(home: &Path, runs: bool) -> PathBuf {
 /// The log is damaged after the last snapshot: the plan names the first entry that cannot be used,
 /// and the entries before it are recovered.
 #[test]
+#[ignore = "slow"]
 fn damaged_log_is_used_up_to_the_damage() {
     let mut cluster = Cluster::start();
     for number in 0..20 {

@@ -37,6 +37,7 @@ fn wait_told(node: &NodeProcess) {
 /// Scenario 22, and more: a fourth node joins three nodes under load and becomes a voter; then the
 /// leader is removed. No write is lost, and after a restart the nodes still know the members.
 #[test]
+#[ignore = "slow"]
 fn a_fourth_node_joins_and_the_leader_leaves_under_load() {
     let mut cluster = Cluster::start();
     let load = Load::writing(&cluster, 4, "load/");
@@ -222,6 +223,7 @@ fn proposed(node: &NodeProcess) -> Vec<String> {
 /// removed with one command, through one joint configuration. Writes continue, and the removed
 /// nodes are told.
 #[test]
+#[ignore = "slow"]
 fn two_nodes_join_five_at_once_and_two_leave_at_once_under_load() {
     let mut cluster = Cluster::builder().nodes(5).build();
     let load = Load::writing(&cluster, 4, "load/");

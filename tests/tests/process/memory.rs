@@ -57,6 +57,7 @@ fn add_until_refused(cluster: &Cluster, prefix: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_that_overwrite_or_add_large_values_stay_within_the_budget() {
     let (budget, clients, seconds) = if long() { (512, 64, 20) } else { (128, 8, 1) };
     let builder = Cluster::builder().nodes(if long() { 3 } else { 1 });
@@ -81,6 +82,7 @@ fn clients_that_overwrite_or_add_large_values_stay_within_the_budget() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_api_names_the_small_member_until_a_delete_or_a_reload_makes_room() {
     let builder = Cluster::builder().nodes(2).etcd(EtcdAccess::Plain);
     let mut cluster = builder.not_started().build();
@@ -125,6 +127,7 @@ fn every_api_names_the_small_member_until_a_delete_or_a_reload_makes_room() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_that_is_too_small_stops_in_replay_at_a_snapshot_and_at_its_start() {
     let mut cluster = Cluster::start();
     cluster.leader();
@@ -163,6 +166,7 @@ fn node_that_is_too_small_stops_in_replay_at_a_snapshot_and_at_its_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_starts_from_a_snapshot_after_more_overwrites_than_its_budget() {
     let builder = Cluster::builder().nodes(1);
     let builder = builder.set("limits", "memory_bytes", "64MiB");
@@ -179,6 +183,7 @@ fn node_starts_from_a_snapshot_after_more_overwrites_than_its_budget() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_starts_with_a_budget_that_only_its_past_exceeds() {
     let mut cluster = Cluster::builder().nodes(1).build();
     cluster.leader();
@@ -198,6 +203,7 @@ fn node_starts_with_a_budget_that_only_its_past_exceeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn delete_of_many_small_keys_above_the_limit_does_not_stop_the_node() {
     let mut cluster = Cluster::builder().nodes(1).build();
     cluster.leader();
@@ -214,6 +220,7 @@ fn delete_of_many_small_keys_above_the_limit_does_not_stop_the_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_node_returns_the_memory_of_deleted_values() {
     let builder = Cluster::builder().nodes(1);
     let mut cluster = builder.set("limits", "memory_bytes", "256MiB").build();

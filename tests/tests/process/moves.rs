@@ -23,6 +23,7 @@ fn wait_listed(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_members_swap_their_addresses() {
     let mut cluster = Cluster::start();
     cluster.leader();
@@ -43,6 +44,7 @@ fn two_members_swap_their_addresses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn table_follows_a_node_that_was_recovered_at_another_address() {
     let mut cluster = Cluster::start();
     cluster.kvctl_line("set color red --timeout 60s").ok();

@@ -52,6 +52,7 @@ fn start_slowly(node: &mut NodeProcess) -> File {
 }
 
 #[test]
+#[ignore = "slow"]
 fn service_manager_hears_of_a_long_start_of_readiness_and_of_the_stop() {
     let mut cluster = Cluster::builder().nodes(1).not_started().build();
     let manager = Manager::of(&mut cluster);

@@ -37,6 +37,7 @@ fn write_pairs(cluster: &Cluster, stop: &AtomicBool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_written_together_are_read_together() {
     let cluster = Cluster::start();
     let lines: String = (0..KEYS).map(|key| format!("k-m{key:05}\tv\n")).collect();

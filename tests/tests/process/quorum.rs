@@ -30,6 +30,7 @@ fn assert_three_parts(ran: &Ran) {
 /// linearizable read with 4, and a local read succeeds. The HTTP endpoint reports that the node is
 /// alive, but not ready. After the nodes continue, no write is lost.
 #[test]
+#[ignore = "slow"]
 fn without_a_quorum_the_answers_are_honest() {
     let mut cluster = Cluster::start();
     cluster.kvctl(&["set", "color", "red"]).ok();

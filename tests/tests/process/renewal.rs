@@ -23,6 +23,7 @@ fn uptime(cluster: &Cluster, node: usize) -> u64 {
 /// An invalid certificate file changes nothing and is logged once; a valid one is used within
 /// seconds. `kvctl` and the log warn about a certificate that expires soon.
 #[test]
+#[ignore = "slow"]
 fn changed_files_are_taken_over_and_the_end_of_a_certificate_is_told() {
     let cluster = Cluster::builder().nodes(1).build();
     let node = &cluster.nodes[0];

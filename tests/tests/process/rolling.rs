@@ -15,6 +15,7 @@ pub(crate) fn finish(cluster: &Cluster, load: Load) {
 
 /// Each node is stopped with SIGTERM, or killed, and started again; no request fails.
 #[test]
+#[ignore = "slow"]
 fn rolling_restarts_fail_no_request() {
     let mut cluster = Cluster::start();
     let load = Load::writing_and_reading(&cluster, 4, "rolling");
@@ -40,6 +41,7 @@ fn rolling_restarts_fail_no_request() {
 /// Each of three nodes is replaced by a new one, while clients that only knew the old nodes keep
 /// running; no request fails.
 #[test]
+#[ignore = "slow"]
 fn replacing_every_node_fails_no_request() {
     let mut cluster = Cluster::start();
     let load = Load::writing_and_reading(&cluster, 4, "rolling");

@@ -136,6 +136,7 @@ fn follower_that_was_stopped_and_leader_gone_for_ten_milliseconds_change_no_term
 /// Scenario 17: the leader gets a command while the followers are down, and is then killed. The
 /// others continue without it. When the old leader is back, the command is not visible on any node.
 #[test]
+#[ignore = "slow"]
 fn command_given_to_a_leader_whose_followers_are_dead_never_takes_effect() {
     let mut cluster = Cluster::start();
     let all = [0, 1, 2];
@@ -194,6 +195,7 @@ fn assert_stuck(cluster: &Cluster, left: &[usize]) {
 /// continue when one is back. Then two followers and the leader are killed, and all come back. No
 /// acknowledged write is lost, and no refused one took effect.
 #[test]
+#[ignore = "slow"]
 fn five_nodes_lose_three_leaders_and_then_two_followers_and_the_leader() {
     let mut cluster = Cluster::builder().nodes(5).build();
     let all = [0, 1, 2, 3, 4];
@@ -240,6 +242,7 @@ fn five_nodes_lose_three_leaders_and_then_two_followers_and_the_leader() {
 /// Scenario 23: all nodes get SIGTERM at once under load. Each exits with 0 and without a panic.
 /// When they are back, no acknowledged write is lost, and waiting writes are answered.
 #[test]
+#[ignore = "slow"]
 fn all_nodes_that_are_told_to_stop_at_once_end_with_zero_and_lose_nothing() {
     let mut cluster = Cluster::start();
     let load = Load::writing(&cluster, 8, "stop");

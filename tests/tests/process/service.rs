@@ -32,6 +32,7 @@ pub(crate) fn terminal() -> (File, File) {
 /// The log output of n1 goes to a pipe that is not read, that of n2 to a full disk, and that of n3
 /// to a closed terminal. They log much, lose a leader and continue.
 #[test]
+#[ignore = "slow"]
 fn logs_that_cannot_be_written_hold_up_nobody() {
     let mut cluster = Cluster::builder().not_started().build();
     let (_unread, stalled) = pipe().expect("a pipe");
@@ -103,6 +104,7 @@ fn hang_up_loads_certificates_anew() {
 
 /// A removed node shuts down cleanly, with an exit code after which systemd does not restart it.
 #[test]
+#[ignore = "slow"]
 fn removed_node_ends_with_a_code_of_its_own() {
     let mut cluster = Cluster::start();
     let leader = cluster.leader();

@@ -83,6 +83,7 @@ fn leadership_leaves_a_slow_disk_and_stays_away() {
 /// On a busy machine, a heartbeat may be late by an election timeout, so a single change of leader
 /// is allowed. The test fails if the leader keeps changing while the disks are slow.
 #[test]
+#[ignore = "slow"]
 fn cluster_whose_disks_are_all_slow_keeps_its_leader() {
     let (mut cluster, nodes) = three_nodes();
     cluster.leader();

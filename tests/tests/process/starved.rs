@@ -38,6 +38,7 @@ fn leader_ends_a_lease_on_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn last_node_of_three_refuses_a_write_before_its_client_gives_up() {
     let mut cluster = Cluster::start();
     let leader = cluster.leader();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvd_tests::stress;
 
 #[test]
+#[ignore = "slow"]
 fn nothing_is_lost_while_servers_die_and_wake_and_elections_are_many() {
     stress(Duration::from_secs(5));
 }

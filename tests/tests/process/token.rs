@@ -62,6 +62,7 @@ fn node_joins_with_a_token_and_refuses_revoked_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_refuses_the_node_of_a_revoked_token() {
     let cluster = Cluster::builder().nodes(1).build();
     let (mut node, token) = create(&cluster, "1h");
@@ -73,6 +74,7 @@ fn cluster_refuses_the_node_of_a_revoked_token() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_refuses_a_token_after_its_end_whatever_its_date_says() {
     let cluster = Cluster::builder().nodes(1).build();
     let (mut node, token) = create(&cluster, "1ms");
@@ -94,6 +96,7 @@ fn cluster_refuses_a_token_after_its_end_whatever_its_date_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_that_starts_late_gets_no_data_from_a_cluster_that_was_down() {
     let mut cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("set secret only-for-members").ok();

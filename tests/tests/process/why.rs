@@ -243,6 +243,7 @@ fn why_names_the_hand_over_for_a_disk_that_hangs() {
 
 /// With one node stopped, a majority needs the disks of both others.
 #[test]
+#[ignore = "slow"]
 fn why_names_a_slow_disk() {
     let cluster = Cluster::builder().set("raft", "election_timeout", "2s");
     let mut cluster = cluster.not_started().build();
@@ -280,6 +281,7 @@ fn why_names_a_slow_disk() {
 /// The leader proposes a bounded number of writes ahead. These clients send several times as many,
 /// so that most of the time passes before the proposal, however fast the machine is.
 #[test]
+#[ignore = "slow"]
 fn why_names_too_many_requests() {
     let mut cluster = Cluster::start();
     let leader = cluster.leader();

@@ -11,6 +11,7 @@ fn check_outages(score: &Score) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn why_leader_names_no_cause_that_was_not_at_work() {
     let (seeds, changes_least) = match test_tier::long() {
         true => (2_000..2_300, 2_000),

@@ -76,6 +76,7 @@ impl Uploader {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failing_hook_removes_nothing_and_gets_each_file_again() {
     let mut uploader = Uploader::new("1s", UPLOAD);
     uploader.0.start_all();

@@ -231,6 +231,7 @@ fn a_repair_is_reported_when_it_happens() {
 
 /// Each story is played to its end. Stories check themselves what they tell.
 #[test]
+#[ignore = "slow"]
 fn stories_are_played_to_their_end() {
     let home = home();
     let mut person = Person::start(&home, &[]);

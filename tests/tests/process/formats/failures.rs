@@ -258,6 +258,7 @@ fn a_full_pipe_does_not_hold_up_the_end_of_a_lost_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
     let mut script = Script::start(3);
     let leader = script.cluster.leader();

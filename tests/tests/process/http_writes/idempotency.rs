@@ -160,6 +160,7 @@ fn the_header_has_one_key_with_or_without_quotes() {
 
 /// Limits stop two writes after their leases are granted. One lease ends before the repetition.
 #[test]
+#[ignore = "slow"]
 fn an_interrupted_write_is_completed_with_its_whole_time_to_live() {
     let (mut cluster, to) = one_node();
     let mut limit = |leases: i64, value_bytes: &str| {

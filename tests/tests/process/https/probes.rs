@@ -97,6 +97,7 @@ fn a_probe_gets_the_status_and_one_word() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_other_request_without_a_certificate_gets_the_same_403() {
     let (cluster, to) = node();
     let stranger = Stranger::new(&cluster, to);

@@ -61,6 +61,7 @@ fn old_disk_beside_a_serving_majority_is_replaced_and_not_recovered() {
 
 /// Asking counts as no start: the node takes part again afterwards.
 #[test]
+#[ignore = "slow"]
 fn serving_members_are_given_up_only_by_name() {
     let mut cluster = Cluster::start();
     set(&cluster, "kept");

@@ -80,6 +80,7 @@ fn assert_majority_has_gone_on(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() {
     let mut cluster = recovered_behind_a_cut();
     assert_alarm(&cluster, ["(n1)", "line initial (n2, n3)"]);
@@ -146,6 +147,7 @@ fn nodes_that_go_on_beside_a_halted_line_report_the_split() {
 
 /// The majority is down when the cut heals, so its nodes meet the recovered line without a leader.
 #[test]
+#[ignore = "slow"]
 fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
     let mut cluster = recovered_behind_a_cut();
     cluster.nodes[N2].kill();
@@ -181,6 +183,7 @@ fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_survivors_that_were_both_recovered_raise_the_alarm() {
     let mut cluster = Cluster::builder().nodes(5).build();
     set(&cluster, "before");
@@ -238,6 +241,7 @@ fn two_recoveries_from_copies_of_one_directory_raise_the_alarm() {
 
 /// The leader hangs, and is taken for lost. When it wakes, it believes for a moment that it leads.
 #[test]
+#[ignore = "slow"]
 fn lost_leader_that_wakes_alone_ends_and_halts_nobody() {
     let mut cluster = Cluster::start();
     let leader = cluster.leader();

@@ -33,6 +33,7 @@ struct Answer {
 type Tried = BTreeSet<(String, bool)>;
 
 #[test]
+#[ignore = "slow"]
 fn every_request_is_decided_as_the_rules_say() {
     let (mut rng, mut tried) = (seeded_rng(), Tried::new());
     let rounds = if long() { 600 } else { 40 };

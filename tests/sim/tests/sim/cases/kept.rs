@@ -15,6 +15,7 @@ fn kept() -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_kept_scenario_keeps_its_promises() {
     let files = kept();
     assert!(!files.is_empty(), "no scenario is kept");

@@ -37,6 +37,7 @@ fn is_written(dir: &Path, text: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn token_works_on_every_node_and_after_restarts_until_the_password_changes() {
     with_cluster(3, async |cluster| {
         enable(&admin(cluster)).await;
@@ -111,6 +112,7 @@ fn token_counts_in_every_form_and_before_the_certificate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn caller_without_a_certificate_is_served_only_with_a_password_and_while_auth_is_on() {
     with_cluster(1, async |cluster| {
         let (admin, guest) = (admin(cluster), || without_certificate(cluster));
@@ -215,6 +217,7 @@ fn token_ends_after_its_lifetime() {
 /// A login may have to wait for many others. Any other connection without a certificate has five
 /// seconds.
 #[test]
+#[ignore = "slow"]
 fn connection_that_logs_in_may_stay_longer() {
     let cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
     open_runtime().block_on(async { enable(&admin(&cluster)).await });

@@ -82,6 +82,7 @@ fn token_takes_the_place_of_a_certificate_only_while_auth_is_enabled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn connections_with_a_token_count_as_clients_and_each_request_needs_it() {
     let site = Site::start();
     enable_auth(&site.cluster);

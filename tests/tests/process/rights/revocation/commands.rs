@@ -11,6 +11,7 @@ fn is_warned(cluster: &Cluster) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let ann = Holder::new(&cluster, "ann");

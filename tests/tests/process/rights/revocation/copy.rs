@@ -49,6 +49,7 @@ fn new_member_refuses_from_its_first_moment_until_the_client_is_allowed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copy_outlasts_older_tables_until_a_quorum_shows_that_it_is_of_another_line() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let [ann, bob] = ["ann", "bob"].map(|name| Holder::new(&cluster, name));

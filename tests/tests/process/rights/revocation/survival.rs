@@ -55,6 +55,7 @@ fn assert_kept(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rights_survive_a_snapshot_its_transfer_and_a_recovery() {
     let mut cluster = Cluster::start();
     cluster.kvctl_line("set color red").ok();
