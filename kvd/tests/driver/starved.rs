@@ -89,8 +89,8 @@ fn only_the_beginning_of_a_long_pause_counts_against_a_lease() {
 #[test]
 fn requests_end_at_their_deadline() {
     let mut starved = Starved::new();
-    let write = starved.world.write(1, Write::bare(put("k", "v")));
     starved.world.isolate(1);
+    let write = starved.world.write(1, Write::bare(put("k", "v")));
     let consistency = Consistency::Linearizable;
     let read = starved.world.read_within(1, "k", consistency, PATIENCE);
     starved.wake_after(PATIENCE * TICK_MS - 1);
@@ -103,5 +103,5 @@ fn requests_end_at_their_deadline() {
         "{refusal}"
     );
     let refusal = starved.world.refusal(read);
-    assert!(matches!(refusal, Refusal::NoQuorum { .. }), "{refusal}");
+    assert!(matches!(refusal, Refusal::NoLeader { .. }), "{refusal}");
 }

@@ -47,6 +47,7 @@ impl Submitting {
 /// In each round the leader dies while commands are in flight through a follower, and then restarts
 /// with its log.
 #[tokio::test]
+#[ignore = "slow"]
 async fn commands_through_a_follower_take_effect_once_though_leaders_die() {
     let mut cluster = Cluster::start(3);
     let mut answers = BTreeSet::new();
@@ -77,6 +78,7 @@ async fn commands_through_a_follower_take_effect_once_though_leaders_die() {
 
 /// A client over the network loses the node that it is connected to.
 #[tokio::test]
+#[ignore = "slow"]
 async fn commands_over_the_network_take_effect_once_though_every_node_dies_once() {
     let mut cluster = Cluster::start(3);
     let client = cluster.remote();

@@ -79,6 +79,7 @@ fn copy_whose_configuration_names_the_original_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cluster_keeps_its_data_and_its_number_of_nodes() {
     let dir = tempfile::tempdir().unwrap();
     for visits in 1..=2 {

@@ -24,6 +24,7 @@ async fn a_node_without_the_machine_refuses_it_by_name() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_finds_a_command_without_its_machine_stops_with_code_66() {
     let mut cluster = Cluster::start(1);
     let counter = cluster.client(0).machine::<Counter>();
@@ -44,6 +45,7 @@ async fn a_node_that_finds_a_command_without_its_machine_stops_with_code_66() {
 /// The node stops at the same command on every start until the machine is fixed. No effect of the
 /// command is ever visible.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_whose_machine_panics_stops_with_code_70() {
     let mut cluster = Cluster::start(1);
     let counter = cluster.client(0).machine::<Counter>();

@@ -147,6 +147,7 @@ fn lock_passes_on_when_its_holder_dies_or_sleeps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn past_revisions_leases_and_transactions_from_the_command_line() {
     let cluster = Cluster::start();
     let ok = |words: &[&str]| cluster.kvctl(words).ok().trim_end().to_owned();

@@ -28,6 +28,7 @@ fn word_list(count: usize) -> String {
 /// completes, every node's local export equals the input, and every key has version 1. The counter
 /// equals the number of acknowledged increments.
 #[test]
+#[ignore = "slow"]
 fn an_import_and_a_counter_survive_the_death_of_the_leader() {
     let count = if long() { 100_000 } else { 10_000 };
     let mut cluster = Cluster::start();

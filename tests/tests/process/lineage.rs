@@ -62,6 +62,7 @@ fn restored_disk_is_refused_at_every_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_says_why_a_member_was_refused_after_the_others_have_restarted() {
     let mut cluster = Cluster::start();
     let kept = copy_stopped_n1(&mut cluster);

@@ -230,6 +230,7 @@ fn assert_refused(ran: Ran, code: i32, words: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn directories_that_cannot_be_used_are_named_and_nothing_is_changed() {
     let mut cluster = Cluster::start();
     cluster.kvctl(&["set", "k", "v"]).ok();

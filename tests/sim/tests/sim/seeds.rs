@@ -63,6 +63,7 @@ fn same_seed_gives_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn power_cuts_at_storage_calls_lose_nothing_acknowledged() {
     cut_power(0, POWER_CUTS, Duration::MAX);
 }

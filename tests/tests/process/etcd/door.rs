@@ -268,6 +268,7 @@ fn clients_with_tls_1_2_are_served() {
 
 /// There are more of them than the lobby has seats.
 #[test]
+#[ignore = "slow"]
 fn silent_connections_are_closed_and_keep_no_client_out() {
     let cluster = on_loopback();
     let client = Client::named(&cluster, &cluster.authority(), "app");

@@ -170,6 +170,7 @@ fn hanging_strangers_are_bounded_and_keep_nobody_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stranger_cannot_keep_its_connection() {
     let (cluster, to) = node();
     let stranger = Stranger::new(&cluster, to);

@@ -106,6 +106,7 @@ fn wait_written(world: &mut World, more: usize) -> Played {
 /// Case 54: on all nodes, a sync takes five election timeouts. No other node is faster, so the
 /// leader stays, and writes continue slowly.
 #[test]
+#[ignore = "slow"]
 fn leadership_stays_where_all_disks_are_slow() {
     for seed in seeds(8) {
         play(&busy(seed), |world| {

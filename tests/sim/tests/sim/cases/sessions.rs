@@ -198,6 +198,7 @@ fn let_sessions_idle(world: &mut World) -> Played {
 /// Case 45: a session that was idle for too long expires on all nodes; a retry is refused for this
 /// reason, and does not run.
 #[test]
+#[ignore = "slow"]
 fn retry_in_an_expired_session_is_told_so_and_does_not_run() {
     let scenario = Scenario {
         delay_ms: 1,

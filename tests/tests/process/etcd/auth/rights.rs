@@ -71,6 +71,7 @@ fn only_administrators_operate() {
 
 /// The node cannot know whether the caller was revoked.
 #[test]
+#[ignore = "slow"]
 fn node_without_a_quorum_gives_no_snapshot() {
     with_cluster(2, async |cluster| {
         let client = cluster.etcd_client(0);

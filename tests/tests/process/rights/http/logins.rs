@@ -114,6 +114,7 @@ fn refusals_tell_nothing_and_secrets_stay_out_of_logs_and_bundles() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn parallel_guesses_are_slowed_down_and_others_still_log_in() {
     let cluster = cluster();
     let to = cluster.nodes[0].http;

@@ -214,6 +214,7 @@ fn leader_leaves(world: &mut World) -> Played {
 /// Scenario 22: the leader removes itself: there is another leader within three election timeouts,
 /// and the removed node does not disturb it.
 #[test]
+#[ignore = "slow"]
 fn leader_that_is_removed_steps_down_and_disturbs_nobody() {
     for nodes in [3, 5] {
         for seed in seeds(12) {

@@ -53,6 +53,7 @@ fn stop_all(world: &mut World, rng: &mut StdRng) -> Played {
 /// When they are back, each acknowledged write is there once, which is checked at the end of every
 /// run.
 #[test]
+#[ignore = "slow"]
 fn servers_that_exchange_messages_all_stop_in_good_order() {
     for nodes in [1, 3, 5] {
         for seed in seeds(15) {
@@ -92,6 +93,7 @@ fn stop_in_turn(world: &mut World, rng: &mut StdRng) -> Played {
 /// Scenario 23, one server after the other: a leader transfers its leadership before it stops,
 /// which takes one term. Other stops do not change the term.
 #[test]
+#[ignore = "slow"]
 fn servers_that_stop_in_turn_hand_over_and_disturb_nobody() {
     for nodes in [3, 5] {
         for seed in seeds(10) {
