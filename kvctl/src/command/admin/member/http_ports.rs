@@ -38,10 +38,13 @@ impl HttpPorts {
 
     /// Chooses a port for another node on this host.
     pub(super) fn next(&mut self, host: &str) -> SocketAddr {
+        self.choose(host, is_here(host))
+    }
+
+    fn choose(&mut self, host: &str, is_here: bool) -> SocketAddr {
         let members = self.members.entry(host.to_owned()).or_insert(0);
         let first = HTTP_PORT.saturating_add(*members);
         *members += 1;
-        let is_here = is_here(host);
         let at = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let is_free = |port: &u16| {
             let is_known = self.taken.contains(&(host.to_owned(), *port));
@@ -76,21 +79,17 @@ fn is_here(host: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Stands for another machine: an address that is reserved for documentation. Nothing is sent
-    /// there.
-    const ELSEWHERE: &str = "192.0.2.1";
-
     #[test]
     fn ports_of_members_are_not_reused_after_another_member_was_removed() {
         let mut ports = HttpPorts::default();
         // The first of three members has been removed.
-        ports.members.insert(ELSEWHERE.to_owned(), 2);
+        ports.members.insert("a".to_owned(), 2);
         for port in [HTTP_PORT + 1, HTTP_PORT + 2] {
-            ports.take(ELSEWHERE, SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+            ports.take("a", SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         }
-        assert_eq!(ports.next(ELSEWHERE).port(), HTTP_PORT + 3);
-        assert_eq!(ports.next(ELSEWHERE).port(), HTTP_PORT + 4);
-        assert_eq!(ports.next("192.0.2.2").port(), HTTP_PORT);
+        assert_eq!(ports.choose("a", false).port(), HTTP_PORT + 3);
+        assert_eq!(ports.choose("a", false).port(), HTTP_PORT + 4);
+        assert_eq!(ports.choose("b", false).port(), HTTP_PORT);
     }
 
     #[test]
