@@ -87,13 +87,15 @@ fn nodes_up(cluster: &Cluster) -> String {
     format!("{} {verb} up", counted(count, "node"))
 }
 
-/// The client beside this program, or the command that runs it from a checkout.
+/// The client beside this program, or the command that runs it from a checkout. That command names
+/// the profile of this program, whose libraries are built already.
 fn kvctl_command() -> String {
     let beside = std::env::current_exe()
         .ok()
         .map(|own| own.with_file_name("kvctl"));
     match beside {
         Some(path) if path.is_file() => path.display().to_string(),
+        _ if cfg!(debug_assertions) => "cargo run -q -p kvctl --".into(),
         _ => "cargo run -q --release -p kvctl --".into(),
     }
 }
