@@ -201,7 +201,7 @@ impl PeerMessage {
 }
 
 /// A client's write on its way to the leader. The fields are those of
-/// [`Request::Write`](super::client::Request::Write).
+/// [`Request::Write`](kvd_api::protocol::Request::Write).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedWrite {
     /// The session of the write.
