@@ -248,9 +248,7 @@ fn why_names_a_slow_disk() {
     let cluster = Cluster::builder().set("raft", "election_timeout", "2s");
     let mut cluster = cluster.not_started().build();
     let nodes = start_here(&cluster);
-    let leader = cluster.leader();
-    let stopped = (leader + 1) % 3;
-    let follower = (leader + 2) % 3;
+    let stopped = (cluster.leader() + 1) % 3;
     let load = Load::writing(&cluster, 4, "slow");
     let mut running = Vec::new();
     for (place, node) in nodes.into_iter().enumerate() {
@@ -259,20 +257,27 @@ fn why_names_a_slow_disk() {
             false => running.push((place, node)),
         }
     }
-    let set_delay = |place: usize, delay: Duration| {
-        let node = running.iter().find(|(own, _)| *own == place);
-        node.expect("it runs").1.slow_disk(delay);
-    };
     // Several syncs in a row must take less than the election timeout, or leadership would leave the
     // disk.
-    set_delay(leader, Duration::from_millis(150));
-    let slow = format!("the disk of n{} is slow. ", leader + 1);
-    expect_slow(&cluster, &slow);
-    set_delay(leader, Duration::ZERO);
-    set_delay(follower, Duration::from_millis(250));
-    let needed = format!("the disk of n{} is slow, and a majority", follower + 1);
-    expect_slow(&cluster, &needed);
-    set_delay(follower, Duration::ZERO);
+    for (leads, ms, words) in [(true, 150, ". "), (false, 250, ", and a majority")] {
+        eventually(&format!("a slow disk{words}"), || {
+            // A busy machine may change the leader.
+            let leader = cluster.agreed_leader();
+            let mut slow = None;
+            for (place, node) in &running {
+                let is_slow = leader.is_some_and(|it| (it == *place) == leads);
+                node.slow_disk(Duration::from_millis(if is_slow { ms } else { 0 }));
+                slow = slow.or(is_slow.then_some(*place));
+            }
+            // Only the last seconds: an earlier pause or slow sync would stay in the answer.
+            let told = cluster.kvctl_line("why slow --since 5s").text();
+            println!("{told}");
+            slow.is_some_and(|it| {
+                told.contains(&format!("the disk of {} is slow{words}", name(it)))
+            })
+        });
+    }
+    running.iter().for_each(|it| it.1.slow_disk(Duration::ZERO));
     let told = load.finish();
     told.check(&dump(&cluster));
     stop(running.into_iter().map(|(_, node)| node).collect());

@@ -49,10 +49,14 @@ fn released_programs_run_with_new_certificates() {
     with_each_0_1_0(|release| {
         let old = &release.programs;
         let mut cluster = Cluster::builder().nodes(2).not_started().build();
-        cluster.nodes[1].program = old.kvd.clone();
-        cluster.join_again(1);
+        // The first release cannot found a cluster together with a later one.
+        for node in 0..2 {
+            cluster.nodes[node].program = old.kvd.clone();
+            cluster.join_again(node);
+        }
         cluster.start_all();
         cluster.leader();
+        upgrade(&mut cluster, 0);
         assert_all_serve(&mut cluster, old);
         if !release.is_first() {
             cluster.programs = old.clone();
