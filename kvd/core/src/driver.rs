@@ -607,6 +607,9 @@ impl Driver {
             tracing::warn!(target: "kvd::driver", %from, "snapshot message without its data dropped");
             return;
         }
+        if envelope.term == self.replica.node.term() {
+            self.replica.note_heard(from);
+        }
         match self.replica.node.step(envelope) {
             Ok(()) => {}
             Err(rejected) if rejected.is_expected() => {

@@ -86,6 +86,22 @@ fn only_the_beginning_of_a_long_pause_counts_against_a_lease() {
     starved.assert_lease_ends_after(TTL_MS - PAUSE_MS);
 }
 
+/// The leader misses too many ticks to step down in time.
+#[test]
+fn time_without_a_quorum_does_not_count_against_a_lease() {
+    let mut starved = Starved::new();
+    starved.grant();
+    starved.world.settle();
+    starved.world.isolate(1);
+    starved.pass(8 * PERIOD_MS);
+    starved.world.rejoin(1);
+    let write = starved.world.write(1, Write::bare(put("k", "v")));
+    starved.world.run(5);
+    starved.world.written(write);
+    let counted_ms = starved.world.node(1).driver.store().log_time_ms();
+    assert!(counted_ms <= 5 * PERIOD_MS, "{counted_ms} ms have counted");
+}
+
 #[test]
 fn requests_end_at_their_deadline() {
     let mut starved = Starved::new();

@@ -40,7 +40,7 @@ const ATTEMPT_DOUBLINGS_MAX: u32 = 6;
 /// The timeout of the node ends this much earlier than that of the client, so that its last
 /// response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
-/// The last quarter of a write's time, and at most this much, is kept for the refusal of a node
+/// The last tenth of a write's time, and at most this much, is kept for the refusal of a node
 /// that is short of processor time. Without the refusal, the outcome of the write is unknown.
 const REFUSAL_MARGIN_MAX: Duration = Duration::from_millis(500);
 
@@ -400,7 +400,7 @@ impl Requests {
             ATTEMPT * 2_u32.pow(doublings)
         };
         if request.attempts == 0 {
-            request.refusal_margin = REFUSAL_MARGIN_MAX.min(remaining / 4);
+            request.refusal_margin = REFUSAL_MARGIN_MAX.min(remaining / 10);
         }
         let timeout = timeout.min(remaining.saturating_sub(request.margin()));
         request.frame = Some(id);
@@ -728,6 +728,19 @@ mod tests {
             assert_eq!(requests.expire(deadline).len(), 1);
         }
         assert_eq!(requests.sessions.len(), 2);
+    }
+
+    #[test]
+    fn refused_write_is_repeated_until_the_last_tenth_of_its_time() {
+        let mut requests = Requests::new(1, false);
+        let command = Bytes::from_static(b"command");
+        requests.add(Call::Write { command }, Duration::from_secs(2));
+        for ms in [0, 1_750] {
+            let (frames, _) = requests.take_to_send(Duration::from_millis(ms));
+            assert_eq!(frames.len(), 1, "after {ms} ms");
+            let refusal = Refusal::NoLeader { detail: "".into() };
+            requests.on_response(frames[0].id, Response::Refused(refusal), || 2);
+        }
     }
 
     #[test]

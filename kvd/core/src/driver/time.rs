@@ -4,6 +4,10 @@
 //! Ticks are another measure: a node that does not run misses them. They count how long the node
 //! waits for a peer or a disk, so that it blames neither for its own delay.
 
+use std::collections::BTreeMap;
+
+use raft_core::NodeId;
+
 use super::leases::STAMP_MS;
 use super::replica::Replica;
 use crate::tick::{PAUSE_MS, TICK_MS};
@@ -19,6 +23,16 @@ pub(super) struct Time {
     /// The log time of the applied entries, and the uptime since which it is unchanged under this
     /// leader.
     stamp: (u64, u64),
+    /// The uptime without what long pauses have lasted beyond [`PAUSE_MS`].
+    awake_ms: u64,
+    /// When each peer last sent a message of this node's term.
+    heard: BTreeMap<NodeId, Heard>,
+}
+
+#[derive(Debug)]
+struct Heard {
+    awake_ms: u64,
+    tick: u64,
 }
 
 impl Replica {
@@ -58,11 +72,32 @@ impl Replica {
         if self.time.stamp.0 != self.store.log_time_ms() {
             self.time.stamp = (self.store.log_time_ms(), self.uptime_ms());
         }
-        let is_held_up = self.is_held_up();
+        let is_held_up = self.is_held_up() || !self.hears_quorum();
         self.time.uptime_ms += ms;
         if self.can_renew() && !is_held_up {
             self.time.counted_ms = self.log_time_ms() + ms.min(PAUSE_MS);
         }
+        self.time.awake_ms += ms.min(PAUSE_MS);
+    }
+
+    /// Notes a message of the present term.
+    pub(super) fn note_heard(&mut self, peer: NodeId) {
+        let (awake_ms, tick) = (self.time.awake_ms, self.now);
+        self.time.heard.insert(peer, Heard { awake_ms, tick });
+    }
+
+    /// A starved leader misses the ticks after which it would step down, so it needs the clock to
+    /// notice a lost quorum. Its heartbeats are late too: a peer is silent only once one was due.
+    fn hears_quorum(&self) -> bool {
+        let timeout = self.options.election_timeout_ticks;
+        // The configuration demands at least five heartbeats in an election timeout.
+        let heartbeat = timeout / 5;
+        let is_recent = |heard: &Heard| {
+            self.time.awake_ms - heard.awake_ms <= 2 * timeout * TICK_MS
+                || self.now - heard.tick <= heartbeat + 1
+        };
+        let hears = |id| id == self.id || self.time.heard.get(&id).is_some_and(is_recent);
+        self.node.configuration().is_quorum(hears)
     }
 
     /// The leader has changed. The new one continues from the time of the applied entries.
