@@ -50,13 +50,16 @@ fn released_programs_run_with_new_certificates() {
         let old = &release.programs;
         let mut cluster = Cluster::builder().nodes(2).not_started().build();
         // The first release cannot found a cluster together with a later one.
-        for node in 0..2 {
+        let first_old = if release.is_first() { 0 } else { 1 };
+        for node in first_old..2 {
             cluster.nodes[node].program = old.kvd.clone();
             cluster.join_again(node);
         }
         cluster.start_all();
         cluster.leader();
-        upgrade(&mut cluster, 0);
+        if release.is_first() {
+            upgrade(&mut cluster, 0);
+        }
         assert_all_serve(&mut cluster, old);
         if !release.is_first() {
             cluster.programs = old.clone();
