@@ -5,7 +5,7 @@
 //! and a checksum over these twelve. The preamble never changes in a later version, so that a
 //! flipped bit can be told from a newer format before anything else is trusted. All blocks are
 //! checked in the same order: preamble, version, length bounds, checksum, binding, fields.
-//! `docs/log-format.md` has the tables.
+//! `docs/dev/log-format.md` has the tables.
 
 use crate::options::Binding;
 

@@ -1,4 +1,4 @@
-//! Divides the memory budget of a node. See `docs/design/021`.
+//! Divides the memory budget of a node. See `docs/dev/design/021`.
 //!
 //! ```text
 //!  | buffers and the program | state              | its second copy    |

@@ -1,5 +1,5 @@
 //! Keeps a node within its memory budget: follows the budget, measures the process, and has freed
-//! memory returned to the system. See `docs/design/021`.
+//! memory returned to the system. See `docs/dev/design/021`.
 
 use raft_log::fs::OsFs;
 

@@ -12,7 +12,7 @@
 //!
 //! The new identity records [`Incarnation::LEFT_BEHIND`](kvd_core::peers::lineage::Incarnation::LEFT_BEHIND)
 //! for each other member, and for a random id that identifies the recovery. New members learn these
-//! marks as they learn of any other start. `docs/design/013` says what happens when nodes with
+//! marks as they learn of any other start. `docs/dev/design/013` says what happens when nodes with
 //! different marks meet.
 
 mod answers;

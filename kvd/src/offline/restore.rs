@@ -2,7 +2,7 @@
 //!
 //! The new cluster has a new id, new keys and new nodes, so no part of the old one can take part in
 //! it. All nodes start with the same state, and are founded together like those of any new cluster
-//! (`docs/design/012`).
+//! (`docs/dev/design/012`).
 //!
 //! A bundle with a state consists of the line `kvd-restored VERSION BUNDLE_BYTES INDEX`, the text
 //! of the bundle, and a snapshot that ends with the entry INDEX. `kvd join` puts the snapshot into

@@ -8,7 +8,7 @@
 //! a large one over time.
 //!
 //! The constants below limit the cost of one hash regardless of the size of the store, so it is
-//! computed in the main loop. See `docs/design/009`.
+//! computed in the main loop. See `docs/dev/design/009`.
 
 use std::borrow::Borrow;
 use std::ops::Bound;

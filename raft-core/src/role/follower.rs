@@ -257,7 +257,7 @@ fn skip_committed<S: Storage>(core: &Core<S>, entries: Vec<Entry>) -> Result<Vec
 /// acknowledged.
 ///
 /// If an entry of this log is damaged and cannot be compared, the append ends before it, as if it
-/// had been shorter: see `docs/design/004-undecided-entries-wait.md`.
+/// had been shorter: see `docs/dev/design/004-undecided-entries-wait.md`.
 fn accept<S: Storage>(
     core: &mut Core<S>,
     prev: EntryId,

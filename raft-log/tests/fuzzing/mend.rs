@@ -1,8 +1,8 @@
 //! Makes the checksums of a directory valid, whatever its fields contain, so that a fuzzer reaches
 //! the code after the checks.
 //!
-//! It follows `docs/log-format.md`. If the format changes and this does not, checksums stay wrong,
-//! and the target tests less.
+//! It follows `docs/dev/log-format.md`. If the format changes and this does not, checksums stay
+//! wrong, and the target tests less.
 
 use raft_log::record::{HEADER_BYTES, payload_checksum};
 

@@ -12,7 +12,7 @@ use raft_log::{EntryRef, OsFs, Tail, Wal};
 
 use crate::support::{self, BINDING, Model, Step, Subject, dir, segment, small};
 
-const SPECIFICATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/log-format.md");
+const SPECIFICATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/dev/log-format.md");
 const BEGIN: &str = "<!-- example -->\n```text\n";
 const END: &str = "```\n<!-- end of example -->\n";
 
@@ -180,7 +180,9 @@ fn example_in_the_specification_is_what_the_code_writes() {
             let new = [&document[..begin], &text, &document[end..]].concat();
             return std::fs::write(SPECIFICATION, new).unwrap();
         }
-        panic!("the example in docs/log-format.md is not what is written: UPDATE=1 writes it anew");
+        panic!(
+            "the example in docs/dev/log-format.md is not what is written: UPDATE=1 writes it anew"
+        );
     }
 }
 

@@ -1,5 +1,5 @@
 //! Tests some of the common scenarios for Raft implementations with real processes, which are lost
-//! by `kill -9` or SIGSTOP. `docs/cases.md` lists the scenarios with their tests.
+//! by `kill -9` or SIGSTOP. `docs/dev/cases.md` lists the scenarios with their tests.
 
 use std::time::Duration;
 

@@ -11,9 +11,9 @@ const TOP_LEVEL_MAX: usize = 14;
 /// The packages whose modules have layers.
 const FOLDERS: [&str; 2] = ["kvd/core/src", "kvd/src"];
 
-/// The modules in the folder's table in `docs/ARCHITECTURE.md`, with the number of their row.
+/// The modules in the folder's table in `docs/dev/ARCHITECTURE.md`, with the number of their row.
 fn layers(folder: &str) -> BTreeMap<String, usize> {
-    let text = std::fs::read_to_string(root().join("docs/ARCHITECTURE.md"));
+    let text = std::fs::read_to_string(root().join("docs/dev/ARCHITECTURE.md"));
     let text = text.expect("the checkout can be read");
     let heading = format!("| modules of `{folder}`");
     let (_, section) = text.split_once(&heading).expect("a table of layers");
@@ -43,7 +43,11 @@ fn kvd_has_few_top_level_modules_and_each_has_a_layer() {
         let modules: BTreeSet<&String> = imports.modules().map(|module| &module[0]).collect();
         assert!(modules.len() <= TOP_LEVEL_MAX, "{modules:?}");
         let layers = layers(folder);
-        assert_eq!(modules, layers.keys().collect(), "in docs/ARCHITECTURE.md");
+        assert_eq!(
+            modules,
+            layers.keys().collect(),
+            "in docs/dev/ARCHITECTURE.md"
+        );
     }
 }
 

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 /// The only file with `unsafe`: mapping a file into memory.
 const UNSAFE_FILE: &str = "raft-log/src/mmap.rs";
 
-/// Cases in the list of docs/cases.md. Each is shown by a test.
+/// Cases in the list of docs/dev/cases.md. Each is shown by a test.
 const CASES: RangeInclusive<u32> = 1..=62;
 
-/// Scenarios of Raft in the table of docs/cases.md, which are numbered apart from the cases.
+/// Scenarios of Raft in the table of docs/dev/cases.md, which are numbered apart from the cases.
 const SCENARIOS: RangeInclusive<u32> = 1..=23;
 
 fn root() -> PathBuf {
@@ -185,7 +185,7 @@ fn every_published_crate_has_a_readme() {
 }
 
 fn cases_page() -> String {
-    std::fs::read_to_string(root().join("docs/cases.md")).expect("the checkout can be read")
+    std::fs::read_to_string(root().join("docs/dev/cases.md")).expect("the checkout can be read")
 }
 
 /// The number in a row such as `| Case 17 | ... |`.
@@ -198,7 +198,7 @@ fn case_of_row(line: &str) -> Option<u32> {
 fn every_case_is_listed_once() {
     let page = cases_page();
     let listed: Vec<u32> = page.lines().filter_map(case_of_row).collect();
-    assert_eq!(listed, CASES.collect::<Vec<u32>>(), "in docs/cases.md");
+    assert_eq!(listed, CASES.collect::<Vec<u32>>(), "in docs/dev/cases.md");
 }
 
 /// A test shows a case if its doc comment begins with it, `/// Case 17: ...`; a script, if its
@@ -234,7 +234,7 @@ fn code_refers_only_to_listed_cases() {
             found.extend(unknown.map(|case| format!("{file}:{}: case {case}", number + 1)));
         }
     }
-    assert_none("not in the list of docs/cases.md", &found);
+    assert_none("not in the list of docs/dev/cases.md", &found);
 }
 
 /// Numbers after `Case` or `Cases`: 2, 17 and 21 in `Cases 2, 17 and 21: 3 nodes`.
@@ -278,7 +278,7 @@ fn every_scenario_of_raft_has_tests_that_exist() {
         let gone = names.iter().filter(|name| !exists(name));
         missing.extend(gone.map(|name| format!("scenario {number}: no test is called {name}")));
     }
-    assert_none("in docs/cases.md", &missing);
+    assert_none("in docs/dev/cases.md", &missing);
 }
 
 /// A row that begins with a number: the number, and the names in backquotes without their modules.

@@ -1,5 +1,5 @@
 //! Checks that the mutants in `tests/mutants` are valid and still apply. Running them takes long:
-//! see `docs/mutants.md`.
+//! see `docs/dev/mutants.md`.
 
 use std::collections::BTreeSet;
 use std::path::Path;

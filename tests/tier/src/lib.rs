@@ -1,5 +1,5 @@
 //! What the tests of all packages share: skipping a test, the long forms, and running a test again
-//! in namespaces. `docs/testing.md` describes the tiers.
+//! in namespaces. `docs/dev/testing.md` describes the tiers.
 
 #![forbid(unsafe_code)]
 

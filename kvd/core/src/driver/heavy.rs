@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The store of the driver stays at the entry before, so nobody sees half of a heavy entry. One is
-//! applied at a time, and later entries wait. See `docs/design/020`.
+//! applied at a time, and later entries wait. See `docs/dev/design/020`.
 
 use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op, command_crc};

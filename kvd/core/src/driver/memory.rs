@@ -1,4 +1,4 @@
-//! The memory budgets of this node and of the other members. See `docs/design/021`.
+//! The memory budgets of this node and of the other members. See `docs/dev/design/021`.
 //!
 //! All members hold the same state, so the smallest budget decides for all of them: which writes
 //! the leader admits (`memory/admission.rs`), and how much history it keeps.

@@ -2,7 +2,7 @@
 //!
 //! Such an entry goes into the remaining room of the log. If there is none, or if earlier entries
 //! wait for space, the nodes that the quorum needs take a segment from the reserve. See
-//! `docs/design/008`.
+//! `docs/dev/design/008`.
 
 use std::collections::BTreeSet;
 

@@ -181,7 +181,7 @@ impl Snapshots {
     /// Orders a snapshot when one is due.
     ///
     /// A snapshot covers only entries that are synced here, so that the log continues from it. The
-    /// exception is a full log, because nothing else makes room; see `docs/design/008`.
+    /// exception is a full log, because nothing else makes room; see `docs/dev/design/008`.
     pub(super) fn maybe_write(&mut self, replica: &mut Replica) {
         let applied = LogIndex(replica.store.applied_index());
         // The state has diverged; or it was rebuilt, and is ahead of what is committed here.

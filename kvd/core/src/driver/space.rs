@@ -9,7 +9,7 @@
 //!
 //! A leader that lacks room hands over, and a follower tells its leader. Writes wait for that as
 //! long as a quorum has room. Otherwise they are refused before they are proposed, unless they free
-//! space (`reserve.rs`). See `docs/design/008`.
+//! space (`reserve.rs`). See `docs/dev/design/008`.
 
 use std::collections::VecDeque;
 

@@ -2,7 +2,7 @@
 //!
 //! An address is only a hint, because the certificate proves who answers there. So a node remembers
 //! the addresses of verified peers and passes them on; a wrong hint costs one packet.
-//! `docs/design/014` has the reasons, and what a hint cannot do.
+//! `docs/dev/design/014` has the reasons, and what a hint cannot do.
 //!
 //! This module is pure: it uses no file, socket or clock.
 

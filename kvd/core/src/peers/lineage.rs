@@ -13,8 +13,8 @@
 //!  an older copy              2 -- 3' -- 4' -- 5'       lacks 4: refused at every start
 //! ```
 //!
-//! `docs/design/012` has the reasons and the limits. [`admission`](crate::peers::admission) applies the
-//! rules to links.
+//! `docs/dev/design/012` has the reasons and the limits. [`admission`](crate::peers::admission)
+//! applies the rules to links.
 
 mod line;
 

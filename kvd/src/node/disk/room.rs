@@ -1,5 +1,5 @@
 //! Connects the log and the snapshots, which share a disk: the log leaves room for the next
-//! snapshot, and takes the reserve when the driver says so. See `docs/design/008`.
+//! snapshot, and takes the reserve when the driver says so. See `docs/dev/design/008`.
 
 use raft_core::LogIndex;
 use raft_log::fs::OsFs;

@@ -2,7 +2,7 @@
 //! the new one. [`retire`](super::retire) removes the old one.
 //!
 //! Each step is complete on all nodes before the next begins, and may be repeated. So any two nodes
-//! trust each other wherever a command is interrupted. See `docs/design/016`.
+//! trust each other wherever a command is interrupted. See `docs/dev/design/016`.
 
 use kvd_api::control::TrustChange;
 use kvd_api::rights::RightsChange;

@@ -1,7 +1,7 @@
 //! `kvctl cert retire`: ends a replacement, so that the nodes trust only the new authority.
 //!
 //! Whoever has a copy of the old key may have added authorities, and may go on doing so. So each
-//! node drops all others in one step, and the result is read back. See `docs/design/016`.
+//! node drops all others in one step, and the result is read back. See `docs/dev/design/016`.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Decides what a log with damaged entries still proves, and purges damage that a snapshot covers.
 //!
-//! Damaged entries above the loaded snapshot are fetched from the peers (`docs/design/004`). Those
-//! at or below it are not needed, because the snapshot holds their effect.
+//! Damaged entries above the loaded snapshot are fetched from the peers (`docs/dev/design/004`).
+//! Those at or below it are not needed, because the snapshot holds their effect.
 
 use raft_core::{Configuration, EntryId, EntryKind, LogIndex, NodeId, Term};
 use raft_log::{Corruption, FaultyEntry, Fs, Wal, WalError};

@@ -1,7 +1,7 @@
 //! The disk space that snapshots need, and how they get it on a disk that is nearly full.
 //!
 //! The log leaves room for the next snapshot. Older snapshots count as such room, because they are
-//! removed when a new one does not fit beside them. See `docs/design/008`.
+//! removed when a new one does not fit beside them. See `docs/dev/design/008`.
 
 use std::path::Path;
 

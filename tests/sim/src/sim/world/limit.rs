@@ -1,5 +1,5 @@
-//! Recognises losses that the product cannot detect (`docs/design/012`, section 7): a majority of
-//! disks was restored to older states that once existed together.
+//! Recognises losses that the product cannot detect (`docs/dev/design/012`, section 7): a majority
+//! of disks was restored to older states that once existed together.
 //!
 //! Messages carry the history that their senders know. So the simulator can tell at each election
 //! whether the new leader could have noticed that one of its voters, or the leader itself, had lost

@@ -58,7 +58,7 @@ impl World {
     /// Whether other logs reach `index`, but none has the entry that follows it here. If the term
     /// of the entry at `index` is lost, this node can neither compare it with theirs nor give it
     /// up. It may then wait for ever if no leader can be elected without it, which is a limit
-    /// stated in docs/design/004.
+    /// stated in docs/dev/design/004.
     fn is_in_front_of_an_own_tail(&self, place: Place, index: LogIndex) -> bool {
         let logs = self.watchers.logs();
         let next = LogIndex(index.0 + 1);
@@ -77,7 +77,7 @@ impl World {
 
     /// Whether the log of another machine may still be damaged. Two machines that each lost entries
     /// before others that only they have may wait for each other for ever. This is a limit stated
-    /// in docs/design/004, so the simulator avoids it.
+    /// in docs/dev/design/004, so the simulator avoids it.
     pub(super) fn another_is_damaged(&self, place: Place) -> bool {
         let mut others = (0..self.nodes.len()).filter(|other| *other != place);
         others.any(|other| {

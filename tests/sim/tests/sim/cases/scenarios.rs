@@ -1,4 +1,4 @@
-//! Simulates the common test scenarios for Raft implementations; `docs/cases.md` lists them by
+//! Simulates the common test scenarios for Raft implementations; `docs/dev/cases.md` lists them by
 //! number.
 //!
 //! Most run with every way to lose a node. Only the test sends requests, so terms, leaders and log

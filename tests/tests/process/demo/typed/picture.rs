@@ -1,4 +1,5 @@
-//! Draws the screen of a real demo for the README. With `UPDATE=1`, writes it to `docs/demo.svg`.
+//! Draws the screen of a real demo for the README. With `UPDATE=1`, writes it to
+//! `docs/images/demo.svg`.
 
 use std::fmt::Write as _;
 
@@ -6,7 +7,7 @@ use vt100::{Cell, Color, Screen};
 
 use super::{Person, command, home, typed_in};
 
-const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/demo.svg");
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/images/demo.svg");
 const TYPED: [&str; 4] = ["set color red", "crash leader", "get color", "why"];
 
 /// Sizes in pixels, for a monospaced font of 15.

@@ -14,7 +14,7 @@ fn wait_copied(node: &NodeProcess, entry: &str) {
     });
 }
 
-/// A copy as `docs/wire-protocol.md` describes it.
+/// A copy as `docs/dev/wire-protocol.md` describes it.
 fn copy_of(cluster: &Cluster, index: u64, entry: &str) -> String {
     let text = format!("kvd-revoked 1 {} {index}\n{entry}\n", cluster.id);
     format!("{text}{:08x}\n", crc32fast::hash(text.as_bytes()))
