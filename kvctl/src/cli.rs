@@ -189,7 +189,7 @@ pub(crate) enum Verb {
     },
     /// Drop past revisions, or set how many are kept.
     Compact(CompactArgs),
-    /// Manage leases, whose keys disappear when they end.
+    /// Manage leases, whose keys disappear when they expire.
     #[command(subcommand)]
     Lease(LeaseVerb),
     /// Run a command while holding a lock.
@@ -303,7 +303,7 @@ pub(crate) struct SetArgs {
     /// effect. 1 to 16 bytes of text, or 32 hex digits.
     #[arg(long, value_name = "ID", value_parser = parse_request_id)]
     pub(crate) request_id: Option<u128>,
-    /// Delete the key when this lease ends; see kvctl lease.
+    /// Delete the key when this lease expires or is revoked; see kvctl lease.
     #[arg(long, value_name = "ID")]
     pub(crate) lease: Option<u64>,
     /// Delete the key after this time, at least a second. A later set, cas or edit replaces or

@@ -198,7 +198,7 @@ async fn addresses_of(shared: &Shared, peer: &Peer) -> Result<Vec<SocketAddr>, H
             // A name service that does not answer must not hold up the other addresses.
             false => match tokio::time::timeout(HINT_LOOKUP_TIMEOUT, lookup).await {
                 Ok(addresses) => addresses,
-                Err(_) => Err("the name service does not answer".to_owned()),
+                Err(_) => Err("DNS does not answer".to_owned()),
             },
         };
         match addresses {

@@ -52,7 +52,7 @@ pub enum PkiError {
     #[error("cannot make the certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// The authority's own certificate and key do not belong together, or it has expired.
-    #[error("the authority cannot sign: {0}")]
+    #[error("the CA cannot sign: {0}")]
     Authority(CredentialError),
     /// The certificate to be renewed cannot be read, or has names that cannot be renewed.
     #[error("the certificate cannot be read: {reason}")]
@@ -61,7 +61,7 @@ pub enum PkiError {
         reason: String,
     },
     /// The certificate to be renewed was signed by another authority.
-    #[error("the certificate of {identity} was not signed by this authority: {reason}")]
+    #[error("the certificate of {identity} was not signed by this CA: {reason}")]
     Foreign {
         /// The owner of the certificate.
         identity: Identity,
@@ -69,7 +69,7 @@ pub enum PkiError {
         reason: String,
     },
     /// The authority's own certificate was made by another program, which must renew it.
-    #[error("the certificate of the authority was made by another program, which must renew it")]
+    #[error("the certificate of the CA was made by another program, which must renew it")]
     OtherAuthority,
 }
 

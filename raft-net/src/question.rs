@@ -98,7 +98,7 @@ async fn ask_from(
         reason,
     };
     let found = tokio::time::timeout(timeout, resolve(address)).await;
-    let found = found.unwrap_or_else(|_| Err("the name service does not answer".to_owned()));
+    let found = found.unwrap_or_else(|_| Err("DNS does not answer".to_owned()));
     let mut found = found.map_err(unusable)?;
     found.retain(|remote| reaches(*remote) && has_route(*remote));
     if found.is_empty() {

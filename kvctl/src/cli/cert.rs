@@ -14,7 +14,7 @@ use super::LevelArgs;
 pub(crate) enum CertVerb {
     /// Make a certificate for a person or a program.
     Issue(IssueArgs),
-    /// List the certificates of the authority, of the nodes and of clients, and who is revoked.
+    /// List the certificates of the CA, of the nodes and of clients, and who is revoked.
     List,
     /// Show the certificates in files.
     Inspect {
@@ -28,7 +28,7 @@ pub(crate) enum CertVerb {
     Allow(AllowArgs),
     /// Renew the certificates of all nodes and of this user with the key of the CA.
     Renew(RenewArgs),
-    /// Stop trusting an authority that was replaced.
+    /// Stop trusting a CA that was replaced.
     Retire(RetireArgs),
 }
 
@@ -127,16 +127,18 @@ pub(crate) struct RenewArgs {
 /// `cert retire`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Ends the replacement that cert renew --authority began. Each node gets a new key, and trusts only the new authority. Clients that lack the new ca.pem or a certificate of the new authority are shut out."
+    after_help = "Ends the replacement that cert renew --authority began. Each node gets a new \
+        key, and trusts only the new CA. Clients that lack the new ca.pem or a certificate of the \
+        new CA are shut out."
 )]
 pub(crate) struct RetireArgs {
-    /// Private keys of both authorities; by default ca.key beside the CA certificate.
+    /// Private keys of both CAs; by default ca.key beside the CA certificate.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca_key: Option<PathBuf>,
     /// Leave the nodes their keys. Whoever has the bundle of a node keeps its key then.
     #[arg(long)]
     pub(crate) keep_keys: bool,
-    /// Change nothing; print which authority would be retired on which nodes.
+    /// Change nothing; print which CA would be retired on which nodes.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }

@@ -74,7 +74,7 @@ fn parse_size(text: &str) -> Result<u64, String> {
 pub(crate) enum LeaseVerb {
     /// Create a lease and print its id.
     Grant {
-        /// Time after which the lease ends, unless it is renewed.
+        /// Time after which the lease expires, unless it is renewed.
         #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
         ttl: Duration,
     },
@@ -86,7 +86,7 @@ pub(crate) enum LeaseVerb {
         #[arg(long)]
         once: bool,
     },
-    /// End a lease and delete its keys.
+    /// Revoke a lease and delete its keys.
     Revoke {
         /// The id of the lease.
         id: u64,

@@ -38,9 +38,7 @@ pub(crate) enum NodeVerb {
         time: Option<Duration>,
     },
     /// Stop a node after it has handed leadership over.
-    #[command(
-        after_help = "The process ends with exit code 0, so systemd does not start it again."
-    )]
+    #[command(after_help = "The process exits with code 0, so systemd does not start it again.")]
     Stop(OutageArgs),
     /// Write a snapshot now, and discard the log entries that no kept snapshot needs.
     #[command(after_help = "The command waits until the nodes have done so.")]

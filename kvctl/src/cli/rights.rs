@@ -65,7 +65,7 @@ pub(crate) enum UserVerb {
     Grant(MembershipArgs),
     /// Take a role from a user.
     Revoke(MembershipArgs),
-    /// Set the password of a user, and end its tokens.
+    /// Set the password of a user, and invalidate its tokens.
     Password(PasswordArgs),
 }
 

@@ -91,7 +91,7 @@ impl Trust {
         let line = |(authority, nodes): (&TrustedAuthority, &Vec<String>)| {
             let verb = agreeing(nodes.len(), "trusts", "trust");
             let nodes = nodes.join(", ");
-            format!("the nodes trust different authorities: only {nodes} {verb} {authority}")
+            format!("the nodes trust different CAs: only {nodes} {verb} {authority}")
         };
         differing.map(line).collect()
     }
@@ -142,7 +142,7 @@ impl Trust {
     pub(crate) fn human(&self) -> String {
         let cells = |row: &[String; 4]| row.iter().map(|it| printable(it.as_bytes())).collect();
         let rows: Vec<Vec<String>> = self.rows().iter().map(cells).collect();
-        table(&["AUTHORITY", "FOR", "SHA-256 OF KEY", "TRUSTED BY"], &rows)
+        table(&["CA", "FOR", "SHA-256 OF KEY", "TRUSTED BY"], &rows)
     }
 
     /// Records with the fields of a certificate. The fingerprint takes the place of the serial

@@ -25,7 +25,7 @@ pub(crate) struct CertificateIssued {
     pub(crate) certificate: String,
     /// The path of its private key.
     pub(crate) key: String,
-    /// The path of the certificates of the authority.
+    /// The path of the certificates of the CA.
     pub(crate) ca: String,
     /// What its owner may do; null if the cluster could not be told of the certificate.
     pub(crate) rights: Option<ClientRights>,
@@ -36,7 +36,7 @@ pub(crate) struct CertificateIssued {
 pub(crate) struct Certificates {
     /// Those of the files first, then those of the nodes.
     pub(crate) certificates: Vec<Certificate>,
-    /// The authorities that the nodes trust; null for `cert inspect`.
+    /// The CAs that the nodes trust; null for `cert inspect`.
     pub(crate) trust: Option<super::trust::TrustReport>,
     /// The certificates of clients that were issued or seen. Only `cert list` shows them, to
     /// administrators.
@@ -133,14 +133,14 @@ pub(crate) struct Renewal {
     pub(crate) error: Option<String>,
 }
 
-/// The nodes refuse the certificates of replaced authorities.
+/// The nodes refuse the certificates of replaced CAs.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct AuthoritiesRetired {
     /// Always true.
     pub(crate) ok: bool,
     /// Nothing was changed, because of `--dry-run`.
     pub(crate) dry_run: bool,
-    /// The names of these authorities.
+    /// The names of these CAs.
     pub(crate) retired: Vec<String>,
     /// The names of the nodes.
     pub(crate) nodes: Vec<String>,

@@ -139,7 +139,7 @@ pub(crate) struct HealthVerdict {
     pub(crate) survives: usize,
     /// The state and its reasons, for people.
     pub(crate) reason: String,
-    /// The authorities that the nodes trust; empty if the cluster is unavailable.
+    /// The CAs that the nodes trust; empty if the cluster is unavailable.
     pub(crate) trust: super::trust::TrustReport,
 }
 

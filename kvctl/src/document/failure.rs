@@ -145,7 +145,7 @@ pub(crate) enum ErrorKind {
         /// The limit.
         limit: u64,
     },
-    /// The nodes have no room. Nothing was written.
+    /// The nodes have no free space. Nothing was written.
     NoSpace,
     /// The id of `--request-id` was used for another command.
     RequestIdReused,

@@ -14,7 +14,8 @@ pub(crate) struct ImportedFromEtcd {
     pub(crate) changes: u64,
     /// How many leases of etcd the cluster has at the end.
     pub(crate) leases: u64,
-    /// How many copied keys were deleted again, because their leases had ended in etcd.
+    /// How many copied keys were deleted again, because their leases had expired or were revoked
+    /// in etcd.
     pub(crate) expired: u64,
     /// How many keys that etcd did not have were left in the cluster.
     pub(crate) kept: u64,

@@ -197,8 +197,8 @@ pub(crate) struct AuthoredChange {
     /// Only with `--authors`: the name of who has made it; null if that is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) author: Option<Option<String>>,
-    /// Only with `--authors`: `client`, `administrator`, `HTTP client`, or `cluster` for the end of
-    /// a lease; null without an author.
+    /// Only with `--authors`: `client`, `administrator`, `HTTP client`, or `cluster` for the expiry
+    /// of a lease; null without an author.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) author_kind: Option<Option<&'static str>>,
     /// Only with `--authors`: when, by the clock of the leader, as RFC 3339 in UTC; null without an

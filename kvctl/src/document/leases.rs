@@ -22,7 +22,7 @@ pub(crate) struct LeaseRenewed {
     pub(crate) ttl_ms: u64,
 }
 
-/// A lease has ended.
+/// A lease was revoked.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct LeaseRevoked {
     /// The id of the lease.
@@ -51,7 +51,7 @@ pub(crate) struct Lease {
     pub(crate) text: String,
     /// Its time to live, in milliseconds.
     pub(crate) ttl_ms: u64,
-    /// The time until it ends unless it is renewed, in milliseconds.
+    /// The time until it expires unless it is renewed, in milliseconds.
     pub(crate) left_ms: u64,
     /// How many keys belong to it.
     pub(crate) keys: u64,

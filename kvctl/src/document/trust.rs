@@ -3,10 +3,10 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// What the nodes report about their authorities.
+/// What the nodes report about their CAs.
 #[derive(Default, Serialize, JsonSchema)]
 pub(crate) struct TrustReport {
-    /// Each authority that some node trusts.
+    /// Each CA that some node trusts.
     pub(crate) authorities: Vec<AuthorityTrusted>,
     /// The nodes that run an older release, or did not answer.
     pub(crate) unknown: Vec<String>,
@@ -14,14 +14,14 @@ pub(crate) struct TrustReport {
     pub(crate) warnings: Vec<String>,
 }
 
-/// An authority that nodes trust.
+/// A CA that nodes trust.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct AuthorityTrusted {
     /// Its common name.
     pub(crate) name: String,
     /// The SHA-256 of its public key, in hexadecimal digits.
     pub(crate) fingerprint: String,
-    /// `cluster`, or `etcd.client_ca` for an authority of that setting.
+    /// `cluster`, or `etcd.client_ca` for a CA of that setting.
     pub(crate) used_for: &'static str,
     /// The names of the nodes that trust it.
     pub(crate) nodes: Vec<String>,

@@ -241,7 +241,7 @@ fn reasons(health: &Health, members: &BTreeSet<&str>) -> Vec<String> {
 
 fn summary(health: &Health, survey: &Survey) -> String {
     if survey.two_lines.is_some() {
-        return "split into lines by a recovery".to_owned();
+        return "split into separate histories by a recovery".to_owned();
     }
     let Some(term) = health.term else {
         return "no member answers".to_owned();

@@ -727,7 +727,7 @@ pub fn two_lines(lines: impl IntoIterator<Item = (String, Vec<String>)>) -> Stri
     lines.sort();
     format!(
         "a recovery has split this cluster into {}, each with its own writes; stop all nodes of \
-         the line that you give up, then restart the others (docs/recovery.md, \"Two lines\")",
+         the line that you give up, then restart the others (docs/guides/split-cluster.md)",
         lines.join(" and ")
     )
 }

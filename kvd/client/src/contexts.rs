@@ -45,7 +45,7 @@ pub struct Contexts {
 pub struct Context {
     /// `host:port` of nodes, or `unix:/path` of an admin socket.
     pub endpoints: Vec<String>,
-    /// Certificates of the authority.
+    /// Certificates of the CA.
     pub ca: PathBuf,
     /// Certificate of the user.
     pub cert: PathBuf,

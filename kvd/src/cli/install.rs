@@ -135,7 +135,7 @@ fn call(program: &str, words: &[&str]) -> Result<(), Failure> {
         status if status.success() => Ok(()),
         status => Err(Failure::new(
             ExitCode::CannotStart,
-            format!("{program} ended with {status}"),
+            format!("{program} failed with {status}"),
         )),
     }
 }

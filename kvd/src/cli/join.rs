@@ -148,7 +148,7 @@ fn systemctl(verb: &str) -> Result<(), Failure> {
     }
     Err(Failure::new(
         ExitCode::CannotStart,
-        format!("systemctl {verb} {UNIT} ended with {status}"),
+        format!("systemctl {verb} {UNIT} failed with {status}"),
     )
     .with_help("the node has joined; journalctl -u kvd shows why it did not start, and kvd install sets up a missing unit"))
 }

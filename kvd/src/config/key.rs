@@ -359,7 +359,7 @@ pub static KEYS: [Key; 42] = [
         "client_ca",
         Kind::Path,
         "",
-        "further authorities for clients, whose common name is the user; reloaded when changed",
+        "further CAs for clients, whose common name is the user; reloaded when changed",
     ),
     key(
         "etcd",

@@ -212,14 +212,14 @@ fn check_comparable(one: &Survivor, other: &Survivor) -> Result<(), Failure> {
         return Ok(());
     }
     let what = format!(
-        "{} belongs to line {}, and {} to line {}: each has writes that the other lacks",
+        "{} belongs to history {}, and {} to history {}: each has writes that the other lacks",
         one.dir.display(),
         one.line(),
         other.dir.display(),
         other.line()
     );
     let failure = Failure::new(ExitCode::Usage, what).in_file(&other.dir);
-    Err(failure.with_help("give only the directories of the line that is to go on"))
+    Err(failure.with_help("give only the directories of the history that is to go on"))
 }
 
 fn check_same_cluster(first: &Survivor, next: &Survivor) -> Result<(), Failure> {

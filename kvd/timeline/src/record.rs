@@ -75,7 +75,7 @@ pub enum Reason {
     Damaged,
     /// Its disk is too slow.
     SlowDisk,
-    /// Its state has diverged, or its log has no room.
+    /// Its state has diverged, or its log has no free space.
     Unfit,
     /// A reason that this program does not know.
     #[serde(other)]
@@ -90,7 +90,7 @@ pub enum Reason {
 pub enum Unfitness {
     /// An administrator drained it.
     Drained,
-    /// Its log has no room.
+    /// Its log has no free space.
     FullDisk,
     /// Its state differs from that of the majority.
     Diverged,

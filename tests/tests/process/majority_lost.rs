@@ -207,7 +207,10 @@ fn cluster_comes_back_from_one_disk_and_lacks_at_most_what_the_plan_named() {
         assert_shut_out(node);
     }
     let text = recover(&cluster, "plan", &[&gone[0].dir], &[]).ok();
-    for words in ["recovered without this node", "no recovery: another line"] {
+    for words in [
+        "recovered without this node",
+        "no recovery: another history",
+    ] {
         assert!(text.contains(words), "`{words}` is missing: {text}");
     }
     cluster.add_nodes(&["n4", "n5"], &["add"]);

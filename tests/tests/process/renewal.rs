@@ -48,7 +48,7 @@ fn changed_files_are_taken_over_and_the_end_of_a_certificate_is_told() {
         not_after: SystemTime::now() + 20 * DAY,
     };
     cluster.set_validity(&file, ends_soon);
-    let warning = "the certificate ends in 19 days: kvctl cert renew";
+    let warning = "the certificate expires in 19 days: kvctl cert renew";
     eventually("the log to warn", || count(node, warning) > 0);
     eventually("health to warn", || {
         cluster.kvctl(&["health"]).ok().contains(warning)

@@ -92,7 +92,7 @@ fn node_whose_certificate_has_ended_is_not_ready() {
     let ready = || node.get("/readyz").expect("it runs");
     cluster.set_validity(&node.certificate_file(), from_now(Duration::from_secs(15)));
     eventually("the end", || {
-        ready().text().contains("the certificate ended")
+        ready().text().contains("the certificate expired")
     });
     assert_eq!(ready().code, 503);
     cluster.set_validity(&node.certificate_file(), Validity::days(9));

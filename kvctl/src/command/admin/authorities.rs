@@ -76,7 +76,7 @@ impl Authorities {
         let file = self.key_file.display();
         Err(Fault::no(format!("{file} has no key that all nodes trust"))
             .with_known("nothing was changed")
-            .with_help("kvctl cert list shows the authorities; use the newest ca.pem and ca.key"))
+            .with_help("kvctl cert list shows the CAs; use the newest ca.pem and ca.key"))
     }
 
     /// The certificates in `ca.pem` of all authorities but the newest, with or without a key.

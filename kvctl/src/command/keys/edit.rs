@@ -114,7 +114,7 @@ fn open_editor(file: &NamedTempFile) -> Result<(), Fault> {
     }
     let editor = editor.display();
     Err(
-        Fault::no(format!("the editor ended with {ended}: {editor}"))
+        Fault::no(format!("the editor failed with {ended}: {editor}"))
             .with_known("nothing was written")
             .with_help("EDITOR names the editor"),
     )

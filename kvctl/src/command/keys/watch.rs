@@ -178,7 +178,7 @@ impl Task {
         self.running = None;
         if code != 0 {
             printer.note(format_args!(
-                "note: the command ended with exit code {code} for {}",
+                "note: the command exited with code {code} for {}",
                 shown(&change.key)
             ));
         }

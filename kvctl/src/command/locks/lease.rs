@@ -103,7 +103,7 @@ async fn revoke(client: &Client, id: u64, session: &Session) -> Result<Answer, F
     name_cluster(client, &session.printer, &format!("revoking lease {id}")).await?;
     let keys = client.revoke_lease(id).await?;
     let sentence = Sentence {
-        text: format!("lease {id} ended, {} deleted", counted(keys, "key")),
+        text: format!("lease {id} revoked, {} deleted", counted(keys, "key")),
         facts: LeaseRevoked {
             id,
             deleted: keys,
@@ -117,7 +117,7 @@ async fn preview_revoke(client: &Client, id: u64) -> Result<Answer, Fault> {
     let keys = find(client, id).await?.keys;
     Ok(Answer::done(Sentence {
         text: format!(
-            "lease {id} would end, {} would be deleted",
+            "lease {id} would be revoked, {} would be deleted",
             counted(keys, "key")
         ),
         facts: LeaseRevoked {

@@ -55,7 +55,7 @@ fn grace(args: &LockArgs) -> Result<Duration, Fault> {
             let most = format_duration(most);
             Err(
                 Fault::usage(format!("--grace is more than {most}, two fifths of --ttl"))
-                    .with_help("raise --ttl: the command must have ended before the lock does"),
+                    .with_help("raise --ttl: the command must exit before the lock expires"),
             )
         }
         grace => Ok(grace.unwrap_or(ttl / 3)),

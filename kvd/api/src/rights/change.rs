@@ -196,10 +196,10 @@ impl fmt::Display for RightsChange {
             Change::Deny { who } => write!(f, "revoke {who:?}"),
             Change::Allow { who } => write!(f, "allow {who:?}"),
             Change::NoteTrust(change) => match change.trusted {
-                true => f.write_str("note that an authority is trusted"),
-                false => f.write_str("note that an authority is retired"),
+                true => f.write_str("note that a CA is trusted"),
+                false => f.write_str("note that a CA is retired"),
             },
-            Change::ForgetTrust => f.write_str("forget the changes of the authorities"),
+            Change::ForgetTrust => f.write_str("forget the changes of the CAs"),
             Change::OpenJoinToken { member, ttl_ms } => {
                 write!(
                     f,

@@ -216,9 +216,14 @@ impl Replica {
         if lacks_room != std::mem::replace(&mut self.space.reported_lack, lacks_room) {
             match lacks_room {
                 true => {
-                    tracing::warn!(target: "kvd::driver::space", "the log has no room: this node can store no writes")
+                    tracing::warn!(
+                        target: "kvd::driver::space",
+                        "the log has no free space: this node can store no writes"
+                    )
                 }
-                false => tracing::info!(target: "kvd::driver::space", "the log has room again"),
+                false => {
+                    tracing::info!(target: "kvd::driver::space", "the log has free space again")
+                }
             }
         }
         self.node.report_room(!lacks_room);

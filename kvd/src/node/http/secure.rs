@@ -95,7 +95,8 @@ impl Reception {
                 room.send((stream, remote));
             }
             () = stream.get_mut().seat_lost() => {
-                self.log_refusal(remote, "too many clients wait for a place (limits.http_clients)");
+                let why = "too many clients wait for a connection slot (limits.http_clients)";
+                self.log_refusal(remote, why);
             }
         }
     }

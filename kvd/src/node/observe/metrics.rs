@@ -266,7 +266,7 @@ impl Scrape {
         if let Ok(expires) = humantime::parse_rfc3339(&self.status.certificate_expires)
             && let Ok(since) = expires.duration_since(UNIX_EPOCH)
         {
-            let help = "When the node's certificate ends, since 1970";
+            let help = "When the node's certificate expires, since 1970";
             let name = "kvd_tls_cert_expiry_timestamp";
             gauge(encoder, name, help, Some(&Unit::Seconds), since.as_secs())?;
         }
@@ -458,7 +458,7 @@ fn encode_memory(memory: &MemoryUse, encoder: &mut DescriptorEncoder<'_>) -> fmt
         ),
         (
             "kvd_memory_data",
-            "Memory of the data, with room to delete it",
+            "Memory of the data, with the memory needed to delete it",
             memory.data_bytes,
         ),
         (

@@ -11,11 +11,11 @@ pub(super) fn log(by: &str, before: &Credentials, after: &Credentials) {
     let [old, new] = [before, after].map(|it| described(it.authorities()));
     for added in new.difference(&old) {
         let (name, key) = (&added.name, &added.fingerprint);
-        tracing::info!(by, name, key, "authority trusted");
+        tracing::info!(by, name, key, "CA trusted");
     }
     for removed in old.difference(&new) {
         let (name, key) = (&removed.name, &removed.fingerprint);
-        tracing::info!(by, name, key, "authority retired");
+        tracing::info!(by, name, key, "CA retired");
     }
     if before.certificate() != after.certificate() {
         log_certificate(by, before, after);

@@ -27,7 +27,7 @@ pub(crate) fn warnings(credentials: &Credentials, now: SystemTime) -> Vec<String
         _ => "kvctl cert retire",
     };
     let authorities = credentials.authorities().iter();
-    let authorities = authorities.map(|it| (it, "the authority's certificate", command));
+    let authorities = authorities.map(|it| (it, "the CA certificate", command));
     let warning = |(certificate, what, command)| {
         // Credentials hold only certificates that could be parsed.
         let when = end(Validity::of(certificate).ok()?, now)?;
@@ -44,7 +44,7 @@ pub(crate) fn foreign_warning(foreign: &Foreign, now: SystemTime) -> Option<Stri
     ))
 }
 
-/// `ends in 12 days`, if the end is near enough for a warning.
+/// `expires in 12 days`, if the end is near enough for a warning.
 fn end(validity: Validity, now: SystemTime) -> Option<String> {
     let Validity {
         not_before,
@@ -52,14 +52,14 @@ fn end(validity: Validity, now: SystemTime) -> Option<String> {
     } = validity;
     let left = match not_after.duration_since(now) {
         Ok(left) => left,
-        Err(late) => return Some(format!("ended {} ago", span(late.duration()))),
+        Err(late) => return Some(format!("expired {} ago", span(late.duration()))),
     };
     let total = not_after.duration_since(not_before).unwrap_or_default();
     let warned_before = match total < WARNED_BEFORE {
         true => total / VALIDITY_PARTS,
         false => WARNED_BEFORE,
     };
-    (left <= warned_before).then(|| format!("ends in {}", span(left)))
+    (left <= warned_before).then(|| format!("expires in {}", span(left)))
 }
 
 /// The time in the largest unit of which there are at least two.
@@ -92,16 +92,16 @@ mod tests {
     fn end_is_worth_a_warning_from_thirty_days_before() {
         assert_eq!(end_of(365 * DAY, 31 * DAY), None);
         let soon = end_of(365 * DAY, 30 * DAY);
-        assert_eq!(soon.as_deref(), Some("ends in 30 days"));
+        assert_eq!(soon.as_deref(), Some("expires in 30 days"));
         let soon = end_of(365 * DAY, 47 * HOUR);
-        assert_eq!(soon.as_deref(), Some("ends in 47 hours"));
+        assert_eq!(soon.as_deref(), Some("expires in 47 hours"));
     }
 
     #[test]
     fn end_of_a_short_validity_is_worth_a_warning_in_its_last_third() {
         assert_eq!(end_of(MINUTE, 21 * SECOND), None);
         let soon = end_of(MINUTE, 20 * SECOND);
-        assert_eq!(soon.as_deref(), Some("ends in 20 seconds"));
+        assert_eq!(soon.as_deref(), Some("expires in 20 seconds"));
         assert_eq!(end_of(9 * DAY, 4 * DAY), None);
         assert!(end_of(9 * DAY, 3 * DAY).is_some());
     }
@@ -115,8 +115,8 @@ mod tests {
         let at = |days: u32| warnings(loaded.as_ref().unwrap(), SystemTime::now() + DAY * days);
         assert!(at(0).is_empty());
         let expected = [
-            "the certificate ended 2 days ago: kvctl cert renew",
-            "the authority's certificate ends in 23 hours: kvctl cert renew --authority",
+            "the certificate expired 2 days ago: kvctl cert renew",
+            "the CA certificate expires in 23 hours: kvctl cert renew --authority",
         ];
         assert_eq!(at(5), expected);
     }
@@ -128,6 +128,6 @@ mod tests {
             not_before: now - 9 * DAY,
             not_after: now - 3 * DAY,
         };
-        assert_eq!(end(validity, now).as_deref(), Some("ended 3 days ago"));
+        assert_eq!(end(validity, now).as_deref(), Some("expired 3 days ago"));
     }
 }

@@ -45,7 +45,7 @@ impl Fault {
             Fault::Older(lacks) => format!("outdated, as another directory shows: {lacks}"),
             Fault::Diverged => "diverged: its state differed from that of the majority".to_owned(),
             Fault::EarlierLine => {
-                "of an earlier line: another directory was recovered without it, \
+                "of an earlier history: another directory was recovered without it, \
                                    and lacks whatever was written here since"
                     .to_owned()
             }
@@ -61,7 +61,7 @@ impl Survivor {
             self.name, self.cluster_name, self.cluster
         );
         line(text, "node", &node);
-        line(text, "line", &self.line().to_string());
+        line(text, "history", &self.line().to_string());
         line(text, "last entry", &entry(self.last));
         if self.usable != self.last {
             line(text, "usable up to", &entry(self.usable));
@@ -163,8 +163,8 @@ impl Plan {
         } else if let Some(left) = self.survivors.iter().find(is_left) {
             format!(
                 "none: the cluster was recovered from another node and continues there. If that \
-                 was a mistake: kvd recover readmit {}. Only if that line and the majority of this \
-                 one are lost: {apply}",
+                 was a mistake: kvd recover readmit {}. Only if that history and the majority of \
+                 this one are lost: {apply}",
                 left.dir.display()
             )
         } else if newest.was_refused_as_older() {
@@ -256,12 +256,12 @@ impl Reply {
             return "answers, but has no data yet".to_owned();
         };
         let state = match (standing.is_halted, standing.has_leader) {
-            (true, _) => "halted for another line",
+            (true, _) => "halted for another history",
             (false, true) => "has a leader",
             (false, false) => "has no leader",
         };
         let commit = standing.commit;
-        format!("answers: line {line}, {state}, committed up to {commit}")
+        format!("answers: history {line}, {state}, committed up to {commit}")
     }
 }
 
@@ -341,7 +341,7 @@ impl Survivors {
     pub(super) fn explain(&self, obstacle: Obstacle) -> String {
         let running = list(&self.answers.names(Reply::is_running));
         match obstacle {
-            Obstacle::OtherLine => format!("another line of this cluster runs ({running})"),
+            Obstacle::OtherLine => format!("another history of this cluster runs ({running})"),
             Obstacle::Leader => format!("the members that answer have a leader ({running})"),
             Obstacle::Majority => format!("the members that answer can elect a leader ({running})"),
             Obstacle::Copy => {
@@ -366,7 +366,7 @@ impl Survivors {
         };
         let way_on = match obstacle {
             Obstacle::OtherLine => {
-                "This directory may have writes that it lacks: docs/recovery.md, \"Two lines\""
+                "This directory may have writes that it lacks: docs/guides/split-cluster.md"
                     .to_owned()
             }
             Obstacle::Copy => "Do not start the copy".to_owned(),

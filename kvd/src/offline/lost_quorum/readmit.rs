@@ -43,7 +43,7 @@ pub(crate) fn readmit(
     };
     let others = answers.names(is_other);
     if !others.is_empty() {
-        let what = format!("the recovered line still runs on {}", list(&others));
+        let what = format!("the recovered history still runs on {}", list(&others));
         return Err(refusal(what).with_help("stop all its nodes first; nothing was changed"));
     }
     if lacks.is_none() {
@@ -53,7 +53,7 @@ pub(crate) fn readmit(
     unknown.retain(|name| !abandoned.iter().any(|it| it == name));
     if !unknown.is_empty() {
         let what = format!(
-            "it is not known whether the recovered line runs on {}",
+            "it is not known whether the recovered history runs on {}",
             list(&unknown)
         );
         let help = format!(
@@ -69,7 +69,7 @@ pub(crate) fn readmit(
         ..file.lineage().clone()
     })?;
     Ok(format!(
-        "members\n{}readmitted\n  {name} may start again, in line {own}\nnext\n  {start}\n",
+        "members\n{}readmitted\n  {name} may start again, in history {own}\nnext\n  {start}\n",
         answers.text()
     ))
 }

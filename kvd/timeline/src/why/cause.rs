@@ -26,7 +26,7 @@ pub enum Cause {
     MajorityDown,
     /// The leader's disk did not finish a sync.
     SlowDisk,
-    /// The leader's log had no room.
+    /// The leader's log had no free space.
     FullDisk,
     /// The leader's state differed from that of the majority.
     Diverged,

@@ -74,10 +74,7 @@ fn list_and_health_show_what_the_nodes_trust() {
     assert!(tell(&cluster, &[(&extra, true, &first)]));
     for line in ["health --wait 60s", "cert list -o json", "status -o json"] {
         let told = cluster.kvctl_line(line).ok();
-        assert!(
-            told.contains("different authorities: only n1 trusts"),
-            "{told}"
-        );
+        assert!(told.contains("different CAs: only n1 trusts"), "{told}");
     }
 }
 
@@ -111,7 +108,7 @@ fn retirement_leaves_one_authority_and_no_statement_brings_one_back() {
     let retired = cluster.kvctl_line("cert retire -o json").json();
     assert_only(&cluster, &own);
     assert_eq!(retired["retired"].as_array().unwrap().len(), 3, "{retired}");
-    let words = ["authority retired", "admin", &fingerprint(other.ca_pem())];
+    let words = ["CA retired", "admin", &fingerprint(other.ca_pem())];
     assert!(cluster.nodes.iter().all(|node| has_logged(node, &words)));
 
     assert!(!tell(&cluster, &[(&other, true, &first)]));
@@ -154,7 +151,7 @@ fn retirement_brings_back_the_new_authority_that_the_copy_has_removed() {
     // The removal ends the connection that asks for it, so its answer may be lost.
     let _ = tell(&cluster, &[(&own, false, &other)]);
     eventually("the removal", || {
-        has_logged(&cluster.nodes[0], &["authority retired", &key])
+        has_logged(&cluster.nodes[0], &["CA retired", &key])
     });
     cluster.kvctl_line("cert retire").ok();
     assert_only(&cluster, &own);

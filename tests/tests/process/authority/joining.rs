@@ -44,7 +44,7 @@ fn node_with_an_earlier_bundle_comes_to_trust_the_new_authority() {
     start_and_catch_up(&cluster, &mut node);
     cluster.kvctl_line("cert retire").ok();
     let key = fingerprint(&cluster.secret("ca.pem"));
-    assert!(has_logged(&node, &["authority trusted", "admin", &key]));
+    assert!(has_logged(&node, &["CA trusted", "admin", &key]));
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn assert_alarm(cluster: &Cluster, nodes: [&str; 2]) {
     let health = cluster
         .kvctl(&["health", "--timeout", "20s"])
         .expect_code(1);
-    for words in [ALARM, nodes[0], nodes[1], "docs/recovery.md"] {
+    for words in [ALARM, nodes[0], nodes[1], "docs/guides/split-cluster.md"] {
         assert!(health.text().contains(words), "{}", health.text());
     }
     let status = cluster.kvctl(&["status", "-o", "json"]).json();
@@ -120,7 +120,7 @@ fn both_lines_halt_when_the_cut_heals_and_the_page_leads_back_to_the_majority() 
     cluster.wait_converged();
     assert_majority_has_gone_on(&cluster);
     let plan = recover(&cluster, "plan", &[&given_up.dir.join("data.old")], &[]).ok();
-    assert!(plan.contains("no recovery: another line"), "{plan}");
+    assert!(plan.contains("no recovery: another history"), "{plan}");
 }
 
 /// Only n1 halts, because it has no proof yet that it serves.
@@ -165,14 +165,14 @@ fn members_that_a_mistaken_recovery_has_ended_are_readmitted() {
     assert_refused(unasked, 2, &["not known", "--abandon n1,n3"]);
     std::fs::rename(&away, &tls).expect("the test owns the directory");
     let second = recover(&cluster, "apply", &[&n2], &["--confirm", "test"]);
-    assert_refused(second, 2, &["another line", "--abandon n1"]);
+    assert_refused(second, 2, &["another history", "--abandon n1"]);
 
     cluster.nodes[N1].stop();
     let plan = recover(&cluster, "plan", &[&n2], &[]).ok();
     assert!(plan.contains("a mistake: kvd recover readmit"), "{plan}");
     let plan = recover(&cluster, "plan", &[&n2, &n1], &[]).ok();
     assert!(plan.contains("n1/data (n1)"), "{plan}");
-    assert!(plan.contains("of an earlier line"), "{plan}");
+    assert!(plan.contains("of an earlier history"), "{plan}");
     cluster.nodes[N1].start();
     cluster.nodes[N1].wait_listening();
 

@@ -136,7 +136,7 @@ impl Found {
         let left = facts.validity.not_after.duration_since(SystemTime::now());
         match left.map(|left| left.as_secs() / 86_400) {
             Err(_) => "  expired",
-            Ok(days) if days < SOON_DAYS => "  ends soon: kvctl cert renew",
+            Ok(days) if days < SOON_DAYS => "  expires soon: kvctl cert renew",
             Ok(_) => "",
         }
     }

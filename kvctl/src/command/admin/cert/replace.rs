@@ -43,7 +43,7 @@ pub(super) async fn introduce(
 
 pub(super) fn next_steps(authorities: &Authorities) -> String {
     format!(
-        "The old and the new authority are both valid. Give each client {} and a new certificate \
+        "The old and the new CA are both valid. Give each client {} and a new certificate \
          (kvctl cert renew --file FILE), then run kvctl cert retire.",
         authorities.ca_file.display()
     )
@@ -61,7 +61,7 @@ pub(super) fn check_all_answer(members: &Members<'_>, status: &ClusterStatus) ->
         if let Err(why) = &node.status {
             return Err(fault_of(name, &NodeError::Unreachable(why.clone()))
                 .about_one_node()
-                .with_known("a change of the authorities needs every member")
+                .with_known("a change of the CAs needs every member")
                 .with_help(way_to_reach(name, why, is_awaited(node, status))));
         }
     }
@@ -72,7 +72,7 @@ fn way_to_reach(name: &str, why: &Reachability, is_awaited: bool) -> String {
     let remove = format!("start {name}, or remove it: kvctl member remove {name}");
     match why {
         Reachability::NotTrusted(_) => format!("append the tls/ca.pem of {name} to your ca.pem"),
-        _ if is_awaited => format!("{remove}. Its bundle is void once its authority is retired"),
+        _ if is_awaited => format!("{remove}. Its bundle is void once its CA is retired"),
         _ => remove,
     }
 }

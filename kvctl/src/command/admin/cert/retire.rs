@@ -29,10 +29,11 @@ use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
 
 /// How to reach a node that the holder of another authority has given a certificate.
-const FOREIGN_NODES: &str = "if the nodes have certificates of another authority, append the tls/ca.pem of one to your ca.pem";
+const FOREIGN_NODES: &str = "if the nodes have certificates of another CA, append the \
+    tls/ca.pem of one to your ca.pem";
 
 const KEPT_KEYS: &str = "note: the nodes keep their keys. Whoever has the bundle of a node can \
-    pose as that node, until the authority is replaced without --keep-keys.";
+    pose as that node, until the CA is replaced without --keep-keys.";
 
 pub(super) async fn run(
     args: &RetireArgs,
@@ -43,7 +44,7 @@ pub(super) async fn run(
     let mut authorities = load_authorities(&files, args.ca_key.as_deref())?;
     if authorities.replaced().is_empty() {
         return Err(
-            Fault::no(format!("{}: no authority was replaced", files.ca.display()))
+            Fault::no(format!("{}: no CA was replaced", files.ca.display()))
                 .with_help("kvctl cert renew --authority begins a replacement"),
         );
     }
@@ -56,7 +57,7 @@ pub(super) async fn run(
     let old = old_authorities(&authorities, &Trust::of(&cluster.survey))?;
     let nodes: Vec<String> = members.iter().map(|(name, _)| name.to_string()).collect();
     if !args.dry_run {
-        name_cluster(&client, &session.printer, "retiring the old authority").await?;
+        name_cluster(&client, &session.printer, "retiring the old CA").await?;
         confirm(&question(&nodes), global)?;
         let retirement = Retirement {
             authorities: &authorities,
@@ -109,7 +110,7 @@ fn old_authorities(
 
 fn question(nodes: &[String]) -> String {
     format!(
-        "The new authority will vouch for {}. Clients with the old ca.pem or an old certificate \
+        "The new CA will vouch for {}. Clients with the old ca.pem or an old certificate \
          will be shut out. Retire?",
         nodes.join(", ")
     )
@@ -223,7 +224,7 @@ impl Retirement<'_> {
                 Ok(trusted) if trusted == new => {}
                 Ok(trusted) => return Err(still_trusts(name, &trusted)),
                 Err(NodeError::Older) => self.printer.note(format_args!(
-                    "warning: {name} runs an older release, so it may trust further authorities; \
+                    "warning: {name} runs an older release, so it may trust further CAs; \
                      check that its tls/ca.pem has one certificate"
                 )),
                 Err(error) => return Err(again(fault_of(name, &error))),
@@ -236,6 +237,6 @@ impl Retirement<'_> {
 fn still_trusts(name: &str, trusted: &[TrustedAuthority]) -> Fault {
     let trusted: Vec<String> = trusted.iter().map(ToString::to_string).collect();
     Fault::no(format!("{name} still trusts {}", trusted.join(" and ")))
-        .with_known("somebody has the key of the new authority, or changes the files of that node")
-        .with_help("run the command again, and then replace the authority once more")
+        .with_known("somebody has the key of the new CA, or changes the files of that node")
+        .with_help("run the command again, and then replace the CA once more")
 }

@@ -34,8 +34,8 @@ pub(super) async fn set(
             why @ (Refusal::OlderMembers { .. } | Refusal::BadRequest { .. }),
         )) => {
             printer.note(format_args!(
-                "warning: only kvd join checks the end of this token, because a member may run an \
-                 older release ({why})"
+                "warning: only kvd join checks the expiry of this token, because a member may run \
+                 an older release ({why})"
             ));
             Ok(())
         }

@@ -69,7 +69,8 @@ pub(crate) async fn run(
 pub(crate) fn of_bundle(file: &Path, ttl: Duration, global: &Global) -> Result<Answer, Fault> {
     let (bundle, terms) = read_bundle(file)?;
     let printer = Printer::new(global);
-    printer.note("note: only kvd join checks the end of this token; the bundle in it stays valid");
+    printer
+        .note("note: only kvd join checks the expiry of this token; the bundle in it stays valid");
     print(&bundle, terms, ttl, &printer)
 }
 

@@ -113,7 +113,7 @@ impl<'a> Leases<'a> {
     pub(super) async fn recreate(&self, id: i64) -> Result<(), Fault> {
         let shown = id.cast_unsigned();
         self.printer.note(format_args!(
-            "note: the lease {shown} has ended in the cluster; copying it again"
+            "note: the lease {shown} has expired or was revoked in the cluster; copying it again"
         ));
         self.emptied.borrow_mut().insert(id);
         self.create(id, self.ttl_in_etcd(id).await?).await

@@ -154,7 +154,10 @@ pub(super) fn summary(facts: ImportedFromEtcd, args: &EtcdArgs) -> Sentence<Impo
     }];
     for (count, why) in [
         (facts.pruned, "that etcd does not have"),
-        (facts.expired, "whose lease had ended in etcd"),
+        (
+            facts.expired,
+            "whose lease had expired or was revoked in etcd",
+        ),
     ] {
         lines.extend((count > 0).then(|| format!("deleted {} {why}", counted(count, "key"))));
     }

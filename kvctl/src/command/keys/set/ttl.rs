@@ -33,7 +33,7 @@ pub(super) async fn write(
         && let Err(error) = client.revoke_lease(lease).await
     {
         printer.trace(format_args!(
-            "the unused lease {lease} ends by itself: {error}"
+            "the unused lease {lease} expires by itself: {error}"
         ));
     }
     result

@@ -34,7 +34,11 @@ impl Admission {
     /// first: a copy knows the starts of other copies, and its word would end their originals.
     pub(super) fn compare(&mut self, from: u64, known: Known, last: u64) {
         if Line::of(&self.lineage.known).excludes(&Line::of(&known)) {
-            tracing::warn!(target: "kvd::peers::admission::learning", from, "link to a node of another line closed");
+            tracing::warn!(
+                target: "kvd::peers::admission::learning",
+                from,
+                "link to a node of another history closed"
+            );
             return self.close(from);
         }
         if self.fits(from) && !self.ends_for(from, &known, last) {

@@ -54,7 +54,7 @@ impl Keeper {
             }
             Err(why) if self.trust_failure.as_ref() == Some(&why) => {}
             Err(why) => {
-                tracing::error!(reason = why, "a change of the authorities was not stored");
+                tracing::error!(reason = why, "a change of the CAs was not stored");
                 self.trust_failure = Some(why);
             }
         }

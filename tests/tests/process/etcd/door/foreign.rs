@@ -122,7 +122,7 @@ fn health_warns_of_the_end_of_the_certificate() {
     cluster.start_all();
     eventually("the warning", || {
         let ran = cluster.kvctl_line("health");
-        (ran.text() + &ran.stderr).contains("etcd.cert ended 3 days ago")
+        (ran.text() + &ran.stderr).contains("etcd.cert expired 3 days ago")
     });
 }
 

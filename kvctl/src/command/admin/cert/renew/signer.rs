@@ -270,7 +270,7 @@ fn key_stays(why: &str) -> String {
 
 fn old_key_stays(why: &str) -> String {
     format!(
-        "it keeps its key, so each copy of that key stays of use ({why}). Replace the authority \
+        "it keeps its key, so each copy of that key stays of use ({why}). Replace the CA \
          once more when that is fixed"
     )
 }

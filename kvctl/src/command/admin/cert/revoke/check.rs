@@ -28,7 +28,7 @@ pub(super) fn check_not_own(who: &str, files: &CertificateFiles) -> Result<(), F
     match read_facts(&files.ca)?.iter().any(|it| it.has_serial(who)) {
         false => Ok(()),
         true => Err(refusal(
-            format!("{who} is the serial number of the authority"),
+            format!("{who} is the serial number of the CA"),
             "kvctl cert renew --authority replaces it",
         )),
     }
