@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "kvd on {{ $labels.instance }} does not answer"
-          description: "Run `journalctl -u kvd` on that machine: the last line says why the node ended. The cluster serves as long as a majority runs."
+          description: "Run `journalctl -u kvd` on that machine: the last line says why the node exited. The cluster serves as long as a majority runs."
       # A node that is cut off finds the cluster unavailable, so all nodes must agree.
       - alert: KvdUnavailable
         expr: min by (job) (kvd_cluster_state{state="unavailable"}) == 1
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The cluster {{ $labels.job }} takes no writes"
-          description: "Run `kvctl status`: it names the members that are not well. If a majority is lost for good, follow docs/recovery.md."
+          description: "Run `kvctl status`: it names the members that are not well. If a majority is lost for good, follow docs/guides/lost-majority.md."
       - alert: KvdDegraded
         expr: max by (job) (kvd_cluster_state{state="degraded"}) == 1
         for: 10m
@@ -31,14 +31,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows no leader"
-          description: "Run `kvctl status`. If a majority is down, start it; if it is lost for good, follow docs/recovery.md."
+          description: "Run `kvctl status`. If a majority is down, start it; if it is lost for good, follow docs/guides/lost-majority.md."
       # increase() extrapolates: the three changes of a rolling upgrade come out as a little more.
       - alert: KvdLeaderChanges
         expr: increase(kvd_raft_leader_changes_total[15m]) >= 4
         labels: {severity: warning}
         annotations:
           summary: "The leader changed more than three times in 15 minutes"
-          description: "Run `kvctl why leader --since 15m`. It names the cause of each change."
+          description: "Run `kvctl why leader --since 15m`. It names the cause of each change. An upgrade of five nodes may move the leader four times."
       - alert: KvdSlowDisk
         expr: histogram_quantile(0.99, rate(kvd_wal_fsync_duration_seconds_bucket[5m])) > 0.1
         for: 5m
@@ -66,13 +66,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.peer }} lacks {{ $value }} entries"
-          description: "Run `kvctl status`, and `journalctl -u kvd` on that machine. Until it has caught up it cannot replace a lost member."
+          description: "Run `kvctl check`, and `journalctl -u kvd` on that machine. Stop no other node until this one has caught up."
       - alert: KvdCertificateEnds
         expr: kvd_tls_cert_expiry_timestamp_seconds - time() < 30 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in less than 30 days"
+          summary: "The certificate of {{ $labels.instance }} expires in less than 30 days"
           description: "Run `kvctl cert renew` where ca.key is. The cluster keeps serving."
       - alert: KvdBackupOld
         expr: time() - kvd_backup_last_success_timestamp_seconds > 2 * kvd_backup_interval_seconds + 120 and kvd_backup_interval_seconds > 0

@@ -50,7 +50,10 @@ pub use http::{HttpAnswer, HttpConnection, HttpEvent, http_events, http_request}
 pub use kvctl::{Ran, run as run_command};
 pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
 pub use node::NodeProcess;
-pub use page::{Typed, code_blocks, commands_of_chapter, commands_of_examples, commands_of_page};
+pub use page::{
+    Typed, assert_page_is_current, code_blocks, commands_of_chapter, commands_of_examples,
+    commands_of_opening, commands_of_page,
+};
 pub use ports::free_port;
 pub use puts::put_new_keys;
 pub use quic::{Dialled, Dialler};

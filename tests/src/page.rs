@@ -1,6 +1,6 @@
-//! Extracts the commands of pages in `docs`, so that a test can run them.
+//! Extracts the commands of pages in `docs` for tests, and checks generated pages.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// A command line such as `admin$ kvctl health`, with the machine that it runs on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +19,17 @@ pub struct Typed {
 pub fn commands_of_chapter(file: &str, title: &str) -> Vec<Typed> {
     let typed = commands(&read(file), title);
     assert!(!typed.is_empty(), "no commands in the chapter {title}");
+    typed
+}
+
+/// The commands of a page in `docs` before its first chapter, in order.
+///
+/// # Panics
+/// There is no such page, or no command at its beginning.
+#[must_use]
+pub fn commands_of_opening(file: &str) -> Vec<Typed> {
+    let typed = commands_in(read(file).lines().take_while(|it| heading(it).is_none()));
+    assert!(!typed.is_empty(), "no commands at the beginning of {file}");
     typed
 }
 
@@ -59,11 +70,24 @@ pub fn code_blocks(file: &str, language: &str) -> Vec<String> {
     blocks.map(str::to_owned).collect()
 }
 
+/// Checks that a generated page in `docs` has this text. With `UPDATE=1` it writes the page.
+///
+/// # Panics
+/// The page differs.
+pub fn assert_page_is_current(file: &str, text: &str) {
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(path(file), text).expect("the checkout is writable");
+    }
+    assert_eq!(read(file), text, "{file} is outdated; UPDATE=1 writes it");
+}
+
+fn path(file: &str) -> PathBuf {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    docs.join(file)
+}
+
 fn read(file: &str) -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../docs")
-        .join(file);
-    std::fs::read_to_string(page).expect("the checkout can be read")
+    std::fs::read_to_string(path(file)).expect("the checkout can be read")
 }
 
 fn commands(text: &str, title: &str) -> Vec<Typed> {

@@ -214,7 +214,7 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ),
 ];
 
-/// The schema of all commands. `docs/json.md` says how it is laid out.
+/// The schema of all commands. `docs/reference/kvctl.md` says how it is laid out.
 pub(crate) fn generate() -> Value {
     let mut generator = SchemaSettings::draft2020_12()
         .for_serialize()

@@ -20,6 +20,14 @@ const LIVE: [&[&str]; 7] = [
     &["backup.dir", "backup.every", "backup.keep", "backup.hook"],
 ];
 
+impl Key {
+    /// Whether a reload changes this key. All others need a restart.
+    #[must_use]
+    pub fn is_reloaded(&self) -> bool {
+        LIVE.concat().contains(&self.path().as_str())
+    }
+}
+
 impl Loaded {
     /// The configuration of a node that runs with this one and reloads `new`, and what changed.
     ///

@@ -17,7 +17,7 @@
 //! | option | meaning |
 //! |---|---|
 //! | `programs=DIR` | runs the `kvd` and `kvctl` in this directory |
-//! | `plots=DIR` | draws `bench.svg` for `put-1000`, and `scaling.svg`; give an absolute path |
+//! | `plots=DIR` | draws `bench.svg` for `put-1000`; give an absolute path |
 //! | `duration=3s`, `rounds=5` | the rounds of a rate; scaling has 3 by default |
 //! | `shrink=N` | divides all numbers of keys by N, for a quick trial |
 

@@ -1,4 +1,4 @@
-//! Runs every example on the pages about watches, leases, locks and transactions twice.
+//! Runs every example in the guides to keys, watches, leases, locks and transactions twice.
 
 use std::process::Command;
 use std::time::Duration;
@@ -8,7 +8,12 @@ use kvd_tests::{
     Cluster, PATIENCE, client_options, code_blocks, http_request, open_runtime, run_command,
 };
 
-const PAGES: [&str; 3] = ["watches.md", "locks.md", "transactions.md"];
+const PAGES: [&str; 4] = [
+    "guides/keys.md",
+    "guides/watches.md",
+    "guides/locks.md",
+    "guides/transactions.md",
+];
 
 /// One shell runs all commands of a page, because some of them set variables.
 #[test]
@@ -32,7 +37,7 @@ fn commands_succeed_twice() {
 
 #[test]
 fn transaction_over_http_takes_each_branch_once() {
-    let blocks = code_blocks("transactions.md", "text");
+    let blocks = code_blocks("guides/transactions.md", "text");
     let bodies = blocks
         .iter()
         .filter_map(|it| it.strip_prefix("curl ")?.split('\'').nth(1));

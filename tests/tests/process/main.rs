@@ -61,6 +61,7 @@ mod openapi;
 mod pages;
 mod prompt;
 mod quorum;
+mod reference;
 mod released_data;
 mod released_paths;
 mod renewal;

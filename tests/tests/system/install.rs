@@ -10,7 +10,7 @@ pub(crate) fn install_cluster(site: &Site, programs: &Binaries) {
     for name in ["n1", "n2", "n3"] {
         site.run(name, "kvd install").ok();
     }
-    for typed in commands_of_chapter("operating.md", "Build a cluster") {
+    for typed in commands_of_chapter("guides/servers.md", "Build a cluster") {
         site.type_in(&typed);
     }
     site.run("admin", "kvctl set color red --timeout 60s").ok();

@@ -9,7 +9,7 @@ use test_tier::{need_programs, skip};
 
 const RULES: &str = include_str!("../../../deploy/prometheus.rules.yml");
 const RULE_TESTS: &str = include_str!("../../../deploy/prometheus.rules.test.yml");
-const README: &str = include_str!("../../../deploy/README.md");
+const GUIDE: &str = include_str!("../../../docs/guides/monitoring.md");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana.json");
 
 /// Runs `promtool` in a directory with the rules and these files. It must succeed.
@@ -55,7 +55,7 @@ fn documented_configuration_is_valid_and_scrapes_often_enough_for_the_dashboard(
     if let Err(missing) = need_programs(&["promtool"]) {
         return skip(&missing);
     }
-    let (_, example) = README.split_once("```yaml\n").expect("an example");
+    let (_, example) = GUIDE.split_once("```yaml\n").expect("an example");
     let (example, _) = example.split_once("```").expect("its end");
     let files = [("prometheus.yml", example)];
     promtool("check config --syntax-only prometheus.yml", &files, b"");

@@ -8,8 +8,10 @@ use test_tier::{long, need_programs};
 
 use crate::namespaces::{is_inside, with_namespaces};
 
+const BY_ADDRESS: &str = "cargo install --locked --git URL kvd kvctl";
+
 /// The blocks that need cargo, and the blocks after them. The very first block is left out: it
-/// starts the demo of the picture, and the tests.
+/// starts the demo, and the tests.
 fn blocks() -> (Vec<String>, Vec<String>) {
     let mut blocks = code_blocks("../README.md", "sh");
     let first = blocks.remove(0);
@@ -66,11 +68,10 @@ fn run_script(shell: &str, script: &str, programs: &Path, home: &Path) -> String
 /// fixed ports, so the test has a network of its own.
 #[test]
 fn commands_work_in_their_order_in_one_shell_after_the_other() {
-    let (installs, usage) = blocks();
-    let [from_checkout, by_address] = &installs[..] else {
-        panic!("the README has two ways to install: {installs:?}");
-    };
-    assert!(from_checkout.contains("--path") && by_address.contains("--git"));
+    let (mut installs, usage) = blocks();
+    assert!(installs.concat().contains("--path"));
+    assert!(include_str!("../../../README.md").contains(BY_ADDRESS));
+    installs.push(BY_ADDRESS.replace("URL", "\"file://$PWD\""));
     let programs = match long() {
         true => install(&installs),
         false => binaries().kvd.with_file_name(""),

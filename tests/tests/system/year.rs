@@ -1,13 +1,13 @@
-//! An operator's year: runs every command of `docs/operating.md`, and a backup, a recovery and a
-//! restore from `docs/recovery.md`, on machines with systemd, while clients read and write.
+//! An operator's year: runs every command of the guides for operators, and a recovery and a
+//! restore, on machines with systemd, while clients read and write.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use kvd::client::ClientOptions;
 use kvd_tests::{
-    Load, Typed, binaries, build_tool, commands_of_chapter, commands_of_page, dump_with,
-    eventually, run_build, scratch_root,
+    Load, Typed, binaries, build_tool, commands_of_chapter, commands_of_opening, commands_of_page,
+    dump_with, eventually, run_build, scratch_root,
 };
 use raft_net::Credentials;
 use test_tier::{long, need_programs, need_root, skip};
@@ -16,10 +16,26 @@ use crate::namespaces::is_inside;
 use crate::released::{Release, one_release};
 use crate::site::{Site, with_site};
 
-const PAGE: &str = "operating.md";
-const RECOVERY_PAGE: &str = "recovery.md";
+/// The guides of which every command is run.
+const GUIDES: [&str; 11] = [
+    "backup",
+    "certificates",
+    "configure",
+    "maintenance",
+    "members",
+    "out-of-space",
+    "replace-ca",
+    "revoke",
+    "servers",
+    "upgrade",
+    "users",
+];
 /// Answers that each client gets after each command.
 const SETTLED: u64 = 10;
+
+fn guide(name: &str) -> String {
+    format!("guides/{name}.md")
+}
 
 /// Builds the Debian package, outside the test's network.
 fn package() -> PathBuf {
@@ -45,8 +61,13 @@ struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    fn follow(&mut self, chapter: &str) {
-        self.type_in(commands_of_chapter(PAGE, chapter), str::to_owned);
+    /// Runs the commands with which a guide begins.
+    fn follow(&mut self, name: &str) {
+        self.type_in(commands_of_opening(&guide(name)), str::to_owned);
+    }
+
+    fn follow_chapter(&mut self, name: &str, chapter: &str) {
+        self.type_in(commands_of_chapter(&guide(name), chapter), str::to_owned);
     }
 
     /// Runs commands of a page, each in the form that `adapt` gives it.
@@ -81,8 +102,9 @@ impl Operator<'_> {
 
     /// Installs the package, then overwrites its programs and unit file with an older release.
     fn install_released(&mut self, old: &Release) {
-        self.follow("Install");
-        let files = "doc/kvd/changelog.gz man/man1/kvctl-node-reload.1.gz man/man8/kvd.8.gz bash-completion/completions/kvctl \
+        self.follow_chapter("servers", "Install");
+        let files = "doc/kvd/changelog.gz doc/kvd/docs/guides/lost-majority.md \
+                     man/man1/kvctl-node-reload.1.gz man/man8/kvd.8.gz bash-completion/completions/kvctl \
                      zsh/vendor-completions/_kvd fish/vendor_completions.d/kvctl.fish ../lib/sysctl.d/50-kvd.conf";
         self.site
             .run("n1", &format!("id kvd; cd /usr/share; ls {files}"))
@@ -108,19 +130,15 @@ impl Operator<'_> {
 
     fn routine(&mut self, month: u32) {
         self.site.run("admin", "rm -f prod.kvdbackup").ok();
-        self.type_in(
-            commands_of_chapter(RECOVERY_PAGE, "Take a backup"),
-            str::to_owned,
-        );
-        for chapter in ["Renew certificates", "Work on a machine"] {
-            self.follow(chapter);
+        for name in ["backup", "certificates", "maintenance"] {
+            self.follow(name);
         }
         if month.is_multiple_of(3) {
-            self.follow("Replace the authority");
+            self.follow("replace-ca");
             self.compare_fingerprints();
         }
         if month % 3 == 2 {
-            self.follow("Upgrade");
+            self.follow("upgrade");
         }
         assert_eq!(self.read_as_app(1), 0);
     }
@@ -128,7 +146,7 @@ impl Operator<'_> {
     /// The command of the page prints the fingerprint that the nodes report.
     fn compare_fingerprints(&mut self) {
         let listed = self.site.run("admin", "kvctl cert list -o json").ok();
-        for typed in commands_of_chapter(PAGE, "See what the nodes trust") {
+        for typed in commands_of_chapter(&guide("replace-ca"), "See what the nodes trust") {
             let printed = self.site.run(&typed.at, &typed.line).ok();
             assert!(listed.contains(&printed[..64]), "{printed}{listed}");
             self.typed.push(typed);
@@ -138,7 +156,7 @@ impl Operator<'_> {
     /// The exit code of a read of the client `app` from one node.
     fn read_as_app(&self, node: u8) -> i32 {
         let line = format!(
-            "kvctl -e 10.0.0.{node}:7400 --cert app.pem --key app.key get color --consistency local"
+            "kvctl -e 10.0.0.{node}:7400 --cert app.pem --key app.key get app/color --consistency local"
         );
         self.site.run("admin", &line).code
     }
@@ -180,7 +198,7 @@ impl Operator<'_> {
         self.site.destroy("n4");
         self.site.run("admin", "kvctl health").expect_code(1);
         // The further steps add servers, and this site has only one more.
-        let mut steps = commands_of_chapter(RECOVERY_PAGE, "A majority is lost");
+        let mut steps = commands_of_opening(&guide("lost-majority"));
         let serving = steps
             .iter()
             .position(|it| it.line.starts_with("kvctl health"));
@@ -215,33 +233,27 @@ fn no_request_fails_until_the_majority_is_lost() {
         };
         operator.install_released(&old);
         // Only the former name of the command is known to all releases.
-        operator.type_in(commands_of_chapter(PAGE, "Build a cluster"), |line| {
-            line.replace("kvctl init", "kvctl cluster init")
-        });
+        operator.type_in(
+            commands_of_chapter(&guide("servers"), "Build a cluster"),
+            |line| line.replace("kvctl init", "kvctl cluster init"),
+        );
         site.run("admin", "kvctl set color red").ok();
         operator.load = Some(Load::with_options(operator.options(), 2, "year"));
-        for chapter in [
-            "Upgrade",
-            "Change the configuration",
-            "Give a client access",
-            "Addresses",
-        ] {
-            operator.follow(chapter);
-        }
+        operator.follow("upgrade");
+        operator.type_in(commands_of_page(&guide("configure")), str::to_owned);
+        operator.follow("users");
+        operator.follow_chapter("members", "Addresses");
         for month in 0..if long() { 12 } else { 1 } {
             operator.routine(month);
         }
-        operator.follow("Shut out a client");
+        operator.follow("revoke");
         site.destroy("n3");
-        operator.follow("Replace a machine");
+        operator.follow("members");
         assert_eq!([1, 2, 4].map(|node| operator.read_as_app(node)), [6; 3]);
         operator.fill_disk();
-        operator.follow("A disk is full");
+        operator.follow_chapter("out-of-space", "A disk is full");
         operator.lose_majority();
-        operator.type_in(
-            commands_of_chapter(RECOVERY_PAGE, "Rehearse a restore"),
-            str::to_owned,
-        );
+        operator.follow_chapter("restore", "Rehearse a restore");
         site.run("admin", "grep -x color.red restored.tsv").ok();
         site.run(
             "n1",
@@ -250,8 +262,8 @@ fn no_request_fails_until_the_majority_is_lost() {
         .ok();
         assert_eq!(site.property("n1", "ActiveState"), "inactive");
 
-        let mut others = commands_of_page(PAGE);
+        let mut others = GUIDES.map(|name| commands_of_page(&guide(name))).concat();
         others.retain(|typed| !operator.typed.contains(typed));
-        assert_eq!(others, [], "commands of the page that were not run");
+        assert_eq!(others, [], "commands of the guides that were not run");
     });
 }

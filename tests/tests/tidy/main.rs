@@ -2,6 +2,8 @@
 
 mod imports;
 mod layers;
+mod links;
+mod manual;
 mod mutants;
 mod operating;
 
@@ -297,42 +299,4 @@ fn names_of_tests_are_read_from_rows_with_a_number() {
     let row = "| 7 | away | `followers::is_away`, `is_back` | as 2 |";
     assert_eq!(scenario_of_row(row), Some((7, vec!["is_away", "is_back"])));
     assert_eq!(scenario_of_row("| | set | `commands::set` | |"), None);
-}
-
-/// Lines of Markdown outside of code blocks, with their numbers.
-fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let mut is_code = false;
-    (1..).zip(text.lines()).filter(move |(_, line)| {
-        let is_fence = line.trim_start().starts_with("```");
-        is_code ^= is_fence;
-        !is_code && !is_fence
-    })
-}
-
-/// Files to which a line of Markdown links, relative to its own: `a.md` in `[a](a.md#b)`.
-fn linked_files(line: &str) -> impl Iterator<Item = &str> {
-    let targets = line.split("](").skip(1);
-    let targets = targets.filter_map(|after| after.split([')', '#']).next());
-    targets.filter(|target| !target.is_empty() && !target.contains("://"))
-}
-
-#[test]
-fn links_in_markdown_lead_to_files() {
-    let mut found = Vec::new();
-    for (file, text) in sources(&["md"]) {
-        let dir = root().join(&file);
-        let dir = dir.parent().expect("a file is in a directory");
-        for (number, line) in prose(&text) {
-            let missing = linked_files(line).filter(|target| !dir.join(target).exists());
-            found.extend(missing.map(|target| format!("{file}:{number}: {target}")));
-        }
-    }
-    assert_none("links to nothing", &found);
-}
-
-#[test]
-fn links_are_read_without_their_anchors() {
-    let line = "See [a](a.md#b), [below](#c), [the web](https://example.org) and [d](../d).";
-    let files: Vec<&str> = linked_files(line).collect();
-    assert_eq!(files, ["a.md", "../d"]);
 }

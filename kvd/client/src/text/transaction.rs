@@ -28,7 +28,7 @@ pub struct ParseError {
     pub why: String,
 }
 
-/// Reads a transaction. `docs/transactions.md` describes the lines. A `;` between spaces ends a line
+/// Reads a transaction. `kvctl help txn` describes the lines. A `;` between spaces ends a line
 /// too.
 ///
 /// # Errors

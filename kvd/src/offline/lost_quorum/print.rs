@@ -61,7 +61,7 @@ impl Survivor {
             self.name, self.cluster_name, self.cluster
         );
         line(text, "node", &node);
-        line(text, "history", &self.line().to_string());
+        line(text, "line", &self.line().to_string());
         line(text, "last entry", &entry(self.last));
         if self.usable != self.last {
             line(text, "usable up to", &entry(self.usable));

@@ -1,9 +1,9 @@
-//! Runs the commands in the chapter "Back up and restore" of `docs/recovery.md`. Directories stand
+//! Runs the commands with which the guides to backups and to restores begin. Directories stand
 //! for the servers, and the test does the work of systemd.
 
 use std::fs;
 
-use kvd_tests::{Cluster, Typed, commands_of_chapter, run_command};
+use kvd_tests::{Cluster, Typed, commands_of_opening, run_command};
 
 /// Name of the cluster on the page, and in the test.
 const NAMES: [&str; 2] = ["prod", "test"];
@@ -91,7 +91,8 @@ fn page_leads_from_a_backup_to_a_new_cluster() {
         cluster,
         strange: Vec::new(),
     };
-    for typed in commands_of_chapter("recovery.md", "Back up and restore") {
+    let pages = ["guides/backup.md", "guides/restore.md"];
+    for typed in pages.into_iter().flat_map(commands_of_opening) {
         operator.carry_out(typed);
     }
     assert_eq!(

@@ -305,10 +305,11 @@ fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
 
 #[test]
 fn the_page_lists_the_name_of_every_error() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/json.md");
-    let page = fs::read_to_string(page).expect("the checkout can be read");
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
-    let listed: BTreeSet<&str> = rows.filter_map(|row| row.split('`').next()).collect();
+    let page = include_str!("../../../../docs/reference/kvctl.md");
+    let (_, table) = page.split_once("`error` in JSON").expect("a column");
+    let cells = table.lines().filter_map(|row| row.split('|').nth(3));
+    let listed = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    let listed: BTreeSet<&str> = listed.collect();
     let variants = elements(&SCHEMA["$defs"]["Failure"]["oneOf"]);
     let names = variants.filter_map(|it| it["properties"]["error"]["const"].as_str());
     assert_eq!(listed, names.collect());

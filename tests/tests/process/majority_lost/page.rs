@@ -1,15 +1,26 @@
-//! Runs the commands of `docs/recovery.md` from the chapter "A majority is lost" on. Directories
+//! Runs the commands of the guides to a lost majority and to a split cluster. Directories
 //! stand for the servers, and the test does the work of systemd.
 
-use kvd_tests::{Cluster, commands_of_chapter, run_command};
+use kvd_tests::{Cluster, Typed, commands_of_chapter, commands_of_opening, run_command};
 
 /// The data directory on the page.
 const DATA: &str = "/var/lib/kvd";
 
-/// Runs the commands of a chapter or section, and returns what they have printed.
+const LOST: &str = "guides/lost-majority.md";
+const SPLIT: &str = "guides/split-cluster.md";
+
+/// Runs the commands of a chapter, and returns what they have printed.
 pub(super) fn type_section(cluster: &mut Cluster, title: &str) -> String {
+    let page = match title {
+        "Replace the node instead" | "Give them up" => LOST,
+        _ => SPLIT,
+    };
+    type_in(cluster, commands_of_chapter(page, title))
+}
+
+fn type_in(cluster: &mut Cluster, commands: Vec<Typed>) -> String {
     let mut printed = String::new();
-    for typed in commands_of_chapter("recovery.md", title) {
+    for typed in commands {
         for line in typed.line.split(" && ") {
             let words: Vec<&str> = line.split_whitespace().collect();
             let place = cluster.nodes.iter().position(|it| it.name == typed.at);
@@ -89,7 +100,7 @@ fn page_leads_from_one_server_back_to_three() {
         std::fs::remove_dir_all(&cluster.nodes[node].dir).expect("the test owns the directory");
     }
     cluster.nodes.truncate(1);
-    let printed = type_section(&mut cluster, "A majority is lost");
+    let printed = type_in(&mut cluster, commands_of_opening(LOST));
     assert!(printed.contains("worst loss"), "{printed}");
     assert_eq!(cluster.nodes.len(), 3);
     cluster.wait_converged();

@@ -95,7 +95,7 @@ fn one() -> i64 {
     1
 }
 
-/// Reads a transaction from JSON. `docs/transactions.md` describes it.
+/// Reads a transaction from JSON. `GET /openapi.json` of a node describes it.
 ///
 /// # Errors
 /// Says what is wrong, and where.

@@ -75,7 +75,7 @@ fn against_lease(lease: &LeaseInfo, rng: &mut StdRng) -> Ask {
         // Data that is named after a lease, but does not belong to it.
         0 => put(format!("{LOCK}{:x}", lease.id).into()),
         // Data that belongs to a lease, but is named after another one.
-        // It is a new key: one of a holder would keep its fence valid, as `docs/locks.md` says.
+        // It is a new key: one of a holder would keep its fence valid, as design note 022 says.
         1 => {
             let key = Bytes::from(format!("{LOCK}{:x}", lease.id + 1));
             let is_new = Compare {

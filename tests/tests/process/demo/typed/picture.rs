@@ -1,4 +1,4 @@
-//! Draws the screen of a real demo for the README. With `UPDATE=1`, writes it to
+//! Draws the screen of a real demo for the manual. With `UPDATE=1`, writes it to
 //! `docs/images/demo.svg`.
 
 use std::fmt::Write as _;
@@ -108,7 +108,7 @@ fn outline(svg: &str) -> Vec<String> {
 }
 
 #[test]
-fn picture_of_the_readme_shows_this_demo() {
+fn picture_of_the_manual_shows_this_demo() {
     let home = home();
     let mut person = Person::run(command(&home, &[]).env_remove("NO_COLOR"));
     let answers = TYPED.map(|line| person.enter(line));

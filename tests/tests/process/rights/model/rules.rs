@@ -1,4 +1,4 @@
-//! The rules of `docs/security.md`, written as plainly as possible. They share no code with the
+//! The rules of `docs/reference/security.md`, in their plainest form. They share no code with the
 //! product.
 
 use std::collections::{BTreeMap, BTreeSet};
