@@ -70,7 +70,8 @@ impl ConfigError {
         match self {
             ConfigError::Unreadable { file, source } => format!(
                 "error: cannot read the configuration\n --> {}: {source}\nhelp: \
-                 `kvd join BUNDLE` writes it; `kvd config default` prints an example",
+                 name the directory of a node that has joined with --dir; otherwise \
+                 `kvd join BUNDLE` writes it, and `kvd config default` prints an example",
                 file.display()
             ),
             ConfigError::Invalid(invalid) => invalid
