@@ -40,5 +40,6 @@ mod slow_disk;
 mod snapshots;
 mod space;
 mod starved;
+mod versions;
 mod views;
 mod world;

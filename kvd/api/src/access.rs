@@ -2,11 +2,8 @@
 //! leases.
 
 use crate::auth::Operation;
-use crate::command::{CmpOp, Command, Compare, IMPOSSIBLE_VERSION, KeyRange, Op, PutRef, Test};
-use crate::etcd::EtcdChange;
-use crate::lease::LeaseChange;
-use crate::nested::{Action, NestedTxn};
-use crate::transaction::{Condition, Step};
+use crate::command::parts::{Part, Parts};
+use crate::command::{Command, KeyRange, PutRef};
 
 mod keys;
 
@@ -26,8 +23,7 @@ pub struct Access<'a> {
 enum Touches<'a> {
     Nothing,
     One(Need<'a>),
-    Command(&'a Command),
-    Put(PutRef<'a>),
+    Parts(Parts<'a>),
 }
 
 /// One right that an access needs.
@@ -75,12 +71,10 @@ impl<'a> Access<'a> {
         &self,
         mut check: impl FnMut(Need<'a>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut needs = Needs(&mut check);
         match self.touches {
             Touches::Nothing => Ok(()),
-            Touches::One(need) => needs.check(need),
-            Touches::Command(command) => needs.of_command(command),
-            Touches::Put(put) => needs.put(put.key, 0, put.want_previous),
+            Touches::One(need) => check(need),
+            Touches::Parts(parts) => parts.walk(|part| check_part(part, &mut check)),
         }
     }
 }
@@ -91,28 +85,11 @@ impl Command {
     /// Replicas decide by this when they apply the command, so the operation and the needs of a
     /// released command must never change.
     pub fn access(&self) -> Access<'_> {
-        let operation = match self {
-            Command::Op(_)
-            | Command::Txn(_)
-            | Command::Transaction(_)
-            | Command::StrictTransaction(_)
-            | Command::Nested(_)
-            | Command::Custom(_)
-            | Command::CloseSession
-            | Command::KeepAlive
-            | Command::Lease(
-                LeaseChange::Grant { .. } | LeaseChange::Revoke { .. } | LeaseChange::Renew { .. },
-            ) => Operation::Write,
-            Command::Lease(LeaseChange::Expire { .. }) => Operation::EndLeases,
-            Command::Etcd(EtcdChange::Compact { .. }) => Operation::Compact,
-            Command::History(_) | Command::Etcd(_) => Operation::Operate,
-            Command::Rights(_) => Operation::ManageRights,
-            Command::Members(_) => Operation::EditMembers,
-            Command::StateHash(_) => Operation::AgreeOnState,
-            Command::Clock { .. } => Operation::SetClock,
-        };
-        let touches = Touches::Command(self);
-        Access { operation, touches }
+        let row = self.row();
+        Access {
+            operation: row.operation,
+            touches: Touches::Parts(row.parts),
+        }
     }
 }
 
@@ -121,144 +98,52 @@ impl<'a> PutRef<'a> {
     pub fn access(self) -> Access<'a> {
         Access {
             operation: Operation::Write,
-            touches: Touches::Put(self),
+            touches: Touches::Parts(Parts::One(self.into())),
         }
     }
 }
 
-/// Finds the needs of a command, and passes them to a function.
-struct Needs<'f, 'a, E>(&'f mut dyn FnMut(Need<'a>) -> Result<(), E>);
-
-impl<'a, E> Needs<'_, 'a, E> {
-    fn of_command(&mut self, command: &'a Command) -> Result<(), E> {
-        match command {
-            Command::Op(op) => self.of_op(op),
-            Command::Txn(txn) => {
-                for compare in &txn.compare {
-                    self.of_compare(compare)?;
-                }
-                let mut ops = txn.then.iter().chain(&txn.otherwise);
-                ops.try_for_each(|op| self.of_op(op))
+/// Passes the needs of one part of a command to `check`.
+fn check_part<'a, E>(
+    part: Part<'a>,
+    check: &mut dyn FnMut(Need<'a>) -> Result<(), E>,
+) -> Result<(), E> {
+    // A write whose result reveals stored values also reads.
+    let mut write = |keys, reveals: bool| {
+        check(Need::Write(keys))?;
+        if reveals {
+            check(Need::Read(keys))?;
+        }
+        Ok(())
+    };
+    match part {
+        Part::Compare { keys, .. } | Part::ReadLater(keys) => check(Need::Read(keys)),
+        Part::Read(query) => check(Need::Read((&query.range).into())),
+        Part::Put {
+            key,
+            lease,
+            want_previous,
+            ..
+        } => {
+            write(Keys::Key(key), want_previous)?;
+            if lease != 0 {
+                check(Need::ExtendLease(lease))?;
             }
-            Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
-                for condition in &transaction.when {
-                    self.of_condition(condition)?;
-                }
-                let mut steps = transaction.then.iter().chain(&transaction.otherwise);
-                steps.try_for_each(|step| self.of_step(step))
-            }
-            Command::Nested(txn) => self.of_nested(txn),
-            Command::Lease(change) => self.of_lease_change(change),
-            // The keys of a state machine have no names that a role could refer to.
-            Command::Custom(_) => self.write(Keys::ALL, true),
-            Command::CloseSession
-            | Command::KeepAlive
-            | Command::Etcd(_)
-            | Command::Members(_)
-            | Command::StateHash(_)
-            | Command::History(_)
-            | Command::Rights(_)
-            | Command::Clock { .. } => Ok(()),
+            Ok(())
         }
-    }
-
-    fn of_nested(&mut self, txn: &'a NestedTxn) -> Result<(), E> {
-        for comparison in txn.comparisons() {
-            self.read((&comparison.span).into())?;
-        }
-        txn.actions().try_for_each(|action| match action {
-            Action::Put {
-                key,
-                lease,
-                want_previous,
-                ..
-            } => self.put(key, lease.unwrap_or(0), *want_previous),
-            Action::Delete {
-                span,
-                want_previous,
-            } => self.write(span.into(), *want_previous),
-            Action::Read { span, .. } => self.read(span.into()),
-            Action::Txn(_) => Ok(()),
-        })
-    }
-
-    fn of_lease_change(&mut self, change: &LeaseChange) -> Result<(), E> {
-        match change {
-            LeaseChange::Grant { .. } => self.check(Need::NewLease),
-            LeaseChange::Revoke { id } => self.check(Need::UseLease(*id)),
-            LeaseChange::Renew { ids } => ids
-                .iter()
-                .try_for_each(|id| self.check(Need::UseLease(*id))),
-            LeaseChange::Expire { .. } => Ok(()),
-        }
-    }
-
-    fn of_condition(&mut self, condition: &'a Condition) -> Result<(), E> {
-        match condition {
-            Condition::Key(compare) => self.of_compare(compare),
-            Condition::Lease { key, .. } => self.read(Keys::Key(key)),
-            // A refusal would tell that the lock is held. The store lets the condition fail instead.
-            Condition::Held { .. } => Ok(()),
-        }
-    }
-
-    fn of_compare(&mut self, compare: &'a Compare) -> Result<(), E> {
-        // It tells nothing. The HTTP endpoint marks writes that have an `Idempotency-Key` with it.
-        if let Test::Version(CmpOp::NotEqual, IMPOSSIBLE_VERSION..) = compare.test {
-            return Ok(());
-        }
-        self.read(Keys::Key(&compare.key))
-    }
-
-    fn of_step(&mut self, step: &'a Step) -> Result<(), E> {
-        match step {
-            Step::Op(op) => self.of_op(op),
-            Step::PutLeased {
-                key,
-                lease,
-                want_previous,
-                ..
-            } => self.put(key, *lease, *want_previous),
-        }
-    }
-
-    fn of_op(&mut self, op: &'a Op) -> Result<(), E> {
-        match op {
-            Op::Range(query) => self.read((&query.range).into()),
-            Op::Put {
-                key, want_previous, ..
-            } => self.put(key, 0, *want_previous),
-            Op::Delete {
-                range,
-                want_previous,
-            } => self.write(range.into(), *want_previous),
-            Op::Increment { key, .. } => self.write(Keys::Key(key), true),
-        }
-    }
-
-    fn put(&mut self, key: &'a [u8], lease: u64, reveals: bool) -> Result<(), E> {
-        self.write(Keys::Key(key), reveals)?;
-        match lease {
-            0 => Ok(()),
-            lease => self.check(Need::ExtendLease(lease)),
-        }
-    }
-
-    /// A write whose result reveals stored values also reads.
-    fn write(&mut self, keys: Keys<'a>, reveals: bool) -> Result<(), E> {
-        self.check(Need::Write(keys))?;
-        match reveals {
-            true => self.read(keys),
-            false => Ok(()),
-        }
-    }
-
-    fn read(&mut self, keys: Keys<'a>) -> Result<(), E> {
-        self.check(Need::Read(keys))
-    }
-
-    fn check(&mut self, need: Need<'a>) -> Result<(), E> {
-        (self.0)(need)
+        Part::Increment(key) => write(Keys::Key(key), true),
+        Part::Delete {
+            keys,
+            want_previous,
+        } => write(keys, want_previous),
+        Part::GrantLease { .. } => check(Need::NewLease),
+        Part::RevokeLease(id) => check(Need::UseLease(id)),
+        Part::RenewLeases(ids) => ids.iter().try_for_each(|id| check(Need::UseLease(*id))),
+        // The keys of a state machine have no names that a role could refer to.
+        Part::Machine(_) => write(Keys::ALL, true),
+        // The operation alone decides.
+        Part::ExpireLeases(_) | Part::Url(_) | Part::DropHistory => Ok(()),
+        Part::List(_) | Part::AllLists(_) | Part::Mark(_) | Part::Other => Ok(()),
     }
 }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::bounded::vec_at_most;
 use super::codec::{self, DecodeError};
 use super::etcd::EtcdChange;
+use super::feature::Feature;
 use super::history::HistoryChange;
 use super::lease::LeaseChange;
 use super::members::MemberUpdate;
@@ -19,29 +20,25 @@ use super::nested::{NestedTxn, PARTS_MAX};
 use super::rights::{CHANGES_MAX, RightsChange, RightsRefusal};
 use super::transaction::{Condition, Step, Transaction};
 
-mod put;
+#[doc(hidden)]
+pub mod parts;
+mod peek;
+#[doc(hidden)]
+pub mod table;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use put::PutRef;
+pub use peek::PutRef;
 
-/// Version of the encoding of a [`Command`].
-pub const COMMAND_VERSION: u8 = 6;
+/// The highest version of a [`Command`] that this program reads.
+pub const COMMAND_VERSION: u8 = Feature::ALL.command;
 
-/// Version of the commands that every program knows. Other commands are encoded with the version
-/// that introduced them. An older program then stops at the version number. If it skipped such a
-/// command as malformed, its state would diverge.
-const FIRST_VERSION: u8 = 1;
-/// Version that introduced [`Command::Members`].
-const MEMBERS_VERSION: u8 = 2;
 /// Version that introduced [`Command::StateHash`].
-pub const STATE_HASH_VERSION: u8 = 3;
-/// Version that introduced [`Command::Custom`].
-const CUSTOM_VERSION: u8 = 4;
+pub const STATE_HASH_VERSION: u8 = Feature::STATE_HASH.command;
 /// Version that introduced [`Command::History`], [`Command::Lease`] and [`Command::Transaction`].
-pub const HISTORY_VERSION: u8 = 5;
-/// Version that introduced [`Command::StrictTransaction`] and the kinds after it.
-pub const STRICT_VERSION: u8 = 6;
+pub const HISTORY_VERSION: u8 = Feature::HISTORY.command;
+/// Version that introduced [`Command::StrictTransaction`].
+pub const STRICT_VERSION: u8 = Feature::STRICT_READS.command;
 
 /// The most elements in any list of a transaction; a longer list is malformed. The configured limit
 /// of a cluster is lower.
@@ -107,7 +104,7 @@ impl KeyRange {
 
 /// The first key after all keys with this prefix: increments the last byte below 0xff and removes
 /// the bytes after it.
-fn prefix_end(prefix: &[u8]) -> Bound<Bytes> {
+pub(crate) fn prefix_end(prefix: &[u8]) -> Bound<Bytes> {
     match prefix.iter().rposition(|&byte| byte < 0xff) {
         None => Bound::Unbounded,
         Some(last) => {
@@ -362,31 +359,12 @@ impl Command {
     /// assert_eq!(Command::decode(&command.encode()), Ok(command));
     /// ```
     pub fn encode(&self) -> Bytes {
-        codec::encode_exactly(self.version(), self)
+        codec::encode_exactly(self.row().feature.command, self)
     }
 
     /// Whether all members of the cluster must know leases and past revisions first.
     pub fn needs_history(&self) -> bool {
-        self.version() >= HISTORY_VERSION
-    }
-
-    /// The version that introduced this kind of command.
-    fn version(&self) -> u8 {
-        match self {
-            Command::Op(_) | Command::Txn(_) | Command::CloseSession | Command::KeepAlive => {
-                FIRST_VERSION
-            }
-            Command::Members(_) => MEMBERS_VERSION,
-            Command::StateHash(_) => STATE_HASH_VERSION,
-            Command::Custom(_) => CUSTOM_VERSION,
-            Command::StrictTransaction(_)
-            | Command::Nested(_)
-            | Command::Etcd(_)
-            | Command::Rights(_)
-            | Command::Clock { .. }
-            | Command::History(HistoryChange::CompactThrough { .. }) => STRICT_VERSION,
-            Command::Transaction(_) | Command::Lease(_) | Command::History(_) => HISTORY_VERSION,
-        }
+        self.row().feature.command >= HISTORY_VERSION
     }
 
     /// Decodes the output of [`Command::encode`].
@@ -402,7 +380,7 @@ impl Command {
         // All programs must decode the same bytes alike. A newer kind of command with an older
         // version number is therefore malformed, and so is an older kind with a newer number, which
         // older programs would refuse.
-        match bytes.first() == Some(&command.version()) {
+        match bytes.first() == Some(&command.row().feature.command) {
             true => Ok(command),
             false => Err(DecodeError::Malformed),
         }

@@ -28,6 +28,8 @@ pub mod command;
 pub mod control;
 pub mod envelope;
 pub mod etcd;
+#[doc(hidden)]
+pub mod feature;
 pub mod health;
 pub mod history;
 pub mod lease;

@@ -1,17 +1,13 @@
 //! Limits for commands, queries, answers and sessions.
 
 use bytes::Bytes;
-use serde::de::DeserializeOwned;
 
-use super::command::{
-    ANSWER_ITEMS_CEILING, Command, Compare, KeyRange, Op, PutRef, RangeQuery, TXN_LIST_CEILING,
-    Test, Txn,
-};
-use super::etcd::{EtcdChange, URL_BYTES_MAX};
-use super::lease::{LEASE_TTL_MS_MAX, LeaseChange};
-use super::nested::{self, Action, Field, NestedTxn};
-use super::span::Span;
-use super::transaction::{Condition, Step, Transaction};
+use super::access::Keys;
+use super::command::parts::{Part, Parts};
+use super::command::{ANSWER_ITEMS_CEILING, Command, PutRef, RangeQuery, TXN_LIST_CEILING};
+use super::etcd::URL_BYTES_MAX;
+use super::lease::LEASE_TTL_MS_MAX;
+use super::nested;
 use super::wording::{counted, spelled_time};
 
 /// Longest name of a state machine, in bytes.
@@ -89,44 +85,16 @@ pub(crate) fn beyond_the_limit(what: &str, size: u64, limit: u64) -> String {
 /// # Errors
 /// The limit that the command exceeds.
 pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError> {
-    let limits = limits.capped();
-    match command {
-        Command::Op(op) => limits.check_op(op),
-        Command::Txn(txn) => limits.check_txn(txn),
-        Command::Custom(custom) => {
-            at_most(
-                "name of a state machine",
-                custom.machine.len(),
-                MACHINE_NAME_BYTES_MAX,
-            )?;
-            at_most("command", custom.command.len(), limits.value_bytes)
-        }
-        Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
-            limits.check_transaction(transaction)
-        }
-        Command::Lease(LeaseChange::Grant { ttl_ms, .. }) => {
-            let (ttl, longest) = (*ttl_ms, LEASE_TTL_MS_MAX);
-            match ttl <= longest {
-                true => Ok(()),
-                false => Err(LimitError::TooLarge {
-                    what: "time to live",
-                    size: ttl,
-                    limit: longest,
-                }),
-            }
-        }
-        Command::Nested(txn) => limits.for_nested().check_nested(txn),
-        Command::Etcd(EtcdChange::Publish { url, .. }) => at_most("URL", url.len(), URL_BYTES_MAX),
-        Command::Lease(_)
-        | Command::Etcd(_)
-        | Command::Rights(_)
-        | Command::Clock { .. }
-        | Command::History(_)
-        | Command::CloseSession
-        | Command::KeepAlive
-        | Command::Members(_)
-        | Command::StateHash(_) => Ok(()),
+    let parts = command.row().parts;
+    let mut limits = limits.capped();
+    if let Parts::Nested(_) = parts {
+        // Clients of etcd count on its limits, whatever the node's are.
+        limits = CommandLimits {
+            value_bytes: limits.value_bytes.max(nested::VALUE_BYTES),
+            ..CommandLimits::CEILING
+        };
     }
+    parts.walk(|part| limits.check_part(part))
 }
 
 /// The same as [`check`], for a put that is not decoded.
@@ -134,9 +102,7 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
 /// # Errors
 /// The limit that the put exceeds.
 pub fn check_put(limits: &CommandLimits, put: PutRef<'_>) -> Result<(), LimitError> {
-    let limits = limits.capped();
-    limits.check_key(put.key)?;
-    limits.check_value(put.value)
+    limits.capped().check_part(put.into())
 }
 
 /// Checks the lists of an encoded transaction. One with a list beyond [`TXN_LIST_CEILING`] cannot be
@@ -145,31 +111,8 @@ pub fn check_put(limits: &CommandLimits, put: PutRef<'_>) -> Result<(), LimitErr
 /// # Errors
 /// The first list that is too long.
 pub fn check_lists(limits: &CommandLimits, encoded: &[u8]) -> Result<(), LimitError> {
-    // The places of the kinds in `Command`, after the version byte.
-    let long = match encoded {
-        [_, 1, lists @ ..] => long_list::<Compare, Op>(lists),
-        [_, 7 | 10, lists @ ..] => long_list::<Condition, Step>(lists),
-        _ => None,
-    };
+    let long = Command::peek_long_list(encoded);
     at_most("transaction", long.unwrap_or(0), limits.capped().txn_ops)
-}
-
-/// The length of the first of the three lists of a transaction that is beyond the ceiling.
-fn long_list<C: DeserializeOwned, S: DeserializeOwned>(mut rest: &[u8]) -> Option<usize> {
-    for list in 0..3 {
-        let length;
-        (length, rest) = postcard::take_from_bytes::<usize>(rest).ok()?;
-        if length > TXN_LIST_CEILING {
-            return Some(length);
-        }
-        for _ in 0..length {
-            rest = match list {
-                0 => postcard::take_from_bytes::<C>(rest).ok()?.1,
-                _ => postcard::take_from_bytes::<S>(rest).ok()?.1,
-            };
-        }
-    }
-    None
 }
 
 /// Checks a query.
@@ -177,7 +120,7 @@ fn long_list<C: DeserializeOwned, S: DeserializeOwned>(mut rest: &[u8]) -> Optio
 /// # Errors
 /// The limit that the query exceeds.
 pub fn check_query(limits: &CommandLimits, query: &RangeQuery) -> Result<(), LimitError> {
-    limits.capped().check_query(query)
+    limits.capped().check_part(Part::Read(query))
 }
 
 impl CommandLimits {
@@ -190,124 +133,51 @@ impl CommandLimits {
         }
     }
 
-    fn check_query(&self, query: &RangeQuery) -> Result<(), LimitError> {
-        self.check_range(&query.range)?;
-        // A page may end with a key that was written under a higher limit.
-        let after = query.after.as_ref();
-        after.map_or(Ok(()), |after| CommandLimits::CEILING.check_bound(after))
-    }
-
-    fn check_txn(&self, txn: &Txn) -> Result<(), LimitError> {
-        for steps in [txn.compare.len(), txn.then.len(), txn.otherwise.len()] {
-            at_most("transaction", steps, self.txn_ops)?;
-        }
-        txn.compare
-            .iter()
-            .try_for_each(|compare| self.check_compare(compare))?;
-        txn.then
-            .iter()
-            .chain(&txn.otherwise)
-            .try_for_each(|op| self.check_op(op))
-    }
-
-    fn check_transaction(&self, transaction: &Transaction) -> Result<(), LimitError> {
-        let Transaction {
-            when,
-            then,
-            otherwise,
-        } = transaction;
-        for steps in [when.len(), then.len(), otherwise.len()] {
-            at_most("transaction", steps, self.txn_ops)?;
-        }
-        when.iter().try_for_each(|condition| match condition {
-            Condition::Key(compare) => self.check_compare(compare),
-            Condition::Lease { key, .. } => self.check_key(key),
-            Condition::Held { .. } => Ok(()),
-        })?;
-        then.iter()
-            .chain(otherwise)
-            .try_for_each(|step| match step {
-                Step::Op(op) => self.check_op(op),
-                Step::PutLeased { key, value, .. } => self.check_write(key, value),
-            })
-    }
-
-    /// Clients of etcd count on its limits, whatever the node's are.
-    fn for_nested(&self) -> CommandLimits {
-        CommandLimits {
-            value_bytes: self.value_bytes.max(nested::VALUE_BYTES),
-            ..CommandLimits::CEILING
-        }
-    }
-
-    fn check_nested(&self, txn: &NestedTxn) -> Result<(), LimitError> {
-        let mut parts = 0;
-        for level in txn.levels() {
-            for steps in [level.when.len(), level.then.len(), level.otherwise.len()] {
-                at_most("transaction", steps, self.txn_ops)?;
-                parts += steps;
-            }
-        }
-        at_most("transaction", parts, nested::PARTS_MAX)?;
-        for comparison in txn.comparisons() {
-            self.check_span(&comparison.span)?;
-            if let Field::Value(value) = &comparison.field {
-                self.check_value(value)?;
-            }
-        }
-        txn.actions().try_for_each(|action| match action {
-            Action::Put { key, value, .. } => {
-                self.check_write(key, value.as_ref().unwrap_or(&Bytes::new()))
-            }
-            Action::Delete { span, .. } | Action::Read { span, .. } => self.check_span(span),
-            Action::Txn(_) => Ok(()),
-        })
-    }
-
-    fn check_span(&self, span: &Span) -> Result<(), LimitError> {
-        match span {
-            Span::Key(key) => self.check_key(key),
-            Span::Between { start, end } => {
-                self.check_bound(start)?;
-                self.check_bound(end)
-            }
-            Span::From(start) => self.check_bound(start),
-        }
-    }
-
-    fn check_compare(&self, compare: &Compare) -> Result<(), LimitError> {
-        self.check_key(&compare.key)?;
-        match &compare.test {
-            Test::Value(_, value) => self.check_value(value),
-            Test::Absent
-            | Test::Present
-            | Test::Version(..)
-            | Test::CreateRevision(..)
-            | Test::ModRevision(..) => Ok(()),
-        }
-    }
-
-    fn check_op(&self, op: &Op) -> Result<(), LimitError> {
-        match op {
-            Op::Put { key, value, .. } => {
+    #[inline]
+    fn check_part(&self, part: Part<'_>) -> Result<(), LimitError> {
+        match part {
+            Part::List(steps) => at_most("transaction", steps, self.txn_ops),
+            Part::AllLists(steps) => at_most("transaction", steps, nested::PARTS_MAX),
+            Part::Compare { keys, value } => self.check_keys(keys).and(self.check_value(value)),
+            Part::Put { key, value, .. } => {
                 self.check_key(key)?;
-                self.check_value(value)
+                self.check_value(value.unwrap_or_default())
             }
-            Op::Delete { range, .. } => self.check_range(range),
-            Op::Range(query) => self.check_query(query),
-            Op::Increment { key, .. } => self.check_key(key),
+            Part::Increment(key) | Part::Mark(key) => self.check_key(key),
+            Part::Delete { keys, .. } | Part::ReadLater(keys) => self.check_keys(keys),
+            Part::Read(query) => {
+                self.check_keys((&query.range).into())?;
+                // A page may end with a key that was written under a higher limit.
+                CommandLimits::CEILING.check_bound(query.after.as_deref().unwrap_or_default())
+            }
+            Part::Machine(custom) => {
+                at_most(
+                    "name of a state machine",
+                    custom.machine.len(),
+                    MACHINE_NAME_BYTES_MAX,
+                )?;
+                at_most("command", custom.command.len(), self.value_bytes)
+            }
+            Part::Url(url) => at_most("URL", url.len(), URL_BYTES_MAX),
+            Part::GrantLease { ttl_ms } if ttl_ms > LEASE_TTL_MS_MAX => Err(LimitError::TooLarge {
+                what: "time to live",
+                size: ttl_ms,
+                limit: LEASE_TTL_MS_MAX,
+            }),
+            Part::GrantLease { .. }
+            | Part::RevokeLease(_)
+            | Part::RenewLeases(_)
+            | Part::ExpireLeases(_)
+            | Part::DropHistory
+            | Part::Other => Ok(()),
         }
     }
 
-    fn check_range(&self, range: &KeyRange) -> Result<(), LimitError> {
-        match range {
-            KeyRange::Key(key) => self.check_key(key),
-            KeyRange::Prefix(prefix) => self.check_bound(prefix),
-            KeyRange::Between { start, end } => {
-                self.check_bound(start)?;
-                self.check_bound(end)
-            }
-            KeyRange::All => Ok(()),
+    fn check_keys(&self, keys: Keys<'_>) -> Result<(), LimitError> {
+        match keys {
+            Keys::Key(key) => self.check_key(key),
+            Keys::Prefix(start) | Keys::From(start) => self.check_bound(start),
+            Keys::Between(start, end) => self.check_bound(start).and(self.check_bound(end)),
         }
     }
 

@@ -4,20 +4,13 @@
 
 use crate::access::{Access, Need};
 use crate::auth::Operation;
-use crate::command::{HISTORY_VERSION, KeyRange};
+use crate::command::KeyRange;
 use crate::control::NodeOrder;
-use crate::protocol::{
-    BACKUP_PROTOCOL, CERTIFICATE_PROTOCOL, CONTROL_PROTOCOL, Consistency, DENY_PROTOCOL,
-    EVENTS_PROTOCOL, FIND_PROTOCOL, HISTORY_LIMITS_PROTOCOL, HISTORY_PROTOCOL, LINE_PROTOCOL,
-    NEW_KEY_PROTOCOL, RELAY_PROTOCOL, RIGHTS_PROTOCOL, Request, SCAN_PROTOCOL, SEEN_PROTOCOL,
-    SURVEY_PROTOCOL,
-};
+use crate::feature::Feature;
+use crate::protocol::{Consistency, Request};
 
 #[cfg(test)]
 mod tests;
-
-/// The protocol of the requests that every node knows.
-const FIRST_PROTOCOL: u16 = 1;
 
 /// The properties of one request.
 #[derive(Debug, Clone, Copy)]
@@ -92,121 +85,119 @@ impl Request {
         let row = Row::new;
         match self {
             // Sessions and writes.
-            Request::OpenSession { .. } => row(Write, FIRST_PROTOCOL, ClusterState),
+            Request::OpenSession { .. } => row(Write, Feature::BASE, ClusterState),
             Request::Write { command, .. } => Row::write(command),
             Request::KeepLease { id, .. } => Row {
                 access: Access::of(Need::UseLease(*id)),
-                ..row(Write, HISTORY_PROTOCOL, ClusterState)
+                ..row(Write, Feature::HISTORY, ClusterState)
             },
 
             // Reads. Further pages and pieces come from a view of an earlier state.
             Request::Read {
                 consistency, query, ..
-            } => row(Read, FIRST_PROTOCOL, state(*consistency))
+            } => row(Read, Feature::BASE, state(*consistency))
                 .reading(&query.range)
                 .counted(Kind::Read),
             Request::ReadAt {
                 consistency, query, ..
-            } => row(Read, HISTORY_PROTOCOL, state(*consistency))
+            } => row(Read, Feature::HISTORY, state(*consistency))
                 .reading(&query.range)
                 .counted(Kind::Read),
             Request::Scan {
                 consistency, query, ..
-            } => row(Read, SCAN_PROTOCOL, state(*consistency))
+            } => row(Read, Feature::VIEWS, state(*consistency))
                 .reading(&query.range)
                 .counted(Kind::Read),
-            Request::ScanOn { query } => row(Read, SCAN_PROTOCOL, Nothing)
+            Request::ScanOn { query } => row(Read, Feature::VIEWS, Nothing)
                 .reading(&query.range)
                 .counted(Kind::Read),
-            Request::Ask { consistency, .. } => row(Read, FIRST_PROTOCOL, state(*consistency))
+            Request::Ask { consistency, .. } => row(Read, Feature::BASE, state(*consistency))
                 .reading(&KeyRange::All)
                 .counted(Kind::Read),
-            Request::Watch { query, .. } => row(Read, HISTORY_PROTOCOL, ClusterState)
+            Request::Watch { query, .. } => row(Read, Feature::HISTORY, ClusterState)
                 .reading(&query.range)
                 .counted(Kind::Long),
-            Request::WatchAuthors { query, .. } => row(Read, RIGHTS_PROTOCOL, ClusterState)
+            Request::WatchAuthors { query, .. } => row(Read, Feature::AUTHORS, ClusterState)
                 .reading(&query.range)
                 .counted(Kind::Long),
             // The answer has only the leases that the caller may see.
-            Request::Leases { .. } => row(Read, HISTORY_PROTOCOL, ClusterState),
-            Request::HistoryLimits { .. } => row(Read, HISTORY_LIMITS_PROTOCOL, ClusterState),
-            Request::Backup { consistency, .. } => {
-                row(BackUp, BACKUP_PROTOCOL, state(*consistency))
-                    .reading(&KeyRange::All)
-                    .counted(Kind::Long)
-            }
-            Request::BackupOn => row(BackUp, BACKUP_PROTOCOL, Nothing)
+            Request::Leases { .. } => row(Read, Feature::HISTORY, ClusterState),
+            Request::HistoryLimits { .. } => row(Read, Feature::ETCD, ClusterState),
+            Request::Backup { consistency, .. } => row(BackUp, Feature::VIEWS, state(*consistency))
+                .reading(&KeyRange::All)
+                .counted(Kind::Long),
+            Request::BackupOn => row(BackUp, Feature::VIEWS, Nothing)
                 .reading(&KeyRange::All)
                 .counted(Kind::Long),
 
             // Reports.
             Request::Hello { .. } | Request::Status | Request::Members | Request::Health => {
-                row(Status, FIRST_PROTOCOL, Nothing)
+                row(Status, Feature::BASE, Nothing)
             }
-            Request::MemberTable => row(Status, FIRST_PROTOCOL, ClusterState),
-            Request::Concerns => row(Status, SCAN_PROTOCOL, Nothing),
-            Request::Line => row(Status, LINE_PROTOCOL, Nothing),
-            Request::Events { .. } => row(Status, EVENTS_PROTOCOL, Nothing).by(Part::Events),
+            Request::MemberTable => row(Status, Feature::BASE, ClusterState),
+            Request::Concerns => row(Status, Feature::EVENTS, Nothing),
+            Request::Line => row(Status, Feature::CALLS, Nothing),
+            Request::Events { .. } => row(Status, Feature::EVENTS, Nothing).by(Part::Events),
             Request::Vitals | Request::Survey => {
-                row(Status, SURVEY_PROTOCOL, Nothing).by(Part::Survey)
+                row(Status, Feature::SURVEY, Nothing).by(Part::Survey)
             }
 
             // Operation of the cluster and of one node.
             Request::DiscardLog | Request::TransferLeader { .. } => {
-                row(Operate, FIRST_PROTOCOL, Cluster)
+                row(Operate, Feature::BASE, Cluster)
             }
             Request::ChangeMembers { dry_run: true, .. } => {
-                row(Operate, FIRST_PROTOCOL, ClusterState)
+                row(Operate, Feature::BASE, ClusterState)
             }
             Request::ChangeMembers { dry_run: false, .. } => {
-                row(Operate, FIRST_PROTOCOL, ClusterState).changing()
+                row(Operate, Feature::BASE, ClusterState).changing()
             }
             Request::RelayMemberChange { .. } => {
-                row(Operate, RELAY_PROTOCOL, ClusterState).changing()
+                row(Operate, Feature::RELAY, ClusterState).changing()
             }
-            Request::FindMembers { .. } => row(Operate, FIND_PROTOCOL, Nothing),
-            Request::HasMet { .. } => row(Operate, SEEN_PROTOCOL, Nothing).by(Part::Survey),
-            Request::Scrub => row(Operate, FIRST_PROTOCOL, Nothing).counted(Kind::Long),
+            Request::FindMembers { .. } => row(Operate, Feature::LINEAGE, Nothing),
+            Request::HasMet { .. } => row(Operate, Feature::SURVEY, Nothing).by(Part::Survey),
+            Request::Scrub => row(Operate, Feature::BASE, Nothing).counted(Kind::Long),
             Request::Control(NodeOrder::Drain | NodeOrder::Undrain) => {
-                row(Operate, CONTROL_PROTOCOL, Nothing).changing()
+                row(Operate, Feature::CONTROL, Nothing).changing()
             }
             Request::Control(NodeOrder::Reload | NodeOrder::LogLevel { .. } | NodeOrder::Stop) => {
-                row(Operate, CONTROL_PROTOCOL, Nothing)
+                row(Operate, Feature::CONTROL, Nothing)
                     .by(Part::Owner)
                     .changing()
             }
 
             // Rights.
             Request::Rights { consistency, .. } => {
-                row(ManageRights, RIGHTS_PROTOCOL, state(*consistency))
+                row(ManageRights, Feature::RIGHTS, state(*consistency))
             }
             Request::OwnRights { consistency, .. } => {
-                row(Status, RIGHTS_PROTOCOL, state(*consistency))
+                row(Status, Feature::RIGHTS, state(*consistency))
             }
 
             // Certificates.
-            Request::Certificate => Row::certificates(Status, CERTIFICATE_PROTOCOL),
-            Request::DenyList => Row::certificates(Operate, CONTROL_PROTOCOL),
-            Request::HasSeen { .. } => Row::certificates(Operate, SEEN_PROTOCOL),
-            Request::PrepareRenewal { .. } => Row::certificates(Operate, NEW_KEY_PROTOCOL),
+            Request::Certificate => Row::certificates(Status, Feature::RENEWAL),
+            Request::DenyList => Row::certificates(Operate, Feature::CONTROL),
+            Request::HasSeen { .. } => Row::certificates(Operate, Feature::RIGHTS),
+            Request::PrepareRenewal { .. } => Row::certificates(Operate, Feature::RIGHTS),
             Request::RenewCertificate { .. } => {
-                Row::certificates(Operate, CERTIFICATE_PROTOCOL).changing()
+                Row::certificates(Operate, Feature::RENEWAL).changing()
             }
-            Request::Deny { .. } => Row::certificates(Operate, DENY_PROTOCOL).changing(),
-            Request::Allow { .. } => Row::certificates(Operate, RIGHTS_PROTOCOL).changing(),
-            Request::SeenClients => Row::certificates(Operate, RIGHTS_PROTOCOL),
-            Request::Trust(_) => Row::certificates(Operate, CONTROL_PROTOCOL).changing(),
-            Request::TrustOnly { .. } => Row::certificates(Operate, RIGHTS_PROTOCOL).changing(),
+            Request::Deny { .. } => Row::certificates(Operate, Feature::DENY).changing(),
+            Request::Allow { .. } => Row::certificates(Operate, Feature::RIGHTS).changing(),
+            Request::SeenClients => Row::certificates(Operate, Feature::RIGHTS),
+            Request::Trust(_) => Row::certificates(Operate, Feature::CONTROL).changing(),
+            Request::TrustOnly { .. } => Row::certificates(Operate, Feature::RIGHTS).changing(),
         }
     }
 }
 
 impl<'a> Row<'a> {
     /// A request without keys that changes nothing, and that the driver answers promptly.
-    fn new(operation: Operation, protocol: u16, needs: Needs) -> Row<'a> {
+    fn new(operation: Operation, feature: Feature, needs: Needs) -> Row<'a> {
         Row {
             access: Access::new(operation, None),
-            protocol,
+            protocol: feature.client,
             needs,
             part: Part::Driver,
             kind: Kind::Other,
@@ -215,23 +206,19 @@ impl<'a> Row<'a> {
     }
 
     fn write(command: &'a [u8]) -> Row<'a> {
-        // A command begins with its version.
-        let protocol = match command.first() >= Some(&HISTORY_VERSION) {
-            true => HISTORY_PROTOCOL,
-            false => FIRST_PROTOCOL,
+        // A command begins with its version. From this protocol on, a node refuses a version that
+        // it does not know by name.
+        let feature = if command.first() >= Some(&Feature::HISTORY.command) {
+            Feature::HISTORY
+        } else {
+            Feature::BASE
         };
-        Row {
-            access: Access::new(Operation::Write, None),
-            protocol,
-            needs: Needs::ClusterState,
-            part: Part::Driver,
-            kind: Kind::Write,
-            changes_something: true,
-        }
+        let row = Row::new(Operation::Write, feature, Needs::ClusterState);
+        row.counted(Kind::Write).changing()
     }
 
-    fn certificates(operation: Operation, protocol: u16) -> Row<'a> {
-        Row::new(operation, protocol, Needs::Nothing).by(Part::Certificates)
+    fn certificates(operation: Operation, feature: Feature) -> Row<'a> {
+        Row::new(operation, feature, Needs::Nothing).by(Part::Certificates)
     }
 
     fn reading(self, range: &'a KeyRange) -> Row<'a> {

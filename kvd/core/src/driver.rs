@@ -56,6 +56,7 @@ mod standstill;
 mod status;
 mod syncs;
 mod time;
+mod versions;
 mod views;
 mod voters;
 mod watches;

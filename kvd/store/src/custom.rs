@@ -247,7 +247,7 @@ impl Read for StateReader<'_> {
     }
 
     fn count(&self, range: &KeyRange) -> u64 {
-        transaction::count(self.0, range, None)
+        transaction::count(self.0, range.into(), None)
     }
 }
 
@@ -271,7 +271,7 @@ impl Read for StateWriter<'_> {
     }
 
     fn count(&self, range: &KeyRange) -> u64 {
-        transaction::count(self.changes.data, range, None)
+        transaction::count(self.changes.data, range.into(), None)
     }
 }
 

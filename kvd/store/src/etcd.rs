@@ -84,7 +84,7 @@ impl Store {
                 Ok(())
             }
             EtcdChange::RaiseRevision { .. } => Err(OpResult::Overflow),
-            _ => Err(refused("unknown change")),
+            _ => crate::unknown_variant(),
         };
         match done {
             Ok(()) => self.without_results(),

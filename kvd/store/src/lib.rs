@@ -86,6 +86,12 @@ pub use snapshot::{
 };
 pub use store::{Applied, ApplyRefusal, MachineRefusal, Store};
 
+/// The wildcard arm for a variant of a command. Skipping it would make replicas differ.
+#[track_caller]
+fn unknown_variant() -> ! {
+    unreachable!("the store knows all variants of its own release of kvd-api")
+}
+
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,11 +1,8 @@
 //! Runs nested transactions. All checks come before the first write, so nothing is ever undone.
 
-use std::ops::Bound;
-
 use bytes::Bytes;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
-use kvd_api::span::Span;
 
 use crate::record::Record;
 use crate::store::Store;
@@ -46,7 +43,7 @@ impl Store {
                 Action::Put {
                     key, value, lease, ..
                 } => put(&mut changes, key, value.as_ref(), *lease),
-                Action::Delete { span, .. } => deleted.push(delete(&mut changes, span)),
+                Action::Delete { span, .. } => deleted.push(changes.remove_all(span.into())),
                 Action::Read { .. } | Action::Txn(_) => {}
             }
         }
@@ -166,9 +163,4 @@ fn put(changes: &mut Changes<'_>, key: &[u8], value: Option<&Bytes>, lease: Opti
             changes.write(key, present.value(), lease)
         }
     };
-}
-
-/// Returns the number of removed keys.
-fn delete(changes: &mut Changes<'_>, span: &Span) -> u64 {
-    changes.remove_between(Bound::Included(span.start()), span.end())
 }

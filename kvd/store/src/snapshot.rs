@@ -26,6 +26,7 @@
 use bytes::Bytes;
 use kvd_api::bounded::vec_at_most;
 use kvd_api::command::KeyValue;
+use kvd_api::feature::Feature;
 use kvd_api::history::HistoryLimits;
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
@@ -49,16 +50,9 @@ pub use writer::SnapshotWriter;
 
 /// The first bytes of every snapshot.
 pub const SNAPSHOT_MAGIC: [u8; 8] = *b"KVDSNAP\0";
-/// Version of the format.
-pub const SNAPSHOT_VERSION: u32 = 5;
-/// Version of snapshots with history but without the parts of version 5.
-const HISTORY_VERSION: u32 = 4;
-/// Version of snapshots with state machines but without history.
-const MACHINES_VERSION: u32 = 3;
-/// Version of snapshots with members but without state machines.
-const MEMBERS_VERSION: u32 = 2;
-/// Version of snapshots without members and state machines.
-const FIRST_VERSION: u32 = 1;
+/// The highest version of the format that this program reads.
+pub const SNAPSHOT_VERSION: u32 = Feature::ALL.snapshot;
+const FIRST_VERSION: u32 = Feature::BASE.snapshot;
 
 const PRELUDE_BYTES: usize = 16;
 const BLOCK_HEADER_BYTES: usize = 16;
@@ -155,16 +149,16 @@ impl BlockKind {
             BlockKind::Header | BlockKind::Sessions | BlockKind::Data | BlockKind::End => {
                 FIRST_VERSION
             }
-            BlockKind::Members => MEMBERS_VERSION,
-            BlockKind::Machines => MACHINES_VERSION,
+            BlockKind::Members => Feature::MEMBERS.snapshot,
+            BlockKind::Machines => Feature::MACHINES.snapshot,
             BlockKind::LeasedData
             | BlockKind::Leases
             | BlockKind::History
             | BlockKind::Past
-            | BlockKind::Changes => HISTORY_VERSION,
-            BlockKind::Etcd | BlockKind::Clock | BlockKind::Rights | BlockKind::LeaseOwners => {
-                SNAPSHOT_VERSION
-            }
+            | BlockKind::Changes => Feature::HISTORY.snapshot,
+            BlockKind::Etcd => Feature::ETCD.snapshot,
+            BlockKind::Clock => Feature::AUTHORS.snapshot,
+            BlockKind::Rights | BlockKind::LeaseOwners => Feature::RIGHTS.snapshot,
         }
     }
 }

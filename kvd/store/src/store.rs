@@ -6,11 +6,12 @@ use bytes::Bytes;
 use kvd_api::access::Access;
 use kvd_api::auth::{self, PrincipalRef};
 use kvd_api::codec::DecodeError;
+use kvd_api::command::table::{Instruction, Reads, SessionRule};
 use kvd_api::command::{
     Command, CommandResult, Custom, HashAt, OpResult, RangeQuery, RangeResult, command_crc,
 };
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
-use kvd_api::lease::LeaseChange;
+use kvd_api::feature::Feature;
 use kvd_api::limits::{self, LimitError, StoreLimits};
 use kvd_api::members::MemberRefusal;
 use kvd_api::protocol::Refusal;
@@ -49,7 +50,7 @@ pub enum ApplyRefusal {
     NewerVersion {
         /// The version in the entry.
         found: u8,
-        /// The newest version that this program knows.
+        /// The highest version that this program knows.
         known: u8,
     },
     /// The payload is not a command.
@@ -356,7 +357,7 @@ impl Store {
     fn apply_command(&mut self, index: u64, envelope: &CommandEnvelope<'_>) -> Ran {
         let command = Command::decode(envelope.command)?;
         limits::check(&self.limits.command, &command).map_err(ApplyRefusal::Limit)?;
-        check_sequence(envelope, &command)?;
+        check_sequence(envelope, command.row().session)?;
         // The leader releases results in the name of their owner, who may have lost all rights.
         if !matches!(
             (envelope.session, &command),
@@ -437,34 +438,27 @@ impl Store {
     fn run(
         &mut self,
         who: PrincipalRef<'_>,
-        mut command: Command,
+        command: Command,
     ) -> Result<CommandResult, ApplyRefusal> {
-        self.hide_locks(who, &mut command);
         self.sign_as(who.without_credential());
-        let (result, undo) = match command {
-            Command::Custom(custom) => (self.run_machine(&custom)?, Undo::new()),
-            Command::Lease(change) => self.change_leases(who, change),
-            Command::History(change) => (self.change_history(&change), Undo::new()),
-            Command::Nested(txn) => self.run_nested(&txn),
-            Command::Etcd(change) => (self.change_etcd(change), Undo::new()),
-            Command::Rights(changes) => (self.change_rights(who, changes), Undo::new()),
-            Command::Clock { unix_ms } => {
+        let (result, undo) = match command.into_instruction() {
+            Instruction::Nothing => (self.without_results(), Undo::new()),
+            Instruction::Op(op) => self.execution(Reads::Lenient).run_op(op),
+            Instruction::Txn(txn) => self.execution(Reads::Lenient).run_txn(txn),
+            Instruction::Transaction(mut transaction, reads) => {
+                self.hide_locks(who, &mut transaction.when);
+                self.execution(reads).run_transaction(transaction)
+            }
+            Instruction::Custom(custom) => (self.run_machine(&custom)?, Undo::new()),
+            Instruction::Lease(change) => self.change_leases(who, change),
+            Instruction::History(change) => (self.change_history(&change), Undo::new()),
+            Instruction::Nested(txn) => self.run_nested(&txn),
+            Instruction::Etcd(change) => (self.change_etcd(change), Undo::new()),
+            Instruction::Rights(changes) => (self.change_rights(who, changes), Undo::new()),
+            Instruction::Clock { unix_ms } => {
                 self.set_clock(unix_ms);
                 (self.without_results(), Undo::new())
             }
-            Command::Op(_)
-            | Command::Txn(_)
-            | Command::Transaction(_)
-            | Command::StrictTransaction(_)
-            | Command::CloseSession
-            | Command::KeepAlive
-            | Command::Members(_)
-            | Command::StateHash(_) => {
-                let (data, leases) = (&mut self.data, &self.leases);
-                transaction::run(data, leases, command, self.revision, &self.limits)
-            }
-            // Skipping a command would make this state differ from that of the other members.
-            _ => return Err(ApplyRefusal::Malformed),
         };
         let is_new = result.revision > self.revision;
         self.revision = result.revision;
@@ -620,10 +614,26 @@ impl Store {
         self.data.len()
     }
 
-    /// Whether the state has parts that only commands of version 6 create. All members know such
-    /// commands then, and snapshots have version 5.
+    /// The latest feature that has left a part in this state. All members knew it when its command
+    /// was proposed, and snapshots are written in its version.
+    #[doc(hidden)]
+    pub fn feature(&self) -> Feature {
+        let latest_first = [
+            (Feature::AUTHORS, self.clock_offset_ms.is_some()),
+            (Feature::RIGHTS, self.rights.changed_at() > 0),
+            (Feature::ETCD, self.etcd.is_some()),
+            (Feature::HISTORY, self.history.is_some()),
+            (Feature::MACHINES, !self.machines.is_empty()),
+            (Feature::MEMBERS, !self.members.is_empty()),
+        ];
+        let used = latest_first.into_iter().find(|(_, is_used)| *is_used);
+        used.map_or(Feature::BASE, |(feature, _)| feature)
+    }
+
+    /// The released name for: the state has parts of command version 6 or later.
+    #[doc(hidden)]
     pub fn has_newest_parts(&self) -> bool {
-        self.etcd.is_some() || self.clock_offset_ms.is_some() || self.rights.changed_at() > 0
+        self.feature().command >= Feature::RIGHTS.command
     }
 
     /// The table of members. It is empty if the members have never changed.
@@ -653,66 +663,21 @@ fn content_of(command: &Command, envelope: &CommandEnvelope<'_>) -> u64 {
     }
 }
 
-/// Only a command in a session has a sequence number. The highest number is invalid, because no
-/// other could follow it.
-fn has_valid_sequence(envelope: &CommandEnvelope<'_>) -> bool {
-    match envelope.session {
-        SessionRef::None => envelope.sequence == 0 && envelope.done_below == 0,
-        SessionRef::Id(_) | SessionRef::Named(_) => {
+/// Checks the sequence number, and that the command may have its session or none. Only a command in
+/// a session has a number. The highest one is invalid, because no other could follow it.
+fn check_sequence(envelope: &CommandEnvelope<'_>, rule: SessionRule) -> Result<(), ApplyRefusal> {
+    let has_session = envelope.session != SessionRef::None;
+    let is_valid = match rule {
+        SessionRule::Optional | SessionRule::Required if has_session => {
             (1..u64::MAX).contains(&envelope.sequence) && envelope.done_below <= envelope.sequence
         }
-    }
-}
-
-/// Checks the sequence number, and that the command may have its session or none.
-fn check_sequence(envelope: &CommandEnvelope<'_>, command: &Command) -> Result<(), ApplyRefusal> {
-    let valid = match (envelope.session, command) {
-        (
-            SessionRef::None,
-            Command::Op(_)
-            | Command::Txn(_)
-            | Command::Members(_)
-            | Command::StateHash(_)
-            | Command::Clock { .. }
-            | Command::Custom(_)
-            | Command::Transaction(_)
-            | Command::StrictTransaction(_)
-            | Command::Nested(_)
-            | Command::Etcd(_)
-            | Command::Rights(_)
-            | Command::Lease(_)
-            | Command::History(_),
-        ) => has_valid_sequence(envelope),
-        (SessionRef::None, Command::CloseSession | Command::KeepAlive) => false,
-        (
-            SessionRef::Id(_) | SessionRef::Named(_),
-            Command::Members(_)
-            | Command::StateHash(_)
-            | Command::Clock { .. }
-            | Command::Lease(LeaseChange::Renew { .. } | LeaseChange::Expire { .. }),
-        ) => false,
-        (SessionRef::Id(_) | SessionRef::Named(_), Command::KeepAlive) => envelope.sequence == 0,
-        (
-            SessionRef::Id(_) | SessionRef::Named(_),
-            Command::Op(_)
-            | Command::Txn(_)
-            | Command::CloseSession
-            | Command::Custom(_)
-            | Command::Transaction(_)
-            | Command::StrictTransaction(_)
-            | Command::Nested(_)
-            | Command::Etcd(_)
-            | Command::Rights(_)
-            | Command::Lease(_)
-            | Command::History(_),
-        ) => has_valid_sequence(envelope),
-        _ => false,
+        SessionRule::Optional | SessionRule::Never => {
+            !has_session && envelope.sequence == 0 && envelope.done_below == 0
+        }
+        SessionRule::Unnumbered => has_session && envelope.sequence == 0,
+        SessionRule::Required => false,
     };
-    if valid {
-        Ok(())
-    } else {
-        Err(ApplyRefusal::Malformed)
-    }
+    is_valid.then_some(()).ok_or(ApplyRefusal::Malformed)
 }
 
 /// Adds the parts of each result that distinguish it from others.

@@ -4,9 +4,10 @@ use std::borrow::Borrow;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use kvd_api::access::Keys;
+use kvd_api::command::table::Reads;
 use kvd_api::command::{
-    Command, CommandResult, Compare, KeyRange, KeyValue, Op, OpResult, RangeQuery, RangeResult,
-    Test,
+    CommandResult, Compare, KeyRange, KeyValue, Op, OpResult, RangeQuery, RangeResult, Test, Txn,
 };
 use kvd_api::limits::StoreLimits;
 use kvd_api::span::Span;
@@ -16,6 +17,7 @@ use super::data::Data;
 use super::key::Key;
 use super::lease::LeaseTable;
 use super::record::{Numbers, Record};
+use super::store::Store;
 
 /// The remaining room in an answer.
 pub(crate) struct Room {
@@ -121,7 +123,7 @@ fn read(data: &Data, query: &RangeQuery, revision: u64, room: &mut Room) -> Rang
     if query.count_only {
         return RangeResult {
             items: Vec::new(),
-            count: count(data, &query.range, query.after.as_ref()),
+            count: count(data, (&query.range).into(), query.after.as_deref()),
             more: false,
             revision,
         };
@@ -150,17 +152,13 @@ fn read(data: &Data, query: &RangeQuery, revision: u64, room: &mut Room) -> Rang
     }
 }
 
-/// The number of keys in a range. With `after`, only the greater ones are counted.
-pub(super) fn count(data: &Data, range: &KeyRange, after: Option<&Bytes>) -> u64 {
-    let (start, end) = range.bounds();
-    let start = latest(start, after);
-    let [start, end] = [&start, &end].map(|bound| bound.as_ref().map(|key| &key[..]));
-    count_between(data, start, end) as u64
-}
-
-/// The number of keys in a span.
-pub(crate) fn count_of(data: &Data, span: &Span) -> u64 {
-    count_between(data, Bound::Included(&span.start()[..]), span.end()) as u64
+/// The number of these keys that exist. With `after`, only the greater ones are counted.
+pub(crate) fn count(data: &Data, keys: Keys<'_>, after: Option<&[u8]>) -> u64 {
+    keys.with_bounds(|first, end| {
+        let after = after.filter(|after| *after >= first);
+        let start = after.map_or(Bound::Included(first), Bound::Excluded);
+        count_between(data, start, end) as u64
+    })
 }
 
 fn count_between(data: &Data, start: Bound<&[u8]>, end: Bound<&[u8]>) -> usize {
@@ -212,54 +210,24 @@ pub(super) struct Changes<'a> {
 }
 
 /// A running command.
-struct Execution<'a> {
+pub(crate) struct Execution<'a> {
     changes: Changes<'a>,
     leases: &'a LeaseTable,
     limits: &'a StoreLimits,
     room: Room,
-    /// A read that does not fit into the answer undoes the command.
-    is_strict: bool,
+    reads: Reads,
 }
 
-/// Runs a command. `revision` is the revision of the store before it. Also returns what the command
-/// has changed.
-pub(crate) fn run(
-    data: &mut Data,
-    leases: &LeaseTable,
-    command: Command,
-    revision: u64,
-    limits: &StoreLimits,
-) -> (CommandResult, Undo) {
-    let execution = Execution {
-        changes: Changes::new(data, revision),
-        leases,
-        limits,
-        room: Room::new(limits),
-        is_strict: matches!(command, Command::StrictTransaction(_)),
-    };
-    match command {
-        Command::Op(op) => execution.run([Step::Op(op)], true),
-        Command::Txn(txn) => {
-            let succeeded = txn.compare.iter().all(|compare| execution.holds(compare));
-            let ops = if succeeded { txn.then } else { txn.otherwise };
-            execution.run(ops.into_iter().map(Step::Op), succeeded)
+impl Store {
+    /// Begins to run a command that is not nested.
+    pub(crate) fn execution(&mut self, reads: Reads) -> Execution<'_> {
+        Execution {
+            changes: Changes::new(&mut self.data, self.revision),
+            leases: &self.leases,
+            limits: &self.limits,
+            room: Room::new(&self.limits),
+            reads,
         }
-        Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
-            execution.run_transaction(transaction)
-        }
-        // These change no data, or have functions of their own.
-        Command::CloseSession
-        | Command::KeepAlive
-        | Command::Members(_)
-        | Command::StateHash(_)
-        | Command::Lease(_)
-        | Command::History(_)
-        | Command::Nested(_)
-        | Command::Etcd(_)
-        | Command::Rights(_)
-        | Command::Clock { .. }
-        | Command::Custom(_) => execution.run([], true),
-        _ => unreachable!("the store refuses commands that it does not know"),
     }
 }
 
@@ -318,8 +286,15 @@ impl<'a> Changes<'a> {
         true
     }
 
-    /// Removes the keys between two bounds, and returns their number.
-    pub(super) fn remove_between(&mut self, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
+    /// Removes these keys, and returns how many existed.
+    pub(super) fn remove_all(&mut self, keys: Keys<'_>) -> u64 {
+        if let Keys::Key(key) = keys {
+            return self.remove(key).into();
+        }
+        keys.with_bounds(|first, end| self.remove_between(Bound::Included(first), end))
+    }
+
+    fn remove_between(&mut self, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
         let count = count_between(self.data, start, end);
         let known = self.undo.len();
         self.undo.reserve(count);
@@ -334,7 +309,17 @@ impl<'a> Changes<'a> {
 }
 
 impl Execution<'_> {
-    fn run_transaction(self, transaction: Transaction) -> (CommandResult, Undo) {
+    pub(crate) fn run_op(self, op: Op) -> (CommandResult, Undo) {
+        self.run([Step::Op(op)], true)
+    }
+
+    pub(crate) fn run_txn(self, txn: Txn) -> (CommandResult, Undo) {
+        let succeeded = txn.compare.iter().all(|compare| self.holds(compare));
+        let ops = if succeeded { txn.then } else { txn.otherwise };
+        self.run(ops.into_iter().map(Step::Op), succeeded)
+    }
+
+    pub(crate) fn run_transaction(self, transaction: Transaction) -> (CommandResult, Undo) {
         if let Some(key) = transaction.written_twice() {
             let key = key.clone();
             return self.undone(OpResult::WrittenTwice { key });
@@ -346,7 +331,7 @@ impl Execution<'_> {
                 op.holds(&record.map_or(0, |record| record.numbers().lease), lease)
             }
             Condition::Held { fence } => self.leases.is_held(*fence),
-            _ => false,
+            _ => crate::unknown_variant(),
         });
         let steps = match succeeded {
             true => transaction.then,
@@ -414,10 +399,7 @@ impl Execution<'_> {
                 true => self.put(&key, &value, lease, want_previous),
                 false => OpResult::NoSuchLease { id: lease },
             },
-            // A new kind of step comes with a new version of the commands.
-            _ => OpResult::WriteRefused {
-                why: "unknown step".into(),
-            },
+            _ => crate::unknown_variant(),
         }
     }
 
@@ -441,7 +423,7 @@ impl Execution<'_> {
         let revision = self.changes.revision_after();
         let result = read(self.changes.data, query, revision, &mut self.room);
         let has_own_limit = query.limit != 0 && result.items.len() == query.limit as usize;
-        match self.is_strict && result.more && !has_own_limit {
+        match self.reads == Reads::Strict && result.more && !has_own_limit {
             true => self.answer_too_large(),
             false => OpResult::Range(result),
         }
@@ -477,14 +459,7 @@ impl Execution<'_> {
                 previous.push(record.to_item());
             }
         }
-        let count = match range {
-            KeyRange::Key(key) => u64::from(self.changes.remove(key)),
-            KeyRange::Prefix(_) | KeyRange::Between { .. } | KeyRange::All => {
-                let (start, end) = range.bounds();
-                let [start, end] = [&start, &end].map(|bound| bound.as_ref().map(|key| &key[..]));
-                self.changes.remove_between(start, end)
-            }
-        };
+        let count = self.changes.remove_all(range.into());
         OpResult::Deleted { count, previous }
     }
 

@@ -123,7 +123,8 @@ fn deletions_and_compactions_make_room_on_full_disks() {
     fill(&mut world, &[1, 2, 3]);
     let large = || delete(Span::From("b".into()));
     let absent = delete(Span::Key("absent".into()));
-    for actions in [vec![large(), put("a", "v")], vec![absent]] {
+    let beyond = delete(Span::From("z".into()));
+    for actions in [vec![large(), put("a", "v")], vec![absent], vec![beyond]] {
         let request = run_as_admin(&mut world, nested(actions));
         assert_eq!(world.refusal(request), &Refusal::NoSpace);
     }

@@ -3,9 +3,7 @@
 use std::fmt;
 use std::ops::Bound;
 
-use bytes::Bytes;
-
-use crate::command::KeyRange;
+use crate::command::{KeyRange, prefix_end};
 use crate::span::Span;
 
 /// A [`KeyRange`] or a [`Span`], borrowed.
@@ -25,13 +23,22 @@ impl Keys<'_> {
     /// Every key.
     pub const ALL: Keys<'static> = Keys::Prefix(b"");
 
+    /// Calls `f` with the first key and the upper bound.
+    #[doc(hidden)]
+    pub fn with_bounds<T>(self, f: impl FnOnce(&[u8], Bound<&[u8]>) -> T) -> T {
+        match self {
+            Keys::Key(key) => f(key, Bound::Included(key)),
+            Keys::Prefix(prefix) => f(prefix, prefix_end(prefix).as_ref().map(|end| &end[..])),
+            Keys::Between(start, end) => f(start, Bound::Excluded(end)),
+            Keys::From(start) => f(start, Bound::Unbounded),
+        }
+    }
+
     /// The same keys, as a prefix if they are one.
     #[must_use]
     pub fn simplified(self) -> Self {
-        let ends_prefix = |start: &[u8], end: &[u8]| {
-            let prefix = Span::prefix(Bytes::copy_from_slice(start));
-            prefix.end() == Bound::Excluded(end)
-        };
+        let ends_prefix =
+            |start, end| matches!(prefix_end(start), Bound::Excluded(key) if key == end);
         match self {
             // No key is empty.
             Keys::From(b"" | b"\0") => Keys::ALL,

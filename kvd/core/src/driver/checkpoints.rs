@@ -12,7 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kvd_api::command::{Command, HashAt, STATE_HASH_VERSION};
+use kvd_api::command::{Command, HashAt};
+use kvd_api::feature::Feature;
 use kvd_store::state_hash::STATE_HASH_ALGORITHM;
 use raft_core::{Configuration, Envelope, LogIndex, Message, NodeId, SnapshotAsk};
 
@@ -222,7 +223,7 @@ impl Checkpoints {
         if own.index <= self.settled
             || was_reported
             || !replica.links.contains(&leader)
-            || !replica.knows_command(leader, STATE_HASH_VERSION)
+            || !replica.versions.peer_knows(leader, Feature::STATE_HASH)
         {
             return;
         }
@@ -273,7 +274,7 @@ impl Checkpoints {
             let own = own.hash;
             return Err(Divergence { agreed, own });
         }
-        if !replica.every_member_knows(STATE_HASH_VERSION) || !replica.has_room_for_internal() {
+        if !replica.cluster_knows(Feature::STATE_HASH) || !replica.has_room_for_internal() {
             return Ok(false);
         }
         match replica.propose_internal(&Command::StateHash(agreed)) {

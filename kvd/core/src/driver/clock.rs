@@ -27,12 +27,11 @@ impl Clock {
         if stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
             || replica.is_quarantined
             || !replica.can_renew()
-            || !replica.may_write_newest_commands()
         {
             return;
         }
         // The core refuses during a transfer, or while too much is uncommitted. It refuses the
-        // changes then too.
+        // changes then too. Beside an older member, changes have no time.
         if replica
             .propose_internal(&Command::Clock { unix_ms })
             .is_ok()

@@ -1,13 +1,15 @@
 //! The leader starts the history of the store, and drops the revisions that exceed the limits.
 
-use kvd_api::command::{Command, HISTORY_VERSION, STRICT_VERSION};
+use kvd_api::command::Command;
 use kvd_api::etcd::EtcdChange;
+use kvd_api::feature::Feature;
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
 use raft_core::{EntryId, LogIndex};
 
 use super::TURN_APPLY_KEYS;
 use super::replica::{INTERNAL_ENTRY_BYTES, Replica};
+use super::versions::{met_without, older_members};
 use crate::tick::TICK_MS;
 
 /// Ticks between two checks of the limits.
@@ -50,19 +52,18 @@ impl History {
 
     /// The start of the history, or the compaction that its own limits ask for.
     fn due_change(&mut self, replica: &Replica) -> Option<HistoryChange> {
-        match replica.store.has_history() {
+        if !replica.store.has_history() {
             // The store must be up to date in this term, because an earlier leader may have started
             // the history.
-            false if replica.is_all_applied() && replica.every_member_knows(HISTORY_VERSION) => {
-                Some(HistoryChange::Keep(HistoryLimits::default()))
-            }
-            true if replica.now >= self.next_look => {
-                self.next_look = replica.now + LOOK_TICKS;
-                let wanted = replica.store.wanted_compaction(replica.log_time_ms());
-                wanted.map(|revision| HistoryChange::Compact { revision })
-            }
-            _ => None,
+            let start = HistoryChange::Keep(HistoryLimits::default());
+            return replica.is_all_applied().then_some(start);
         }
+        if replica.now < self.next_look {
+            return None;
+        }
+        self.next_look = replica.now + LOOK_TICKS;
+        let wanted = replica.store.wanted_compaction(replica.log_time_ms());
+        wanted.map(|revision| HistoryChange::Compact { revision })
     }
 
     /// Completes a compaction that is to make room; returns whether it has proposed that.
@@ -75,7 +76,7 @@ impl History {
             .compacted_for_room
             .take_if(|asked| *asked < revision);
         if replica.compacted_for_room != Some(revision)
-            || !replica.every_member_knows(STRICT_VERSION)
+            || !replica.cluster_knows(Feature::RESERVE)
             || !replica.has_room_to_compact()
         {
             return false;
@@ -136,22 +137,14 @@ impl Replica {
             return None;
         }
         // The release of an absent member is unknown, and the log may not be applied yet.
-        if self.leader.is_none() && self.met_older_than(HISTORY_VERSION).is_empty() {
+        if self.leader.is_none() && met_without(Feature::HISTORY, self).is_empty() {
             return Some(self.no_leader());
         }
-        let older = self.older_than(HISTORY_VERSION);
-        Some(match older.is_empty() {
-            // The client tries again.
-            true => Refusal::NoLeader {
-                detail: "the history of this cluster is about to begin".into(),
-            },
-            false => older_members(&older),
-        })
+        if !self.cluster_knows(Feature::HISTORY) {
+            return Some(older_members(self.members_without(Feature::HISTORY), self));
+        }
+        // The client tries again.
+        let detail = "the history of this cluster is about to begin".into();
+        Some(Refusal::NoLeader { detail })
     }
-}
-
-/// The refusal of a request that these members may not know.
-pub(super) fn older_members(names: &[String]) -> Refusal {
-    let older = format!("{} may be older", names.join(", "));
-    Refusal::OlderMembers { older }
 }

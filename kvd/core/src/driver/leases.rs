@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use kvd_api::access::{Access, Need};
 use kvd_api::auth::{Principal, PrincipalRef};
-use kvd_api::command::{ANSWER_ITEMS_CEILING, Command, HISTORY_VERSION};
+use kvd_api::command::{ANSWER_ITEMS_CEILING, Command};
+use kvd_api::feature::Feature;
 use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::{EntryId, LogIndex, NodeId, Term};
@@ -98,7 +99,7 @@ impl Leases {
         write: &ForwardedWrite,
         replica: &mut Replica,
     ) -> bool {
-        if !replica.is_leader() || write.command.first() != Some(&HISTORY_VERSION) {
+        if !replica.is_leader() || write.command.first() != Some(&Feature::HISTORY.command) {
             return false;
         }
         let Ok(Command::Lease(LeaseChange::Renew { ids })) = Command::decode(&write.command) else {

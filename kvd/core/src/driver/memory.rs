@@ -9,6 +9,7 @@ mod warnings;
 
 use std::collections::BTreeMap;
 
+use kvd_api::feature::Feature;
 use kvd_api::history::HistoryChange;
 use kvd_store::store::Store;
 use raft_core::NodeId;
@@ -17,7 +18,7 @@ use super::Driver;
 use super::replica::Replica;
 use crate::budget::Budget;
 use crate::peers::wire::memory::MemoryReport;
-use crate::peers::wire::peer::{MEMORY_VERSION, PeerMessage};
+use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_cache::CACHE_BYTES;
 use crate::tick::TICK_MS;
 
@@ -122,7 +123,7 @@ impl Replica {
 
     pub(super) fn report_memory_to(&mut self, peer: NodeId) {
         if let Some(report) = self.memory.reports.get(&self.id)
-            && self.speaks(peer, MEMORY_VERSION)
+            && self.versions.peer_knows(peer, Feature::MEMORY)
         {
             let applied = match self.stopping {
                 None => self.store.applied_index(),

@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn vote_leaves_when_it_is_on_the_disk_and_not_before() {
-        let (mut outbox, mut replica) = (Outbox::default(), Replica::alone());
+        let (mut outbox, mut replica) = (Outbox::default(), Replica::among(1));
         while !replica.node.has_ready() {
             replica.node.tick();
         }

@@ -24,7 +24,7 @@ impl Peers {
         protocol: u16,
         replica: &mut Replica,
     ) {
-        replica.protocols.insert(peer, protocol);
+        replica.versions.note(peer, protocol);
         replica.links.insert(peer);
         replica.node.on_reachable(peer);
         replica.report_memory_to(peer);

@@ -12,7 +12,8 @@
 //! counts for commits. Meanwhile it applies nothing, answers nothing from its state, neither writes
 //! nor sends snapshots, and leads only if no other node can.
 
-use kvd_api::command::{HashAt, STATE_HASH_VERSION};
+use kvd_api::command::HashAt;
+use kvd_api::feature::Feature;
 use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;
 use raft_core::{EntryId, LogIndex, Message, NodeId, Term};
@@ -234,7 +235,7 @@ fn next_ask(
 fn next_peer(after: Option<NodeId>, replica: &Replica) -> Option<NodeId> {
     let members = replica.node.configuration().members();
     let can_answer = |peer: &&NodeId| {
-        replica.links.contains(peer) && replica.knows_command(**peer, STATE_HASH_VERSION)
+        replica.links.contains(peer) && replica.versions.peer_knows(**peer, Feature::STATE_HASH)
     };
     let mut peers = members.iter().filter(can_answer);
     let first = peers.clone().next();

@@ -471,7 +471,7 @@ mod tests {
 
     #[test]
     fn read_waits_until_its_index_is_applied_and_local_ones_do_not() {
-        let (mut reads, mut replica) = (Reads::default(), Replica::alone());
+        let (mut reads, mut replica) = (Reads::default(), Replica::among(1));
         let wanted = || Wanted::Range(RangeQuery::key("color"));
         let take = |reads: &mut Reads, consistency, replica: &mut Replica| {
             reads.take(
@@ -497,7 +497,7 @@ mod tests {
 
     #[test]
     fn waiting_read_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
-        let (mut reads, mut replica) = (Reads::default(), Replica::alone());
+        let (mut reads, mut replica) = (Reads::default(), Replica::among(1));
         let (by, wanted) = (Requester::client(Operation::BackUp), Wanted::Everything);
         reads.take(by, Consistency::Linearizable, wanted, 1_000, &mut replica);
         let asked = std::mem::take(&mut reads.waiting);

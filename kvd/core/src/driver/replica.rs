@@ -22,10 +22,11 @@ use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::syncs::Syncs;
 use super::time::Time;
+use super::versions::Versions;
 use super::voters::Laggards;
 use super::{ClientId, DriverOptions, Output};
 use crate::peers::lineage::{Line, Outsiders};
-use crate::peers::wire::peer::{PeerMessage, command_version};
+use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_cache::LogCache;
 use crate::storage::log_worker::LogReport;
 
@@ -38,6 +39,15 @@ const REQUEST_BYTES_MAX: u64 = raft_net::limits::CLIENT_FRAME_BYTES_MAX as u64;
 /// Room in the log for an entry that the leader proposes by itself. A change of members may need
 /// more.
 pub(super) const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
+
+/// Why an entry of the leader itself was not proposed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NotProposed {
+    #[error("a member may be too old for the command")]
+    OlderMembers,
+    #[error(transparent)]
+    Core(#[from] ProposeError),
+}
 
 /// This node as every part of the driver sees it.
 pub(super) struct Replica {
@@ -76,8 +86,7 @@ pub(super) struct Replica {
     pub(super) slow_clients: BTreeSet<ClientId>,
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
-    /// The newest protocol that each peer speaks, as of its last link.
-    pub(super) protocols: BTreeMap<NodeId, u16>,
+    pub(super) versions: Versions,
     /// Members that do not take part.
     pub(super) outsiders: Outsiders,
     /// A peer has reported that this node was removed.
@@ -129,7 +138,7 @@ impl Replica {
             time: Time::default(),
             slow_clients: BTreeSet::new(),
             links: BTreeSet::new(),
-            protocols: BTreeMap::new(),
+            versions: Versions::default(),
             outsiders: Outsiders::default(),
             told_removed: false,
             is_quarantined: false,
@@ -163,42 +172,6 @@ impl Replica {
     pub(super) fn report_fit(&mut self) {
         self.node
             .report_fit(!self.is_quarantined && !self.is_drained);
-    }
-
-    /// Whether a peer has announced this protocol version, or a later one.
-    pub(super) fn speaks(&self, peer: NodeId, version: u8) -> bool {
-        self.protocols.get(&peer) >= Some(&u16::from(version))
-    }
-
-    /// Whether a peer understands commands of this version.
-    pub(super) fn knows_command(&self, peer: NodeId, version: u8) -> bool {
-        let protocol = self.protocols.get(&peer);
-        protocol.is_some_and(|protocol| command_version(*protocol) >= version)
-    }
-
-    /// Whether all members understand commands of this version. A member that does not would have
-    /// to stop at the entry.
-    pub(super) fn every_member_knows(&self, version: u8) -> bool {
-        let members = self.node.configuration().members();
-        let mut others = members.iter().filter(|id| **id != self.id);
-        others.all(|id| self.knows_command(*id, version))
-    }
-
-    /// The names of the members that are not known to understand commands of this version.
-    pub(super) fn older_than(&self, version: u8) -> Vec<String> {
-        let members = self.node.configuration().members();
-        let is_older = |id: &&NodeId| **id != self.id && !self.knows_command(**id, version);
-        let older = members.iter().filter(is_older);
-        older.map(|id| self.name_of(*id)).collect()
-    }
-
-    /// The names of the members that did not understand commands of this version when this node last
-    /// met them.
-    pub(super) fn met_older_than(&self, version: u8) -> Vec<String> {
-        let members = self.node.configuration().members();
-        let met = members.iter().filter(|id| self.protocols.contains_key(id));
-        let older = met.filter(|id| !self.knows_command(**id, version));
-        older.map(|id| self.name_of(*id)).collect()
     }
 
     /// Whether parts of the log wait for room on the disk.
@@ -295,7 +268,7 @@ impl Replica {
     ///
     /// # Errors
     /// Definite: it will never take effect.
-    pub(super) fn propose_internal(&mut self, command: &Command) -> Result<EntryId, ProposeError> {
+    pub(super) fn propose_internal(&mut self, command: &Command) -> Result<EntryId, NotProposed> {
         let principal = Principal::new(ClientRole::Internal, self.options.name.clone());
         self.propose_as(&principal, (SessionRef::None, 0), command)
     }
@@ -309,7 +282,10 @@ impl Replica {
         principal: &Principal,
         (session, done_below): (SessionRef, u64),
         command: &Command,
-    ) -> Result<EntryId, ProposeError> {
+    ) -> Result<EntryId, NotProposed> {
+        if !self.cluster_knows(command.row().feature) {
+            return Err(NotProposed::OlderMembers);
+        }
         let command = command.encode();
         let payload = CommandEnvelope {
             principal: principal.borrowed(),
@@ -321,7 +297,7 @@ impl Replica {
             command: &command,
         }
         .encode();
-        self.propose_with(payload, |node, proposal| node.propose(vec![proposal]))
+        self.propose_with(payload, |node, proposal| Ok(node.propose(vec![proposal])?))
     }
 
     /// Gives a payload with its checksum to the core. Its bytes count as proposed only if the core
@@ -387,6 +363,12 @@ impl Replica {
         founder.map_or_else(|| hex(id), |member| member.name.clone())
     }
 
+    /// The names of members, separated by commas.
+    pub(super) fn names_of(&self, ids: impl IntoIterator<Item = NodeId>) -> String {
+        let names: Vec<String> = ids.into_iter().map(|id| self.name_of(id)).collect();
+        names.join(", ")
+    }
+
     /// Whether this node knows that it was removed.
     pub(super) fn is_removed(&self) -> bool {
         self.told_removed || self.store.members().is_removed(self.id.0)
@@ -449,11 +431,11 @@ pub(super) fn hex(id: NodeId) -> String {
 
 #[cfg(test)]
 impl Replica {
-    /// A single-node cluster, for tests of one part.
-    pub(super) fn alone() -> Replica {
+    /// The first of `count` members, for tests of one part.
+    pub(super) fn among(count: u64) -> Replica {
         let id = NodeId(1);
         let initial = raft_core::InitialState {
-            configuration: raft_core::Configuration::new([id]),
+            configuration: raft_core::Configuration::new((1..=count).map(NodeId)),
             ..raft_core::InitialState::default()
         };
         let cache = LogCache::new(initial, EntryId::default(), None, 1 << 20);

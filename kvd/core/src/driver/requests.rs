@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::control::NodeOrder;
+use kvd_api::feature::Feature;
 use kvd_api::protocol::{
     CLIENT_PROTOCOL, CLIENT_VERSION, Consistency, Member, MemberAddress, Refusal, Request,
     RequestFrame, Response,
@@ -30,7 +31,7 @@ impl Driver {
 
     /// Whether all members can apply a change of the rights, as far as this node knows.
     pub fn can_change_rights(&self) -> bool {
-        self.replica.may_write_newest_commands()
+        self.replica.cluster_knows(Feature::RIGHTS)
     }
 
     /// The refusal of a request for which the principal lacks the right, or this node the state.

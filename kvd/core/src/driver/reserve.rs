@@ -6,15 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use kvd_api::command::{Command, KeyRange, Op, RangeQuery};
-use kvd_api::etcd::EtcdChange;
-use kvd_api::lease::LeaseChange;
-use kvd_api::nested::Action;
-use kvd_api::transaction::Step;
+use kvd_api::feature::Feature;
 use raft_core::{LogIndex, NodeId, PeerStatus, Storage as _, quorum_size};
 
 use super::replica::Replica;
-use crate::peers::wire::peer::{PeerMessage, RESERVE_VERSION};
+use crate::peers::wire::peer::PeerMessage;
 
 /// Ticks between two attempts to get space from the reserve.
 const RETRY_TICKS: u64 = 10;
@@ -49,64 +45,7 @@ impl Reserve {
     }
 }
 
-/// Whether the operations are only reads and deletions, with at least one deletion for which
-/// `counts` is true. `None` stands for another kind of write.
-fn only_deletes<'a>(
-    ops: impl Iterator<Item = Option<&'a Op>>,
-    counts: impl Fn(&KeyRange) -> bool,
-) -> bool {
-    let mut is_found = false;
-    for op in ops.filter(|op| !matches!(op, Some(Op::Range(_)))) {
-        let Some(Op::Delete { range, .. }) = op else {
-            return false;
-        };
-        is_found = is_found || counts(range);
-    }
-    is_found
-}
-
-fn op_of(step: &Step) -> Option<&Op> {
-    let Step::Op(op) = step else { return None };
-    Some(op)
-}
-
 impl Replica {
-    /// Whether a command removes something and adds nothing.
-    pub(super) fn frees_space(&self, command: &Command) -> bool {
-        // A loop that deletes absent keys would use up the reserve. The keys are looked up only
-        // when that matters, and when the store has all keys of earlier leaders.
-        let skips_lookup = self.node.quorum_has_room() || self.applied_term != self.node.term();
-        let counts = |range: &KeyRange| skips_lookup || self.has_keys(range);
-        match command {
-            Command::Op(op) => only_deletes([Some(op)].into_iter(), counts),
-            Command::Txn(txn) => {
-                only_deletes(txn.then.iter().chain(&txn.otherwise).map(Some), counts)
-            }
-            Command::Transaction(transaction) | Command::StrictTransaction(transaction) => {
-                let steps = transaction.then.iter().chain(&transaction.otherwise);
-                only_deletes(steps.map(op_of), counts)
-            }
-            Command::Lease(change) => matches!(change, LeaseChange::Revoke { .. }),
-            Command::Nested(txn) => {
-                let puts = |action: &Action| matches!(action, Action::Put { .. });
-                let deletes = |action: &Action| matches!(action, Action::Delete { span, .. } if counts(&span.covering()));
-                !txn.actions().any(puts) && txn.actions().any(deletes)
-            }
-            Command::History(_) | Command::Etcd(EtcdChange::Compact { .. }) => true,
-            // It frees nothing, but a client that has filled the disk must not outlast that.
-            Command::Rights(_) => true,
-            _ => false,
-        }
-    }
-
-    fn has_keys(&self, range: &KeyRange) -> bool {
-        let query = RangeQuery {
-            count_only: true,
-            ..RangeQuery::new(range.clone())
-        };
-        self.store.query(&query).count > 0
-    }
-
     /// The bytes of space-freeing entries that this leader may propose while no quorum has room. It
     /// orders a segment from the reserve if `needed_bytes` do not fit.
     ///
@@ -191,7 +130,7 @@ impl Replica {
             let is_needed = |peer: &&PeerStatus| peer.lacks_room && peer.matched >= last.matched;
             needed.extend(voting.filter(is_needed).map(|peer| peer.id));
         }
-        needed.retain(|peer| self.speaks(*peer, RESERVE_VERSION));
+        needed.retain(|peer| self.versions.peer_knows(*peer, Feature::RESERVE));
         needed
     }
 

@@ -10,7 +10,7 @@
 
 use kvd_api::access::Access;
 use kvd_api::auth::{Operation, Principal, Role};
-use kvd_api::command::{Command, STRICT_VERSION};
+use kvd_api::command::Command;
 use kvd_api::envelope::CommandEnvelope;
 use kvd_api::protocol::{Refusal, Request};
 use kvd_api::table::{Needs, Row};
@@ -69,12 +69,6 @@ impl Replica {
         let applied = self.store.applied_index();
         let then = self.node.configuration_at(LogIndex(applied));
         applied < self.rights_seen_at || then.is_some_and(|(_, members)| !members.contains(self.id))
-    }
-
-    /// Whether all members can apply commands of the newest version, and principals with their
-    /// credentials. A member that is away must not stop a cluster that uses them.
-    pub(super) fn may_write_newest_commands(&self) -> bool {
-        self.store.has_newest_parts() || self.every_member_knows(STRICT_VERSION)
     }
 
     /// Logs the changes of the rights that an entry has just made, unless an earlier start has.

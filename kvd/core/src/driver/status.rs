@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kvd_api::feature::Feature;
 use kvd_api::health::Vitals;
 use kvd_api::protocol::{Concern, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStatus};
@@ -181,9 +182,9 @@ impl Driver {
         vitals
     }
 
-    /// Whether a peer has announced this protocol version, or a later one.
-    pub fn speaks(&self, peer: NodeId, version: u8) -> bool {
-        self.replica.speaks(peer, version)
+    /// Whether a peer has announced a feature.
+    pub fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
+        self.replica.versions.peer_knows(peer, feature)
     }
 
     /// Why this node cannot serve.

@@ -399,7 +399,7 @@ mod tests {
 
     #[test]
     fn waiting_watch_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
-        let (mut watches, mut replica) = (Watches::default(), Replica::alone());
+        let (mut watches, mut replica) = (Watches::default(), Replica::among(1));
         let waiting = || Waiting {
             by: Requester::client(Operation::BackUp),
             query: WatchQuery::new(KeyRange::All, Position::at(1)),

@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
+use kvd_api::feature::Feature;
 use raft_core::NodeId;
 
 use super::addresses::Addresses;
 use crate::node::observe::recent::Recent;
 use crate::node::observe::recorder::{Recorder, now_us};
 use crate::node::shared::Shared;
-use kvd_core::peers::wire::peer::{PeerMessage, RECORDS_PROTOCOL};
+use kvd_core::peers::wire::peer::PeerMessage;
 use kvd_core::peers::wire::records::{RecentRecords, RecordsAsk};
 use kvd_core::tick::TICK_MS;
 
@@ -60,7 +61,7 @@ impl Gathering {
     }
 
     fn ask_records(&self, shared: &Shared, addresses: &Addresses, peer: u64) {
-        if addresses.protocol_of(peer) >= Some(RECORDS_PROTOCOL) {
+        if addresses.protocol_of(peer) >= Some(Feature::SURVEY.peer.into()) {
             let ask = RecordsAsk {
                 after: self.recent.last_of(peer),
                 clock_us: now_us(),

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
+use kvd_api::feature::Feature;
 use raft_core::NodeId;
 use raft_net::PeerStats;
 
 use super::addresses::Addresses;
 use crate::node::shared::Shared;
-use kvd_core::peers::wire::peer::{PROBE_VERSION, PeerMessage};
+use kvd_core::peers::wire::peer::PeerMessage;
 use kvd_core::tick::TICK_MS;
 
 /// Ticks between two probes. An idle link sends a keep-alive as often.
@@ -71,7 +72,7 @@ impl Probes {
         }
         let sent_us = u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX);
         for peer in addresses.linked_peers() {
-            if shared.driver.speaks(NodeId(peer), PROBE_VERSION) {
+            if shared.driver.peer_knows(NodeId(peer), Feature::SURVEY) {
                 shared.send(NodeId(peer), &PeerMessage::Probe { sent_us });
             }
         }

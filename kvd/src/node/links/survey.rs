@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kvd_api::feature::Feature;
 use kvd_api::health::{TrustedAuthority, Vitals};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::authorities::described;
@@ -19,7 +20,7 @@ use super::overview::Overview;
 use super::probes::Probes;
 use crate::node::clients::Reply;
 use crate::node::shared::Shared;
-use kvd_core::peers::wire::peer::{PeerMessage, VITALS_VERSION};
+use kvd_core::peers::wire::peer::PeerMessage;
 use kvd_core::peers::wire::report::MemberReport;
 use kvd_core::tick::TICK_MS;
 
@@ -54,7 +55,7 @@ pub(crate) struct Sources<'a> {
 
 impl Sources<'_> {
     pub(crate) fn send_report(&self, to: u64) {
-        if self.shared.driver.speaks(NodeId(to), VITALS_VERSION) {
+        if self.shared.driver.peer_knows(NodeId(to), Feature::SURVEY) {
             self.shared
                 .send(NodeId(to), &PeerMessage::Vitals(Box::new(self.vitals())));
         }

@@ -13,7 +13,7 @@ use super::{History, NotKept, Touched};
 use crate::key::Key;
 use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{count_of, elements_of};
+use crate::transaction::{count, elements_of};
 
 /// The steps of a walk.
 pub type Visits<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
@@ -105,7 +105,7 @@ impl Store {
         span: &'a Span,
         revision: u64,
     ) -> Result<Visits<'a, i64>, NotKept> {
-        let present = count_of(&self.data, span);
+        let present = count(&self.data, span.into(), None);
         let start = std::iter::once(present.cast_signed());
         let Some(history) = self.history_after(revision)? else {
             return Ok(Box::new(start));

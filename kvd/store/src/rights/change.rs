@@ -105,7 +105,7 @@ impl Draft<'_> {
                 }
                 Ok(())
             }
-            _ => Err(RightsRefusal::BadName("unknown change".to_owned())),
+            _ => crate::unknown_variant(),
         }
     }
 

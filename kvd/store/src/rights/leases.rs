@@ -4,7 +4,6 @@ use std::borrow::Borrow as _;
 
 use kvd_api::access::{Access, Keys, Need};
 use kvd_api::auth::{Principal, PrincipalRef};
-use kvd_api::command::Command;
 use kvd_api::lock::lease_named;
 use kvd_api::transaction::Condition;
 
@@ -86,13 +85,9 @@ impl Store {
     }
 
     /// Lets the conditions on locks fail whose keys the principal may not read.
-    pub(crate) fn hide_locks(&self, who: PrincipalRef<'_>, command: &mut Command) {
-        let (Command::Transaction(transaction) | Command::StrictTransaction(transaction)) = command
-        else {
-            return;
-        };
+    pub(crate) fn hide_locks(&self, who: PrincipalRef<'_>, conditions: &mut [Condition]) {
         let may_read = |key| self.allows(who, Access::of(Need::Read(Keys::Key(key))));
-        for condition in &mut transaction.when {
+        for condition in conditions {
             if let Condition::Held { fence } = condition
                 && self
                     .leases

@@ -5,11 +5,11 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use kvd_api::codec;
+use serde::Serialize;
 
 use super::{
-    BLOCK_BYTES, BLOCK_HEADER_BYTES, BlockKind, ChangeElement, End, FIRST_VERSION, HISTORY_VERSION,
-    HistoryHead, LeasedItem, MACHINES_VERSION, MEMBERS_VERSION, MachineElement, PRELUDE_BYTES,
-    PastItem, SNAPSHOT_MAGIC, SNAPSHOT_VERSION, SnapshotContext, SnapshotHeader,
+    BLOCK_BYTES, BLOCK_HEADER_BYTES, BlockKind, ChangeElement, End, HistoryHead, LeasedItem,
+    MachineElement, PRELUDE_BYTES, PastItem, SNAPSHOT_MAGIC, SnapshotContext, SnapshotHeader,
 };
 use crate::hash::HASH_ALGORITHM;
 use crate::history::Touched;
@@ -113,48 +113,6 @@ impl SnapshotWriter {
         block.into()
     }
 
-    fn version(&self) -> u32 {
-        if self.store.has_newest_parts() {
-            SNAPSHOT_VERSION
-        } else if self.store.history.is_some() {
-            HISTORY_VERSION
-        } else if !self.store.machines.is_empty() {
-            MACHINES_VERSION
-        } else if !self.store.members.is_empty() {
-            MEMBERS_VERSION
-        } else {
-            FIRST_VERSION
-        }
-    }
-
-    /// Encodes members until the block is full. Returns the block and the last id in it.
-    fn members(&self, after: u64) -> (Vec<u8>, u64) {
-        let mut content = Vec::new();
-        let mut last = after;
-        for (id, record) in self.store.members.iter_after(after) {
-            content = codec::extend(content, &(id, record));
-            last = id;
-            if content.len() >= BLOCK_BYTES {
-                break;
-            }
-        }
-        (content, last)
-    }
-
-    /// Encodes sessions until the block is full. Returns the block and the last id in it.
-    fn sessions(&self, after: u64) -> (Vec<u8>, u64) {
-        let mut content = Vec::new();
-        let mut last = after;
-        for (id, session) in self.store.sessions.iter_after(after) {
-            content = codec::extend(content, &(id, session));
-            last = id;
-            if content.len() >= BLOCK_BYTES {
-                break;
-            }
-        }
-        (content, last)
-    }
-
     /// Encodes state machines and their keys until the block is full. Returns the block and the
     /// position.
     fn machines(&self, after: Option<MachinePlace>) -> (Vec<u8>, Option<MachinePlace>) {
@@ -184,20 +142,6 @@ impl SnapshotWriter {
             }
         }
         (content, place)
-    }
-
-    /// Encodes leases until the block is full. Returns the block and the last id in it.
-    fn leases(&self, after: u64) -> (Vec<u8>, u64) {
-        let mut content = Vec::new();
-        let mut last = after;
-        for (id, lease) in self.store.leases.iter_after(after) {
-            content = codec::extend(content, &(id, lease));
-            last = id;
-            if content.len() >= BLOCK_BYTES {
-                break;
-            }
-        }
-        (content, last)
     }
 
     /// Encodes past records until the block is full. Returns the block and the last record in it.
@@ -268,20 +212,6 @@ impl SnapshotWriter {
         (content, place)
     }
 
-    /// Encodes owners of leases until the block is full. Returns the block and the last id in it.
-    fn lease_owners(&self, after: u64) -> (Vec<u8>, u64) {
-        let mut content = Vec::new();
-        let mut last = after;
-        for (id, owner) in self.store.leases.owners.iter_from(Bound::Excluded(&after)) {
-            content = codec::extend(content, &(id, owner));
-            last = *id;
-            if content.len() >= BLOCK_BYTES {
-                break;
-            }
-        }
-        (content, last)
-    }
-
     fn history_head(&self) -> Option<HistoryHead> {
         let history = self.store.history.as_ref()?;
         Some(HistoryHead {
@@ -332,7 +262,7 @@ impl Iterator for SnapshotWriter {
             match std::mem::replace(&mut self.next, Next::Nothing) {
                 Next::Prelude => {
                     self.next = Next::Header;
-                    let prelude = prelude(self.version());
+                    let prelude = prelude(self.store.feature().snapshot);
                     self.crc.update(&prelude);
                     return Some(Bytes::copy_from_slice(&prelude));
                 }
@@ -342,7 +272,7 @@ impl Iterator for SnapshotWriter {
                     return Some(self.block(BlockKind::Header, &content));
                 }
                 Next::Members(after) => {
-                    let (content, last) = self.members(after);
+                    let (content, last) = rows(self.store.members.iter_after(after));
                     if content.is_empty() {
                         self.next = Next::Sessions(0);
                         continue;
@@ -351,7 +281,7 @@ impl Iterator for SnapshotWriter {
                     return Some(self.block(BlockKind::Members, &content));
                 }
                 Next::Sessions(after) => {
-                    let (content, last) = self.sessions(after);
+                    let (content, last) = rows(self.store.sessions.iter_after(after));
                     if content.is_empty() {
                         self.next = Next::Machines(None);
                         continue;
@@ -369,7 +299,7 @@ impl Iterator for SnapshotWriter {
                     return Some(self.block(BlockKind::Machines, &content));
                 }
                 Next::Leases(after) => {
-                    let (content, last) = self.leases(after);
+                    let (content, last) = rows(self.store.leases.iter_after(after));
                     if content.is_empty() {
                         self.next = Next::History;
                         continue;
@@ -428,7 +358,8 @@ impl Iterator for SnapshotWriter {
                     }
                 }
                 Next::LeaseOwners(after) => {
-                    let (content, last) = self.lease_owners(after);
+                    let owners = self.store.leases.owners.iter_from(Bound::Excluded(&after));
+                    let (content, last) = rows(owners.map(|(id, owner)| (*id, owner)));
                     if content.is_empty() {
                         self.next = Next::Data(None);
                         continue;
@@ -457,6 +388,20 @@ impl Iterator for SnapshotWriter {
             }
         }
     }
+}
+
+/// Encodes rows of a table until the block is full. Returns the block and the last id in it.
+fn rows<T: Serialize>(table: impl Iterator<Item = (u64, T)>) -> (Vec<u8>, u64) {
+    let mut content = Vec::new();
+    let mut last = 0;
+    for (id, row) in table {
+        content = codec::extend(content, &(id, row));
+        last = id;
+        if content.len() >= BLOCK_BYTES {
+            break;
+        }
+    }
+    (content, last)
 }
 
 fn start_after(key: Option<&Key>) -> Bound<&[u8]> {

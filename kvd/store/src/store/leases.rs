@@ -31,7 +31,7 @@ impl Store {
                 let due: Vec<u64> = ids.into_iter().filter(is_due).collect();
                 self.end_leases(&due)
             }
-            _ => (self.without_results(), Undo::new()),
+            _ => crate::unknown_variant(),
         }
     }
 
@@ -126,7 +126,7 @@ impl Store {
                 let (oldest, newest) = (self.oldest_revision(), self.revision);
                 return self.without_change(OpResult::NoSuchRevision { oldest, newest });
             }
-            _ => {}
+            _ => crate::unknown_variant(),
         }
         self.without_results()
     }

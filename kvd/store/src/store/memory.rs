@@ -2,15 +2,14 @@
 //!
 //! The figures follow from the replicated state alone, so a leader knows them for every member.
 
-use kvd_api::command::{Command, Op};
-use kvd_api::lease::LeaseChange;
-use kvd_api::nested::Action;
-use kvd_api::transaction::Step;
+use kvd_api::command::Command;
+use kvd_api::command::parts::Part;
 
 use super::Store;
 use crate::data::TREE_BYTES;
 use crate::history::CHANGE_BYTES;
 use crate::record::Record;
+use crate::transaction::count;
 
 /// The memory of a key in the table of leases.
 const LEASED_KEY_BYTES: u64 = 64;
@@ -87,41 +86,32 @@ impl Store {
         })
     }
 
+    /// Whether a command may be stored on full disks: it removes something and adds nothing. With
+    /// `looks_up`, a deletion counts only if it finds a key.
+    #[doc(hidden)]
+    pub fn frees_space(&self, command: &Command, looks_up: bool) -> bool {
+        let row = command.row();
+        let finds = |keys| !looks_up || count(&self.data, keys, None) > 0;
+        let deletes = |part| matches!(part, Part::Delete { keys, .. } if finds(keys));
+        row.uses_reserve || row.parts.any(deletes) && self.memory_cost(command) == 0
+    }
+
     /// Adds up `put` for each key that the command may set, with the length of the new value.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "an estimate, on which no state depends"
-    )]
     fn sum_of_puts(&self, command: &Command, put: impl Fn(&[u8], usize) -> u64) -> u64 {
-        let of_op = |op: &Op| match op {
-            Op::Put { key, value, .. } => put(key, value.len()),
-            Op::Increment { key, .. } => put(key, self.value_bytes(key).unwrap_or(NUMBER_BYTES)),
-            Op::Delete { .. } | Op::Range(_) => 0,
-        };
-        let of_step = |step: &Step| match step {
-            Step::Op(op) => of_op(op),
-            Step::PutLeased { key, value, .. } => put(key, value.len()),
-            _ => 0,
-        };
-        let of_action = |action: &Action| match action {
-            Action::Put { key, value, .. } => {
-                let given = value.as_ref().map(|value| value.len());
+        command.row().parts.sum(u64::MAX, |part| match part {
+            Part::Put { key, value, .. } => {
+                let given = value.map(<[u8]>::len);
                 put(key, given.or_else(|| self.value_bytes(key)).unwrap_or(0))
             }
-            _ => 0,
-        };
-        match command {
-            Command::Op(op) => of_op(op),
-            Command::Txn(txn) => txn.then.iter().chain(&txn.otherwise).map(of_op).sum(),
-            Command::Transaction(txn) | Command::StrictTransaction(txn) => {
-                txn.then.iter().chain(&txn.otherwise).map(of_step).sum()
-            }
-            Command::Nested(txn) => txn.actions().map(of_action).sum(),
-            Command::Lease(LeaseChange::Grant { .. }) => LEASE_BYTES,
+            Part::Increment(key) => put(key, self.value_bytes(key).unwrap_or(NUMBER_BYTES)),
+            Part::GrantLease { .. } => LEASE_BYTES,
             // Only the state machine knows what it will store.
-            Command::Custom(custom) => new_key_bytes(b"", custom.command.len()),
-            _ => 0,
-        }
+            Part::Machine(custom) => new_key_bytes(b"", custom.command.len()),
+            Part::Compare { .. } | Part::Mark(_) | Part::Read(_) | Part::ReadLater(_) => 0,
+            Part::RevokeLease(_) | Part::RenewLeases(_) | Part::ExpireLeases(_) => 0,
+            Part::Delete { .. } | Part::DropHistory => 0,
+            Part::List(_) | Part::AllLists(_) | Part::Url(_) | Part::Other => 0,
+        })
     }
 
     fn value_bytes(&self, key: &[u8]) -> Option<usize> {

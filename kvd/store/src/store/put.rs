@@ -5,10 +5,11 @@
 
 use kvd_api::auth::PrincipalRef;
 use kvd_api::command::PutRef;
+use kvd_api::command::table::SessionRule;
 use kvd_api::envelope::CommandEnvelope;
 use kvd_api::limits;
 
-use super::{ApplyRefusal, Ran, Store, has_valid_sequence};
+use super::{ApplyRefusal, Ran, Store, check_sequence};
 use crate::hash::content_hash;
 use crate::outcome::Outcome;
 use crate::record::{Numbers, Record};
@@ -22,9 +23,7 @@ impl Store {
         put: PutRef<'_>,
     ) -> Ran {
         limits::check_put(&self.limits.command, put).map_err(ApplyRefusal::Limit)?;
-        if !has_valid_sequence(envelope) {
-            return Err(ApplyRefusal::Malformed);
-        }
+        check_sequence(envelope, SessionRule::Optional)?;
         let who = envelope.principal;
         self.authorize_entry(who, put.access())?;
         let Some(id) = self.resolve_session(index, envelope)? else {

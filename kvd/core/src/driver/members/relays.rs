@@ -5,14 +5,15 @@
 use std::collections::BTreeMap;
 
 use kvd_api::auth::Principal;
+use kvd_api::feature::Feature;
 use kvd_api::protocol::{MemberRequest, Refusal, Response};
 use raft_core::NodeId;
 
 use super::ASKED_MAX;
-use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
 use crate::driver::requester::Requester;
-use crate::peers::wire::peer::{PeerMessage, RELAY_VERSION};
+use crate::driver::versions::older_members;
+use crate::peers::wire::peer::PeerMessage;
 use crate::peers::wire::relay::RelayedChange;
 
 /// The requests that wait for the leader, by their numbers.
@@ -66,8 +67,8 @@ impl Relays {
     fn leader(&self, replica: &Replica) -> Result<NodeId, Refusal> {
         let leader = replica.leader.filter(|leader| replica.reaches(*leader));
         let leader = leader.ok_or_else(|| replica.no_leader())?;
-        if !replica.speaks(leader, RELAY_VERSION) {
-            return Err(older_members(&[replica.name_of(leader)]));
+        if !replica.versions.peer_knows(leader, Feature::RELAY) {
+            return Err(older_members([leader], replica));
         }
         match self.waiting.len() < ASKED_MAX {
             true => Ok(leader),

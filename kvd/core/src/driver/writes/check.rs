@@ -1,18 +1,18 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
-use kvd_api::auth::{Operation, Principal};
-use kvd_api::command::{Command, OpResult, STRICT_VERSION, command_crc};
-use kvd_api::lease::LeaseChange;
+use kvd_api::auth::Principal;
+use kvd_api::command::parts::{Part, Parts};
+use kvd_api::command::{Command, OpResult, command_crc};
+use kvd_api::feature::Feature;
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::{Applied, Store};
-use raft_core::NodeId;
 
 use super::Writes;
 use super::keyed::check_members;
 use super::ticket::{Ticket, Traits};
-use crate::driver::history::older_members;
 use crate::driver::replica::Replica;
+use crate::driver::versions::{met_without, older_members};
 use crate::peers::wire::peer::ForwardedWrite;
 
 impl Writes {
@@ -47,8 +47,10 @@ impl Writes {
         replica.authorize_early(principal, put.access())?;
         self.check_share(write, replica)?;
         Ok(Traits {
+            feature: Feature::BASE,
+            is_grant: false,
+            frees_space: false,
             memory_cost: Store::put_cost(put.key, put.value.len()),
-            ..Traits::default()
         })
     }
 
@@ -60,21 +62,25 @@ impl Writes {
         replica: &mut Replica,
     ) -> Result<Traits, Refusal> {
         let command = decode(&write.command, &replica.options.limits)?;
-        check_issuer(&command)?;
+        let row = command.row();
+        // The cluster does not send its own commands as requests, so the principal does not matter.
+        if let Some(why) = row.cluster_only {
+            return Err(Refusal::NotAuthorised { why: why.into() });
+        }
         check_members(write, replica)?;
         if command.needs_history()
             && let Some(refusal) = replica.without_history()
         {
             return Err(refusal);
         }
-        if let Command::Transaction(transaction) | Command::StrictTransaction(transaction) =
-            &command
+        if let Parts::Transaction(transaction) = row.parts
             && let Some(key) = transaction.written_twice()
         {
             let why = format!("the transaction writes {} twice", key.escape_ascii());
             return Err(Refusal::BadRequest { why });
         }
-        if is_grant(&command) && replica.store.leases().len() + self.grants >= replica.leases_max {
+        let is_grant = row.parts.any(|it| matches!(it, Part::GrantLease { .. }));
+        if is_grant && replica.store.leases().len() + self.grants >= replica.leases_max {
             return Err(Refusal::Overloaded {
                 what: "leases".into(),
                 limit: replica.leases_max as u64,
@@ -92,26 +98,31 @@ impl Writes {
         }
         self.check_share(write, replica)?;
         replica.note_compaction(&command);
+        // A loop that deletes absent keys would use up the reserve. The keys are looked up only
+        // when that matters, and when the store has all keys of earlier leaders.
+        let looks_up = !replica.node.quorum_has_room() && replica.has_applied_earlier_terms();
         Ok(Traits {
-            is_grant: is_grant(&command),
-            frees_space: replica.frees_space(&command),
+            feature: row.feature,
+            is_grant,
+            frees_space: replica.store.frees_space(&command, looks_up),
             memory_cost: replica.store.memory_cost(&command),
         })
     }
 
     /// Refuses the waiting writes that an older member could not apply. Only the leader can tell,
     /// and a write may have been queued here before this node became the leader.
-    pub(super) fn refuse_newer_commands(&mut self, replica: &mut Replica) {
-        if replica.may_write_newest_commands() {
+    pub(super) fn refuse_unknown_commands(&mut self, replica: &mut Replica) {
+        let latest = self.waiting.latest_feature;
+        if latest.is_none_or(|it| replica.cluster_knows(it)) {
             return;
         }
-        let is_newer = |ticket: &Ticket| ticket.write.command[0] >= STRICT_VERSION;
-        let may_all_be_new = replica.met_older_than(STRICT_VERSION).is_empty();
-        for ticket in self.waiting.take_if(is_newer) {
-            let cut = may_all_be_new.then(|| cut_read(&ticket, replica));
-            let refusal = cut
-                .flatten()
-                .unwrap_or_else(|| older_members(&replica.older_than(STRICT_VERSION)));
+        let is_unknown = |ticket: &Ticket| !replica.cluster_knows(ticket.traits.feature);
+        for ticket in self.waiting.take_if(is_unknown) {
+            let feature = ticket.traits.feature;
+            let may_all_be_new = met_without(feature, replica).is_empty();
+            let cut = may_all_be_new.then(|| cut_read(&ticket, replica)).flatten();
+            let refusal =
+                cut.unwrap_or_else(|| older_members(replica.members_without(feature), replica));
             self.finish(ticket, Response::Refused(refusal), replica);
         }
     }
@@ -129,17 +140,6 @@ fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
     result.refusal().filter(|_| is_cut)
 }
 
-/// The refusal of a write that the leader could not decode. It would call that a bad request.
-pub(super) fn older_leader(
-    write: &ForwardedWrite,
-    leader: NodeId,
-    replica: &Replica,
-) -> Option<Refusal> {
-    let is_newer = write.command[0] >= STRICT_VERSION;
-    let is_older = is_newer && !replica.knows_command(leader, STRICT_VERSION);
-    is_older.then(|| older_members(&[replica.name_of(leader)]))
-}
-
 fn check_size(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
     let (bytes, limit) = (write.command.len() as u64, replica.request_bytes_max);
     if bytes > limit {
@@ -147,10 +147,6 @@ fn check_size(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> 
         return Err(Refusal::TooLarge { what, bytes, limit });
     }
     Ok(())
-}
-
-fn is_grant(command: &Command) -> bool {
-    matches!(command, Command::Lease(LeaseChange::Grant { .. }))
 }
 
 fn decode(command: &[u8], limits: &CommandLimits) -> Result<Command, Refusal> {
@@ -161,15 +157,59 @@ fn decode(command: &[u8], limits: &CommandLimits) -> Result<Command, Refusal> {
     })
 }
 
-/// Refuses commands that only the cluster itself may issue. It does not send them as requests, so
-/// the principal does not matter.
-fn check_issuer(command: &Command) -> Result<(), Refusal> {
-    let why = match command.access().operation {
-        Operation::EditMembers => "the table of members is edited by the cluster itself",
-        Operation::AgreeOnState => "only the cluster may propose a state hash",
-        Operation::EndLeases => "leases end by themselves",
-        Operation::SetClock => "only the cluster may set its clock",
-        _ => return Ok(()),
-    };
-    Err(Refusal::NotAuthorised { why: why.into() })
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvd_api::auth::Role;
+    use kvd_api::envelope::{CommandEnvelope, SessionRef};
+    use raft_core::NodeId;
+
+    use super::*;
+    use crate::driver::ClientId;
+    use crate::driver::replica::NotProposed;
+
+    const CLOCK: Command = Command::Clock { unix_ms: 1 };
+
+    #[test]
+    fn parts_of_one_version_do_not_admit_a_write_of_the_next() {
+        let mut next = Feature::ALL;
+        next.command += 1;
+        next.peer += 1;
+        let mut replica = Replica::among(2);
+        let principal = Arc::new(Principal::new(Role::Internal, "n1"));
+        let command = CLOCK.encode();
+        let envelope = CommandEnvelope {
+            principal: principal.borrowed(),
+            session: SessionRef::None,
+            sequence: 0,
+            done_below: 0,
+            log_time_ms: 0,
+            command_crc: command_crc(&command),
+            command: &command,
+        };
+        replica.store.apply(1, &envelope.encode());
+        assert!(replica.cluster_knows(Feature::AUTHORS));
+
+        for (announced, stays) in [(Feature::ALL, false), (next, true)] {
+            replica.versions.note(NodeId(2), announced.peer.into());
+            let mut writes = Writes::default();
+            writes.open_session(ClientId(1), 1, principal.clone(), 1, &mut replica);
+            let mut ticket = writes.waiting.in_order().pop_front().unwrap();
+            ticket.traits.feature = next;
+            writes.waiting.push(ticket);
+            writes.refuse_unknown_commands(&mut replica);
+            assert_eq!(writes.has_waiting(), stays);
+        }
+    }
+
+    #[test]
+    fn own_commands_of_the_leader_wait_for_all_members_too() {
+        let mut replica = Replica::among(2);
+        for (announced, waits) in [(Feature::HISTORY, true), (Feature::AUTHORS, false)] {
+            replica.versions.note(NodeId(2), announced.peer.into());
+            let proposed = replica.propose_internal(&CLOCK);
+            assert_eq!(matches!(proposed, Err(NotProposed::OlderMembers)), waits);
+        }
+    }
 }

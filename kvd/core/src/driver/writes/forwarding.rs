@@ -1,12 +1,13 @@
 //! Sends the waiting writes to the leader, and takes its answers.
 
-use kvd_api::command::STRICT_VERSION;
+use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::NodeId;
 
 use super::ticket::Ticket;
-use super::{Origin, Writes, check};
+use super::{Origin, Writes};
 use crate::driver::replica::Replica;
+use crate::driver::versions::older_members;
 use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
 
 /// No write is forwarded while this many bytes of earlier ones are unanswered. The link drops what
@@ -89,12 +90,14 @@ fn refusal(ticket: &Ticket, leader: NodeId, replica: &Replica) -> Option<Refusal
         let leader = replica.member(leader);
         return Some(Refusal::NotLeader { leader });
     }
-    check::older_leader(&ticket.write, leader, replica)
+    // An older leader could not decode the write, and would call it a bad request.
+    let is_known = replica.versions.peer_knows(leader, ticket.traits.feature);
+    (!is_known).then(|| older_members([leader], replica))
 }
 
 fn message(ticket: &Ticket, leader: NodeId, replica: &Replica) -> PeerMessage {
     let left_ms = ticket.deadline.saturating_sub(replica.uptime_ms());
-    let principal = ticket.principal(replica.knows_command(leader, STRICT_VERSION));
+    let principal = ticket.principal(replica.versions.peer_knows(leader, Feature::RIGHTS));
     PeerMessage::Forward {
         request: ticket.id,
         principal: principal.to_owned(),

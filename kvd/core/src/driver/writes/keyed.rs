@@ -2,8 +2,8 @@
 //! leave room for the sessions of other clients (design note 002).
 
 use kvd_api::auth::Principal;
-use kvd_api::command::STRICT_VERSION;
 use kvd_api::envelope::SessionRef;
+use kvd_api::feature::Feature;
 use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_api::wording::agreeing;
@@ -11,6 +11,7 @@ use kvd_api::wording::agreeing;
 use super::ticket::envelope;
 use super::{Writes, response_of};
 use crate::driver::replica::Replica;
+use crate::driver::versions::met_without;
 use crate::peers::wire::peer::ForwardedWrite;
 
 /// The highest 32 bits in the name of the session of a key. They are not UTF-8, so no text that is
@@ -49,17 +50,20 @@ pub(super) fn first_answer(
 }
 
 /// Refuses a new key while a member is known to ignore the header, and so would run a repetition
-/// again. The header came with the release that has strict transactions.
+/// again.
 pub(super) fn check_members(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
     if !opens_session(write) {
         return Ok(());
     }
-    let names = replica.met_older_than(STRICT_VERSION);
-    if names.is_empty() {
+    let older = met_without(Feature::IDEMPOTENCY_KEYS, replica);
+    if older.is_empty() {
         return Ok(());
     }
-    let verb = agreeing(names.len(), "ignores", "ignore");
-    let older = format!("{} {verb} the header Idempotency-Key", names.join(", "));
+    let verb = agreeing(older.len(), "ignores", "ignore");
+    let older = format!(
+        "{} {verb} the header Idempotency-Key",
+        replica.names_of(older)
+    );
     Err(Refusal::OlderMembers { older })
 }
 

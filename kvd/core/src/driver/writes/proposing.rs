@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::{EntryId, LogIndex, Proposal, ProposeError, Term};
 
@@ -28,7 +29,7 @@ impl Writes {
             // The entry that began this term is committed in a moment.
             return;
         }
-        self.refuse_newer_commands(replica);
+        self.refuse_unknown_commands(replica);
         while self.propose_batch(replica.space.left(), replica) {}
         let next = self.waiting.in_order().front();
         let starved = next.is_some_and(|ticket| ticket.bytes() > replica.space.left());
@@ -40,7 +41,7 @@ impl Writes {
     fn waits_for_own_state(&mut self, replica: &Replica) -> bool {
         let has_credential = |ticket: &Ticket| ticket.principal.borrowed().credential().is_some();
         !replica.has_applied_earlier_terms()
-            && !replica.may_write_newest_commands()
+            && !replica.cluster_knows(Feature::RIGHTS)
             && self.waiting.in_order().iter().any(has_credential)
     }
 
@@ -49,7 +50,7 @@ impl Writes {
     fn propose_without_room(&mut self, replica: &mut Replica) {
         replica.space.note_starved(false, replica.now);
         self.refuse_for_want_of_room(|ticket| !ticket.traits.frees_space, replica);
-        self.refuse_newer_commands(replica);
+        self.refuse_unknown_commands(replica);
         let Some(next) = self.waiting.in_order().front() else {
             return;
         };
@@ -139,7 +140,8 @@ fn proposals<'a>(
     tickets: impl Iterator<Item = &'a Ticket> + Clone,
     replica: &Replica,
 ) -> Vec<Proposal> {
-    let (log_time_ms, is_known) = (replica.log_time_ms(), replica.may_write_newest_commands());
+    let log_time_ms = replica.log_time_ms();
+    let is_known = replica.cluster_knows(Feature::RIGHTS);
     let envelopes = tickets.map(|it| envelope(it.principal(is_known), &it.write, log_time_ms));
     let mut buffer = Vec::with_capacity(envelopes.clone().map(|it| it.typical_bytes()).sum());
     let encode = envelopes.map(|envelope| {

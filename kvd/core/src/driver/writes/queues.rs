@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use kvd_api::feature::Feature;
 use raft_core::{LogIndex, NodeId, Term};
 
 use super::ticket::Ticket;
@@ -15,11 +16,17 @@ pub(super) struct Waiting {
     tickets: VecDeque<Ticket>,
     /// A ticket has come back behind a later one.
     is_mixed: bool,
+    /// No ticket needs a later feature. It spares a search of the queue in each turn.
+    pub(super) latest_feature: Option<Feature>,
 }
 
 impl Waiting {
     pub(super) fn push(&mut self, ticket: Ticket) {
         self.is_mixed |= self.tickets.back().is_some_and(|last| last.id > ticket.id);
+        let feature = ticket.traits.feature;
+        if self.is_empty() || self.latest_feature.is_none_or(|it| it.peer < feature.peer) {
+            self.latest_feature = Some(feature);
+        }
         self.tickets.push_back(ticket);
     }
 

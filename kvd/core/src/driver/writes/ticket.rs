@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
+use kvd_api::feature::Feature;
 use kvd_api::protocol::{Outcome, Refusal, Response};
 
 use super::Origin;
@@ -28,8 +29,10 @@ pub(super) struct Ticket {
 }
 
 /// What the checks have found out about a command, so that it need not be decoded again.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Traits {
+    /// What all members must know before it is proposed.
+    pub(super) feature: Feature,
     /// It creates a lease.
     pub(super) is_grant: bool,
     /// It is proposed even if no quorum has room.

@@ -13,8 +13,9 @@
 use bytes::{Bytes, BytesMut};
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::vec_at_most;
-use kvd_api::command::{HISTORY_VERSION, HashAt, STATE_HASH_VERSION, STRICT_VERSION};
+use kvd_api::command::HashAt;
 use kvd_api::envelope::SessionRef;
+use kvd_api::feature::Feature;
 use kvd_api::health::Vitals;
 use kvd_api::protocol::Response;
 use kvd_api::{DecodeError, codec};
@@ -34,67 +35,24 @@ mod head;
 #[cfg(test)]
 mod tests;
 
-/// The newest version of the encoding. A node also reports it in the handshake.
-pub const PEER_VERSION: u8 = 5;
+/// The highest version of the encoding that this program reads. It announces it in the handshake.
+pub const PEER_VERSION: u8 = Feature::ALL.peer;
 
-/// Version of the messages that every release knows. Each later message is encoded in the version
-/// that introduced it, so that an older program does not mistake it for a malformed one.
-const FIRST_VERSION: u8 = 1;
-
-/// Version that introduced [`PeerMessage::StateHash`] and [`PeerMessage::StateAsk`].
-const STATE_VERSION: u8 = 2;
-
-/// Version that introduced [`PeerMessage::Lineage`], [`PeerMessage::Addresses`] and reports.
-const LINEAGE_VERSION: u8 = 3;
-
-/// From this protocol version on, nodes prove their starts to each other, and exchange addresses of
-/// members.
-pub const LINEAGE_PROTOCOL: u16 = LINEAGE_VERSION as u16;
-
-/// From this protocol version on, nodes know past revisions, leases and transactions with them. It
-/// brought no new message.
-pub const HISTORY_PROTOCOL: u16 = 4;
-
-/// From this protocol version on, nodes know strict transactions.
-const STRICT_PROTOCOL: u16 = 5;
-
-/// Version that introduced [`PeerMessage::UseReserve`].
-pub(crate) const RESERVE_VERSION: u8 = 5;
-/// Version that introduced [`PeerMessage::Relay`] and [`PeerMessage::RelayReply`].
-pub(crate) const RELAY_VERSION: u8 = 5;
-/// Version that introduced [`PeerMessage::Memory`].
-pub(crate) const MEMORY_VERSION: u8 = 5;
-/// Version that introduced [`PeerMessage::Vitals`].
-pub const VITALS_VERSION: u8 = 5;
-/// Version that introduced [`PeerMessage::Probe`] and [`PeerMessage::Echo`].
-pub const PROBE_VERSION: u8 = 5;
-/// Version that introduced [`LineageBody::StatementWithLog`] and calls.
-const CALL_VERSION: u8 = 5;
-
-/// From this protocol version on, nodes state their last index, and answer calls.
-pub const CALL_PROTOCOL: u16 = CALL_VERSION as u16;
-
-/// Version that introduced [`PeerMessage::RecordsAsk`] and [`PeerMessage::Records`].
-const RECORDS_VERSION: u8 = 5;
-
-/// From this protocol version on, nodes send their recent records when they are asked.
-pub const RECORDS_PROTOCOL: u16 = RECORDS_VERSION as u16;
+/// The protocol of [`Feature::LINEAGE`].
+pub const LINEAGE_PROTOCOL: u16 = Feature::LINEAGE.peer as u16;
+/// The protocol of [`Feature::HISTORY`].
+pub const HISTORY_PROTOCOL: u16 = Feature::HISTORY.peer as u16;
+/// The protocol of [`Feature::CALLS`].
+pub const CALL_PROTOCOL: u16 = Feature::CALLS.peer as u16;
 
 /// A shorter payload is cheaper to copy than to send as a part of its own.
 const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 
-/// The newest command version that a node knows, according to its protocol version in the
-/// handshake.
+/// The command version that a node of a release knows, by the protocol that it announces.
 pub fn command_version(protocol: u16) -> u8 {
-    if protocol < u16::from(STATE_VERSION) {
-        2
-    } else if protocol < HISTORY_PROTOCOL {
-        STATE_HASH_VERSION
-    } else if protocol < STRICT_PROTOCOL {
-        HISTORY_VERSION
-    } else {
-        STRICT_VERSION
-    }
+    let features = [Feature::ETCD, Feature::HISTORY, Feature::STATE_HASH];
+    let known = features.iter().find(|it| it.is_known_by_peer(protocol));
+    known.unwrap_or(&Feature::MEMBERS).command
 }
 
 /// A message from one node to another.
@@ -290,27 +248,28 @@ enum Head<'a> {
 }
 
 impl Head<'_> {
-    /// The version that introduced this kind of message.
-    fn version(&self) -> u8 {
+    /// A message is encoded in the version of its feature, so that an older program does not
+    /// mistake it for a malformed one.
+    fn feature(&self) -> Feature {
         match self {
-            Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => FIRST_VERSION,
-            Head::StateHash(_) | Head::StateAsk { .. } => STATE_VERSION,
-            Head::UseReserve => RESERVE_VERSION,
-            Head::Memory(_) => MEMORY_VERSION,
-            Head::Vitals(_) => VITALS_VERSION,
-            Head::Relay(_) | Head::RelayReply { .. } => RELAY_VERSION,
-            Head::Probe { .. } | Head::Echo { .. } => PROBE_VERSION,
-            Head::RecordsAsk(_) | Head::Records(_) => RECORDS_VERSION,
+            Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => Feature::BASE,
+            Head::StateHash(_) | Head::StateAsk { .. } => Feature::STATE_HASH,
+            Head::UseReserve => Feature::RESERVE,
+            Head::Memory(_) => Feature::MEMORY,
+            Head::Vitals(_) => Feature::SURVEY,
+            Head::Relay(_) | Head::RelayReply { .. } => Feature::RELAY,
+            Head::Probe { .. } | Head::Echo { .. } => Feature::SURVEY,
+            Head::RecordsAsk(_) | Head::Records(_) => Feature::SURVEY,
             Head::Lineage(message) => match message.body {
                 LineageBody::Statement(_)
                 | LineageBody::News(_)
                 | LineageBody::Open
-                | LineageBody::Refused(_) => LINEAGE_VERSION,
+                | LineageBody::Refused(_) => Feature::LINEAGE,
                 LineageBody::StatementWithLog { .. }
                 | LineageBody::Call(_)
-                | LineageBody::Here { .. } => CALL_VERSION,
+                | LineageBody::Here { .. } => Feature::CALLS,
             },
-            Head::Addresses(_) | Head::ReportAsk | Head::Report(_) => LINEAGE_VERSION,
+            Head::Addresses(_) | Head::ReportAsk | Head::Report(_) => Feature::LINEAGE,
         }
     }
 }
@@ -338,7 +297,7 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
                 timeout_ms: write.timeout_ms,
             };
             vec![
-                codec::encode(head.version(), &head).into(),
+                codec::encode(head.feature().peer, &head).into(),
                 write.command.clone(),
             ]
         }
@@ -347,71 +306,71 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
                 request: *request,
                 response: response.clone(),
             };
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::StateHash(hash) => {
             let head = Head::StateHash(*hash);
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::StateAsk { agreed, covering } => {
             let head = Head::StateAsk {
                 agreed: *agreed,
                 covering: covering.0,
             };
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Lineage(message) => {
             let head = Head::Lineage(message.clone());
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Addresses(found) => {
             let head = Head::Addresses(found.iter().take(FOUND_CEILING).cloned().collect());
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::ReportAsk => {
             let head = Head::ReportAsk;
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::UseReserve => {
             let head = Head::UseReserve;
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Memory(report) => {
             let head = Head::Memory(*report);
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Vitals(vitals) => {
             let head = Head::Vitals(vitals.clone());
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::RecordsAsk(ask) => {
             let head = Head::RecordsAsk(*ask);
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Records(records) => {
             let head = Head::Records(records.clone());
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Probe { sent_us } => {
             let head = Head::Probe { sent_us: *sent_us };
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Echo { sent_us } => {
             let head = Head::Echo { sent_us: *sent_us };
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Relay(relayed) => {
             let head = Head::Relay(relayed.clone());
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::RelayReply { request, response } => {
             let (request, response) = (*request, response.clone());
             let head = Head::RelayReply { request, response };
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
         PeerMessage::Report(report) => {
             let head = Head::Report(report.clone());
-            vec![codec::encode(head.version(), &head).into()]
+            vec![codec::encode(head.feature().peer, &head).into()]
         }
     }
 }
@@ -422,7 +381,7 @@ fn encode_entries(cluster: u32, head: &Head<'_>, entries: &[Entry]) -> Vec<Bytes
     let short = entries.iter().filter(is_short).map(|it| it.payload.len());
     let bytes = entries.len() * record::HEADER_BYTES + short.sum::<usize>();
     let mut records = BytesMut::with_capacity(bytes);
-    let mut parts = vec![codec::encode(head.version(), head).into()];
+    let mut parts = vec![codec::encode(head.feature().peer, head).into()];
     for entry in entries {
         records.extend_from_slice(&record::encode_header(cluster, &record_header(entry)));
         match is_short(&entry) {
@@ -454,7 +413,7 @@ fn record_header(entry: &Entry) -> RecordHeader {
 /// The frame is not a message of this cluster that this program knows.
 pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
     let (head, tail) = codec::decode_prefix::<Head<'_>>(PEER_VERSION, &frame)?;
-    if frame.first() != Some(&head.version()) {
+    if frame.first() != Some(&head.feature().peer) {
         return Err(DecodeError::Malformed.into());
     }
     match head {

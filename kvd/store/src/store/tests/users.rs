@@ -2,6 +2,7 @@
 
 use kvd_api::access::{Access, Keys, Need};
 use kvd_api::auth::Credential;
+use kvd_api::lease::LeaseChange;
 use kvd_api::rights::{self, Issued, Level, Permission, RightsChange, RightsRefusal};
 use kvd_api::span::Span;
 use kvd_api::transaction::{Step, Transaction};

@@ -1,0 +1,194 @@
+//! The table of commands: all that a node must know about a command before it runs it.
+//!
+//! No `match` here has a default, so a new command does not compile until it has a row and an
+//! instruction. Replicas apply the rows, so that of a released command must never change.
+
+use super::parts::{Part, Parts};
+use super::{Command, Custom, Op, Txn};
+use crate::auth::Operation;
+use crate::etcd::EtcdChange;
+use crate::feature::Feature;
+use crate::history::HistoryChange;
+use crate::lease::LeaseChange;
+use crate::nested::NestedTxn;
+use crate::rights::RightsChange;
+use crate::transaction::Transaction;
+
+/// The properties of one command.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Row<'a> {
+    /// What all members must know before the command is proposed. The command is encoded in the
+    /// version of this feature, so that an older program stops instead of skipping it.
+    pub feature: Feature,
+    /// The operation, by which rights are decided.
+    pub operation: Operation,
+    /// What the command touches.
+    pub parts: Parts<'a>,
+    /// Whether it runs in a session.
+    pub session: SessionRule,
+    /// The refusal for clients, if only the cluster issues the command.
+    pub cluster_only: Option<&'static str>,
+    /// It is stored even if the disks are full, whatever its parts are.
+    pub uses_reserve: bool,
+}
+
+/// Whether a command runs in a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SessionRule {
+    /// With or without one.
+    Optional,
+    /// Only without one.
+    Never,
+    /// Only in one.
+    Required,
+    /// Only in one, and without a sequence number.
+    Unnumbered,
+}
+
+/// A command as the store runs it. Unlike [`Command`] it is exhaustive, so the store does not
+/// compile until it handles a new variant.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "the variants of `Command` have them")]
+pub enum Instruction {
+    /// The command has its whole effect while its session is resolved, or before.
+    Nothing,
+    Op(Op),
+    Txn(Txn),
+    Transaction(Transaction, Reads),
+    Nested(NestedTxn),
+    Custom(Custom),
+    Lease(LeaseChange),
+    History(HistoryChange),
+    Etcd(EtcdChange),
+    Rights(Vec<RightsChange>),
+    Clock {
+        unix_ms: u64,
+    },
+}
+
+/// What a read does if it does not fit into the answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reads {
+    /// It is cut short.
+    Lenient,
+    /// It undoes the command.
+    Strict,
+}
+
+#[doc(hidden)]
+impl Command {
+    /// The row of this command. It allocates nothing.
+    pub fn row(&self) -> Row<'_> {
+        use Operation::{
+            AgreeOnState, Compact, EditMembers, ManageRights, Operate, SetClock, Write,
+        };
+        let row = Row::new;
+        let write = |feature, parts| row(feature, Write).touching(parts);
+        match self {
+            Command::Op(op) => write(Feature::BASE, Parts::One(op.into())),
+            Command::Txn(txn) => write(Feature::BASE, Parts::Txn(txn)),
+            Command::Transaction(txn) => write(Feature::HISTORY, Parts::Transaction(txn)),
+            Command::StrictTransaction(txn) => {
+                write(Feature::STRICT_READS, Parts::Transaction(txn))
+            }
+            Command::Nested(txn) => write(Feature::ETCD, Parts::Nested(txn)),
+            Command::Custom(custom) => write(Feature::MACHINES, Parts::One(Part::Machine(custom))),
+            Command::Lease(change) => Row::of_lease(change),
+
+            Command::CloseSession => row(Feature::BASE, Write).session(SessionRule::Required),
+            Command::KeepAlive => row(Feature::BASE, Write).session(SessionRule::Unnumbered),
+
+            Command::History(HistoryChange::Keep(_) | HistoryChange::Compact { .. }) => {
+                row(Feature::HISTORY, Operate).using_reserve()
+            }
+            Command::History(HistoryChange::CompactThrough { .. }) => {
+                row(Feature::RESERVE, Operate).using_reserve()
+            }
+            Command::Etcd(EtcdChange::Compact { .. }) => {
+                row(Feature::ETCD, Compact).using_reserve()
+            }
+            Command::Etcd(EtcdChange::Alarm { .. }) => row(Feature::ETCD, Operate),
+            Command::Etcd(EtcdChange::Publish { url, .. }) => {
+                row(Feature::ETCD, Operate).touching(Parts::One(Part::Url(url)))
+            }
+            Command::Etcd(EtcdChange::RaiseRevision { .. }) => {
+                row(Feature::ETCD, Operate).touching(Parts::One(Part::DropHistory))
+            }
+            // It frees nothing, but must be able to shut out a client that has filled the disk.
+            Command::Rights(_) => row(Feature::RIGHTS, ManageRights).using_reserve(),
+
+            Command::Members(_) => row(Feature::MEMBERS, EditMembers)
+                .cluster_only("the table of members is edited by the cluster itself"),
+            Command::StateHash(_) => row(Feature::STATE_HASH, AgreeOnState)
+                .cluster_only("only the cluster may propose a state hash"),
+            Command::Clock { .. } => {
+                row(Feature::AUTHORS, SetClock).cluster_only("only the cluster may set its clock")
+            }
+        }
+    }
+
+    /// What the store runs for this command.
+    pub fn into_instruction(self) -> Instruction {
+        match self {
+            Command::CloseSession | Command::KeepAlive => Instruction::Nothing,
+            Command::Members(_) | Command::StateHash(_) => Instruction::Nothing,
+            Command::Op(op) => Instruction::Op(op),
+            Command::Txn(txn) => Instruction::Txn(txn),
+            Command::Transaction(txn) => Instruction::Transaction(txn, Reads::Lenient),
+            Command::StrictTransaction(txn) => Instruction::Transaction(txn, Reads::Strict),
+            Command::Nested(txn) => Instruction::Nested(txn),
+            Command::Custom(custom) => Instruction::Custom(custom),
+            Command::Lease(change) => Instruction::Lease(change),
+            Command::History(change) => Instruction::History(change),
+            Command::Etcd(change) => Instruction::Etcd(change),
+            Command::Rights(changes) => Instruction::Rights(changes),
+            Command::Clock { unix_ms } => Instruction::Clock { unix_ms },
+        }
+    }
+}
+
+impl<'a> Row<'a> {
+    /// A command without parts that clients may send.
+    fn new(feature: Feature, operation: Operation) -> Row<'a> {
+        Row {
+            feature,
+            operation,
+            parts: Parts::One(Part::Other),
+            session: SessionRule::Optional,
+            cluster_only: None,
+            uses_reserve: false,
+        }
+    }
+
+    fn of_lease(change: &'a LeaseChange) -> Row<'a> {
+        let row =
+            |operation, part| Row::new(Feature::HISTORY, operation).touching(Parts::One(part));
+        let write = |part| row(Operation::Write, part);
+        match change {
+            LeaseChange::Grant { ttl_ms, .. } => write(Part::GrantLease { ttl_ms: *ttl_ms }),
+            LeaseChange::Revoke { id } => write(Part::RevokeLease(*id)).using_reserve(),
+            LeaseChange::Renew { ids } => write(Part::RenewLeases(ids)).session(SessionRule::Never),
+            LeaseChange::Expire { ids } => row(Operation::EndLeases, Part::ExpireLeases(ids))
+                .cluster_only("leases end by themselves"),
+        }
+    }
+
+    fn touching(self, parts: Parts<'a>) -> Row<'a> {
+        Row { parts, ..self }
+    }
+
+    fn session(self, session: SessionRule) -> Row<'a> {
+        Row { session, ..self }
+    }
+
+    fn cluster_only(mut self, refusal: &'static str) -> Row<'a> {
+        self.cluster_only = Some(refusal);
+        self.session(SessionRule::Never)
+    }
+
+    fn using_reserve(mut self) -> Row<'a> {
+        self.uses_reserve = true;
+        self
+    }
+}

@@ -1,0 +1,112 @@
+//! The table of features: the versions of the formats and protocols that each one needs.
+//!
+//! Commands, requests, messages between nodes and blocks of snapshots name their feature, and take
+//! their version from here. A released row never changes. See `docs/dev/design/025`.
+
+/// Something that an older program may not know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Feature {
+    /// The version of its commands.
+    pub command: u8,
+    /// The version of a snapshot that has its state.
+    pub snapshot: u32,
+    /// The protocol between nodes. A member that announces it knows the feature.
+    pub peer: u8,
+    /// The client protocol. A node that announces it knows the requests of the feature.
+    pub client: u16,
+}
+
+macro_rules! features {
+    ($($(#[$doc:meta])* $name:ident = $versions:expr;)*) => {
+        impl Feature {
+            $($(#[$doc])* pub const $name: Feature = Feature::new($versions);)*
+        }
+        const TABLE: &[Feature] = &[$(Feature::$name),*];
+    };
+}
+
+// (command, snapshot, peer, client), oldest first.
+features! {
+    /// Keys, transactions and sessions.
+    BASE = (1, 1, 1, 1);
+    /// The replicated table of members.
+    MEMBERS = (2, 2, 1, 1);
+    /// Replicas compare their state.
+    STATE_HASH = (3, 2, 2, 1);
+    /// State machines of users. Every release has them, so no member is asked.
+    MACHINES = (4, 3, 1, 1);
+
+    // Release b645346.
+    /// Nodes prove their starts to each other, and exchange addresses and reports.
+    LINEAGE = (4, 3, 3, 2);
+    /// Paged reads and backups from one view of the state.
+    VIEWS = (4, 3, 3, 2);
+    /// A node reports its events and its concerns about other members.
+    EVENTS = (4, 3, 3, 2);
+    /// Certificates are renewed while a node runs.
+    RENEWAL = (4, 3, 3, 2);
+    /// Past revisions, watches, leases, and transactions with leases.
+    HISTORY = (5, 4, 4, 3);
+    /// The deny list of a node.
+    DENY = (5, 4, 4, 3);
+    /// Orders to one node, and the change of the CA.
+    CONTROL = (5, 4, 4, 4);
+
+    // Release 349aa18.
+    /// Transactions whose reads are never cut.
+    STRICT_READS = (6, 5, 5, 5);
+    /// The commands of etcd's API, and reading the limits of the history.
+    ETCD = (6, 5, 5, 5);
+    /// Users, roles, revocations, new keys of nodes, and principals with credentials.
+    RIGHTS = (6, 5, 5, 5);
+    /// The history keeps the author and the time of each change.
+    AUTHORS = (6, 5, 5, 5);
+    /// The header `Idempotency-Key`.
+    IDEMPOTENCY_KEYS = (6, 5, 5, 5);
+    /// Full disks use their reserve, and drop the changes of the last revision.
+    RESERVE = (6, 5, 5, 5);
+    /// Members report their memory budgets.
+    MEMORY = (6, 5, 5, 5);
+    /// A follower relays changes of members to the leader.
+    RELAY = (6, 5, 5, 5);
+    /// Nodes probe their links, and exchange vitals and recent records.
+    SURVEY = (6, 5, 5, 5);
+    /// Nodes state their line and their last index, and answer calls.
+    CALLS = (6, 5, 5, 5);
+}
+
+impl Feature {
+    /// All features of this program: what it announces and reads. Nothing is written in these
+    /// versions, because they grow with the table.
+    pub const ALL: Feature = TABLE[TABLE.len() - 1];
+
+    const fn new((command, snapshot, peer, client): (u8, u32, u8, u16)) -> Feature {
+        Feature {
+            command,
+            snapshot,
+            peer,
+            client,
+        }
+    }
+
+    /// Whether a member that announces this protocol between nodes knows the feature.
+    pub const fn is_known_by_peer(self, protocol: u16) -> bool {
+        protocol >= self.peer as u16
+    }
+}
+
+const _: () = {
+    // Every release knows the four rows before this one.
+    let mut row = 4;
+    while row < TABLE.len() {
+        let [old, new] = [TABLE[row - 1], TABLE[row]];
+        assert!(old.command <= new.command && old.snapshot <= new.snapshot);
+        assert!(old.peer <= new.peer && old.client <= new.client);
+        assert!(
+            old.peer < new.peer || old.command == new.command && old.snapshot == new.snapshot,
+            "a new format needs a new protocol between nodes, because members announce only that"
+        );
+        row += 1;
+    }
+};

@@ -1,0 +1,57 @@
+//! Which features the other members know. A member stops at an entry that it does not know, so
+//! every command passes [`Replica::cluster_knows`] before it is proposed.
+
+use std::collections::BTreeMap;
+
+use kvd_api::feature::Feature;
+use kvd_api::protocol::Refusal;
+use raft_core::NodeId;
+
+use super::replica::Replica;
+
+/// The protocol that each peer has announced at its last link.
+#[derive(Debug, Default)]
+pub(super) struct Versions(BTreeMap<NodeId, u16>);
+
+impl Versions {
+    pub(super) fn note(&mut self, peer: NodeId, protocol: u16) {
+        self.0.insert(peer, protocol);
+    }
+
+    /// Whether a peer has announced a feature.
+    pub(super) fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
+        let protocol = self.0.get(&peer);
+        protocol.is_some_and(|protocol| feature.is_known_by_peer(*protocol))
+    }
+
+    /// Whether a peer has had a link since this node started.
+    pub(super) fn has_met(&self, peer: NodeId) -> bool {
+        self.0.contains_key(&peer)
+    }
+}
+
+impl Replica {
+    /// Whether all members know a feature. The state proves that for the features of its own
+    /// protocol, so that an absent member does not stop a cluster that uses them.
+    pub(super) fn cluster_knows(&self, feature: Feature) -> bool {
+        self.store.feature().peer >= feature.peer || self.members_without(feature).next().is_none()
+    }
+
+    /// The other members that have not announced a feature: they are older, or were not met.
+    pub(super) fn members_without(&self, feature: Feature) -> impl Iterator<Item = NodeId> {
+        let members = self.node.configuration().members().into_iter();
+        members.filter(move |id| *id != self.id && !self.versions.peer_knows(*id, feature))
+    }
+}
+
+/// The members that lacked a feature when this node last met them.
+pub(super) fn met_without(feature: Feature, replica: &Replica) -> Vec<NodeId> {
+    let without = replica.members_without(feature);
+    without.filter(|id| replica.versions.has_met(*id)).collect()
+}
+
+/// The refusal of a request that these members may not know.
+pub(super) fn older_members(ids: impl IntoIterator<Item = NodeId>, replica: &Replica) -> Refusal {
+    let older = format!("{} may be older", replica.names_of(ids));
+    Refusal::OlderMembers { older }
+}

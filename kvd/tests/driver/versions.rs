@@ -1,0 +1,46 @@
+//! What a cluster writes beside a member of release `349aa18`. `tests/testdata/next-command.patch`
+//! runs these tests in a program that knows one more version.
+
+use kvd::driver::Input;
+use kvd::kv::{SnapshotContext, SnapshotWriter};
+use kvd_api::nested::NestedTxn;
+use raft_core::NodeId;
+
+use crate::driver::history::{cluster, set};
+use crate::driver::world::{World, Write};
+
+/// The state has parts of command version 6, and n3 knows no later one.
+fn beside_released_member() -> World {
+    let mut world = cluster();
+    set(&mut world, "history", "has begun");
+    for id in [1, 2] {
+        let link = Input::PeerUp {
+            peer: NodeId(3),
+            boot_counter: 1,
+            protocol: 5,
+        };
+        world.handle(id, link);
+    }
+    let request = world.write(2, Write::bare(NestedTxn::default()));
+    world.settle();
+    assert!(world.written(request).succeeded);
+    world
+}
+
+fn snapshot_version(world: &World) -> u8 {
+    let context = SnapshotContext {
+        term: 1,
+        configuration: bytes::Bytes::new(),
+        configuration_index: 0,
+        members: Vec::new(),
+        cluster: 1,
+        cluster_version: 1,
+    };
+    let mut blocks = SnapshotWriter::new(world.node(1).driver.store().clone(), context);
+    blocks.next().expect("a prelude")[8]
+}
+
+#[test]
+fn snapshot_has_the_version_of_its_parts_and_not_that_of_the_program() {
+    assert_eq!(snapshot_version(&beside_released_member()), 5);
+}
