@@ -91,7 +91,7 @@ pub use self::writes::{WriteTimes, session_of_key};
 pub use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 pub use crate::tick::{PAUSE_MS, TICK_MS};
 
-/// The id that the shell gives to a stream of requests: a client connection, or one HTTP request.
+/// The id that the caller gives to a stream of requests: a client connection, or one HTTP request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
 
@@ -228,9 +228,9 @@ impl Driver {
 
     /// As [`step`](Driver::step), for an input that waited until this node had time for it.
     pub fn step_queued(&mut self, input: Input, waited: Duration) {
-        self.replica.waited_us = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX);
+        self.replica.time.waited_us = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX);
         self.step(input);
-        self.replica.waited_us = 0;
+        self.replica.time.waited_us = 0;
     }
 
     fn dispatch(&mut self, input: Input) {
@@ -350,7 +350,11 @@ impl Driver {
     /// Whether the log should use the reserved disk space.
     fn wants_reserve(&mut self) -> bool {
         // A snapshot in progress needs the free space, and frees room when it is done.
-        let is_ordered = self.replica.reserve.take_order(self.snapshots.is_writing());
+        let is_ordered = self
+            .replica
+            .space
+            .reserve
+            .take_order(self.snapshots.is_writing());
         if is_ordered {
             // Without a purge, entries that free nothing could use up the disk.
             self.snapshots.want_room();
@@ -414,7 +418,7 @@ impl Driver {
 
     /// Ticks that the driver has handled.
     pub fn ticks(&self) -> u64 {
-        self.replica.now
+        self.replica.now.0
     }
 
     /// The leader that this node knows of, itself included.
@@ -502,12 +506,12 @@ impl Driver {
     fn handle_tick(&mut self) {
         let replica = &mut self.replica;
         replica.count_tick();
-        let age = replica.syncs.age_ticks(replica.now);
+        let age = replica.space.syncs.age_ticks(replica.now);
         replica.node.report_sync_age(age);
         replica.space.tick(replica.now, self.snapshots.is_writing());
-        replica.report_room();
-        replica.unblock();
-        replica.tick_memory();
+        space::report_room(replica);
+        reserve::unblock(replica);
+        memory::tick(replica);
         // A removed node that lacks the entry of its removal would stand for election for ever.
         if !replica.is_removed() && replica.second_history.is_none() {
             replica.node.tick();
@@ -573,15 +577,15 @@ impl Driver {
                     .handle_state_ask(from, agreed, covering, replica);
             }
             PeerMessage::UseReserve if replica.leader == Some(from) => {
-                replica.store_waiting_entries();
+                reserve::store_waiting_entries(replica);
             }
             PeerMessage::UseReserve => {}
-            PeerMessage::Memory(report) => replica.handle_memory_report(from, report),
+            PeerMessage::Memory(report) => _ = replica.memory.note(from, report),
             // Handled by the admission, before the driver.
             PeerMessage::Lineage(_) => {}
-            // Handled by the shell, which dials.
+            // Handled by the caller, which dials.
             PeerMessage::Addresses(_) => {}
-            // Handled by the shell, which serves HTTP.
+            // Handled by the caller, which serves HTTP.
             PeerMessage::ReportAsk
             | PeerMessage::Report(_)
             | PeerMessage::Vitals(_)
@@ -672,7 +676,7 @@ impl Driver {
         if replica.space.report(report) {
             self.snapshots.want_room();
         }
-        replica.report_room();
+        space::report_room(replica);
         self.facts.log_bytes = report.size_bytes;
         self.durable_floor = report.floor.index;
         if let Some(id) = report.repaired {
@@ -684,7 +688,7 @@ impl Driver {
             let durable = replica.node.persisted_index();
             self.writes
                 .stopwatch
-                .note_durable(durable, replica.clock_us);
+                .note_durable(durable, replica.time.clock);
         }
     }
 
@@ -716,7 +720,7 @@ impl Driver {
             }
             replica.node.storage_mut().persist(&persist);
             replica.space.spend(&persist);
-            replica.syncs.begin(persist.id, replica.now);
+            replica.space.syncs.begin(persist.id, replica.now);
             replica.effects.push(Output::Log(LogJob::Persist(persist)));
             self.outbox.note_commit(replica);
         }
@@ -724,7 +728,7 @@ impl Driver {
             .hold(ready.after_sync, ready.messages_after_sync, replica);
         self.writes
             .stopwatch
-            .note_committed(replica.node.commit_index(), replica.clock_us);
+            .note_committed(replica.node.commit_index(), replica.time.clock);
         self.apply(ready.committed);
         self.watches
             .note_reads(&ready.read_states, &ready.read_failures);

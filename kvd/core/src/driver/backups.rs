@@ -1,4 +1,4 @@
-//! Backups: the driver hands out a view of the state, and the shell turns it into a file outside
+//! Backups: the driver hands out a view of the state, and the caller turns it into a file outside
 //! the loop.
 
 use kvd_api::protocol::Refusal;
@@ -11,7 +11,7 @@ use super::reads::Reads;
 use super::replica::Replica;
 use crate::storage::snapshots::CLUSTER_VERSION;
 
-/// A piece of a backup that a client waits for. The shell answers with
+/// A piece of a backup that a client waits for. The caller answers with
 /// [`Input::Answered`](super::Input::Answered).
 #[derive(Debug)]
 pub struct BackupOrder {

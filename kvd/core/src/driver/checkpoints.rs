@@ -18,6 +18,7 @@ use kvd_store::state_hash::STATE_HASH_ALGORITHM;
 use raft_core::{Configuration, Envelope, LogIndex, Message, NodeId, SnapshotAsk};
 
 use super::replica::Replica;
+use super::time::Tick;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
 
@@ -41,7 +42,7 @@ pub(super) struct Checkpoints {
     /// The newest checkpoint at which this node is known to have agreed with the majority.
     agreed: u64,
     /// The last report that was sent: to which leader, of which checkpoint, at which tick.
-    reported: Option<(NodeId, u64, u64)>,
+    reported: Option<(NodeId, u64, Tick)>,
     /// On a leader: the reports, by checkpoint.
     reports: BTreeMap<u64, Reports>,
     /// On a leader: the newest checkpoint that it has proposed.
@@ -52,7 +53,7 @@ pub(super) struct Checkpoints {
 /// The reports of one checkpoint.
 #[derive(Debug)]
 struct Reports {
-    since: u64,
+    since: Tick,
     by: BTreeMap<NodeId, HashAt>,
 }
 
@@ -105,7 +106,7 @@ impl Checkpoints {
         self.alarm = None;
     }
 
-    fn take_report(&mut self, from: NodeId, hash: HashAt, now: u64) {
+    fn take_report(&mut self, from: NodeId, hash: HashAt, now: Tick) {
         if hash.index <= self.settled {
             return;
         }
@@ -274,7 +275,7 @@ impl Checkpoints {
             let own = own.hash;
             return Err(Divergence { agreed, own });
         }
-        if !replica.cluster_knows(Feature::STATE_HASH) || !replica.has_room_for_internal() {
+        if !replica.cluster_knows(Feature::STATE_HASH) || !replica.space.has_room_for_internal() {
             return Ok(false);
         }
         match replica.propose_internal(&Command::StateHash(agreed)) {

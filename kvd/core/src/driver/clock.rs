@@ -4,6 +4,7 @@
 use kvd_api::command::Command;
 
 use super::replica::Replica;
+use super::time::UnixTime;
 
 /// The most that the time of a change differs from the clock of its leader.
 const DRIFT_MS_MAX: u64 = 250;
@@ -19,10 +20,10 @@ impl Clock {
     /// States the time if this node leads and the last statement has drifted. To be called before
     /// changes are proposed, so that an idle cluster writes nothing.
     pub(super) fn state_time(&mut self, replica: &mut Replica) {
-        let Some(unix_ms) = replica.unix_ms.filter(|_| replica.is_leader()) else {
+        let Some(UnixTime(unix_ms)) = replica.time.of_day.filter(|_| replica.is_leader()) else {
             return;
         };
-        let offset_ms = unix_ms.wrapping_sub(replica.log_time_ms()).cast_signed();
+        let offset_ms = unix_ms.wrapping_sub(replica.log_time().0).cast_signed();
         let stated = self.proposed_offset_ms.or(replica.store.clock_offset_ms());
         if stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
             || replica.is_quarantined

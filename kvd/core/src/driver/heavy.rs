@@ -17,6 +17,7 @@ use raft_core::{Entry, LogIndex};
 
 use super::Output;
 use super::replica::Replica;
+use super::time::Uptime;
 use super::watches::ChangedKeys;
 
 /// Keys that the entries of one turn may change or compare: about 10 ms of work.
@@ -44,11 +45,11 @@ pub struct ApplyOutcome {
 /// The driver's knowledge of the thread that applies heavy entries and drops stores.
 #[derive(Debug, Default)]
 pub(super) struct Helper {
-    /// The keys of one turn; `None` if the shell has no such thread.
+    /// The keys of one turn; `None` if the caller has no such thread.
     pub(super) turn_keys: Option<u64>,
     job: Option<Job>,
     backlog: Backlog,
-    /// Stores that the shell is to drop.
+    /// Stores that the caller is to drop.
     discarded: Vec<Store>,
 }
 
@@ -62,7 +63,7 @@ struct Job {
 #[derive(Debug, Default)]
 struct Backlog {
     /// The uptime of the order.
-    since: u64,
+    since: Uptime,
     last: LogIndex,
 }
 
@@ -118,7 +119,7 @@ impl Replica {
     /// Whether heavy entries have been holding up the others for a noticeable time.
     pub(super) fn is_held_up(&self) -> bool {
         let Backlog { since, last } = self.helper.backlog;
-        self.store.applied_index() < last.0 && since + SLOW_MS <= self.uptime_ms()
+        self.store.applied_index() < last.0 && since + SLOW_MS <= self.uptime()
     }
 
     /// Hands the next entry to the helper thread.
@@ -126,7 +127,7 @@ impl Replica {
         self.helper.job = Some(Job { is_stale: false });
         if self.helper.backlog.last < entry.index {
             self.helper.backlog = Backlog {
-                since: self.uptime_ms(),
+                since: self.uptime(),
                 last: self.node.commit_index(),
             };
         }

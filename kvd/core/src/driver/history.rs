@@ -8,7 +8,12 @@ use kvd_api::protocol::Refusal;
 use raft_core::{EntryId, LogIndex};
 
 use super::TURN_APPLY_KEYS;
-use super::replica::{INTERNAL_ENTRY_BYTES, Replica};
+use super::memory::Budgets;
+use super::replica::Replica;
+use super::reserve;
+use super::space;
+use super::space::INTERNAL_ENTRY_BYTES;
+use super::time::Tick;
 use super::versions::{met_without, older_members};
 use crate::tick::TICK_MS;
 
@@ -25,7 +30,7 @@ pub(super) struct History {
     /// The entry that starts or shortens the history.
     proposed: Option<EntryId>,
     /// The tick of the next check of the limits.
-    next_look: u64,
+    next_look: Tick,
 }
 
 impl History {
@@ -37,11 +42,11 @@ impl History {
         if self.drop_newest_changes(replica) {
             return true;
         }
-        if !replica.has_room_for_internal() {
+        if !replica.space.has_room_for_internal() {
             return false;
         }
-        let Some(change) = replica
-            .compaction_for_memory()
+        let Some(change) = Budgets::of(replica)
+            .compaction()
             .or_else(|| self.due_change(replica))
         else {
             return false;
@@ -62,7 +67,7 @@ impl History {
             return None;
         }
         self.next_look = replica.now + LOOK_TICKS;
-        let wanted = replica.store.wanted_compaction(replica.log_time_ms());
+        let wanted = replica.store.wanted_compaction(replica.log_time().0);
         wanted.map(|revision| HistoryChange::Compact { revision })
     }
 
@@ -72,12 +77,11 @@ impl History {
     /// deleted values, and no write may follow.
     fn drop_newest_changes(&mut self, replica: &mut Replica) -> bool {
         let revision = replica.store.oldest_change();
-        replica
-            .compacted_for_room
-            .take_if(|asked| *asked < revision);
-        if replica.compacted_for_room != Some(revision)
+        let asked = &mut replica.space.compacted_for_room;
+        asked.take_if(|asked| *asked < revision);
+        if *asked != Some(revision)
             || !replica.cluster_knows(Feature::RESERVE)
-            || !replica.has_room_to_compact()
+            || !has_room_to_compact(replica)
         {
             return false;
         }
@@ -110,41 +114,42 @@ impl History {
     }
 }
 
-impl Replica {
-    /// Notes whether a client's command compacts everything while a disk is full. Watchers expect
-    /// the revision that it names, so nothing else takes it from them.
-    pub(super) fn note_compaction(&mut self, command: &Command) {
-        if let Command::History(HistoryChange::Compact { revision })
-        | Command::Etcd(EtcdChange::Compact { revision }) = command
-            && *revision == self.store.revision()
-            && self.is_leader()
-            && self.knows_of_a_full_disk()
-        {
-            self.compacted_for_room = Some(*revision);
-        }
+/// Notes whether a client's command compacts everything while a disk is full. Watchers expect
+/// the revision that it names, so nothing else takes it from them.
+pub(super) fn note_compaction(command: &Command, replica: &mut Replica) {
+    if let Command::History(HistoryChange::Compact { revision })
+    | Command::Etcd(EtcdChange::Compact { revision }) = command
+        && *revision == replica.store.revision()
+        && replica.is_leader()
+        && space::knows_of_a_full_disk(replica)
+    {
+        replica.space.compacted_for_room = Some(*revision);
     }
+}
 
-    fn has_room_to_compact(&mut self) -> bool {
-        match self.node.quorum_has_room() {
-            true => self.has_room_for_internal(),
-            false => self.room_to_free(INTERNAL_ENTRY_BYTES) > 0,
-        }
+fn has_room_to_compact(replica: &mut Replica) -> bool {
+    match replica.node.quorum_has_room() {
+        true => replica.space.has_room_for_internal(),
+        false => reserve::room_to_free(INTERNAL_ENTRY_BYTES, replica) > 0,
     }
+}
 
-    /// The refusal of requests that need the history, while the cluster has none.
-    pub(super) fn without_history(&self) -> Option<Refusal> {
-        if self.store.has_history() {
-            return None;
-        }
-        // The release of an absent member is unknown, and the log may not be applied yet.
-        if self.leader.is_none() && met_without(Feature::HISTORY, self).is_empty() {
-            return Some(self.no_leader());
-        }
-        if !self.cluster_knows(Feature::HISTORY) {
-            return Some(older_members(self.members_without(Feature::HISTORY), self));
-        }
-        // The client tries again.
-        let detail = "the history of this cluster is about to begin".into();
-        Some(Refusal::NoLeader { detail })
+/// The refusal of requests that need the history, while the cluster has none.
+pub(super) fn without_history(replica: &Replica) -> Option<Refusal> {
+    if replica.store.has_history() {
+        return None;
     }
+    // The release of an absent member is unknown, and the log may not be applied yet.
+    if replica.leader.is_none() && met_without(Feature::HISTORY, replica).is_empty() {
+        return Some(replica.no_leader());
+    }
+    if !replica.cluster_knows(Feature::HISTORY) {
+        return Some(older_members(
+            replica.members_without(Feature::HISTORY),
+            replica,
+        ));
+    }
+    // The client tries again.
+    let detail = "the history of this cluster is about to begin".into();
+    Some(Refusal::NoLeader { detail })
 }

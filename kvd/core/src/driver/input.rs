@@ -96,7 +96,7 @@ pub enum Input {
     SnapshotDamaged(EntryId),
     /// An answer to [`Output::Scrub`], or to a [`BackupOrder`].
     Answered(ClientId, ResponseFrame),
-    /// The shell's measurements of the machine, for `status`.
+    /// The caller's measurements of the machine, for `status`.
     Facts(Facts),
     /// A peer refuses this node, because this node was removed from the cluster.
     Removed {
@@ -160,7 +160,7 @@ pub enum Note {
     /// The log can take space from a reserve. Without this note the driver returns no
     /// [`Output::UseReserve`].
     HasReserve,
-    /// The shell has threads for [`Output::Apply`] and [`Output::Discard`]. Without this note the
+    /// The caller has threads for [`Output::Apply`] and [`Output::Discard`]. Without this note the
     /// driver returns neither, and a turn takes as long as its entries need.
     HasHelper {
         /// Keys that the entries of one turn may change or compare, see [`TURN_APPLY_KEYS`].

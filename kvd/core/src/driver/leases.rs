@@ -18,6 +18,7 @@ use raft_core::{EntryId, LogIndex, NodeId, Term};
 
 use super::ClientId;
 use super::replica::Replica;
+use super::time::Uptime;
 use super::writes::Origin;
 use crate::peers::wire::peer::ForwardedWrite;
 use crate::tick::TICK_MS;
@@ -41,7 +42,7 @@ struct Renewal {
     origin: Origin,
     principal: Arc<Principal>,
     lease: u64,
-    deadline: u64,
+    deadline: Uptime,
 }
 
 impl Renewal {
@@ -59,9 +60,9 @@ pub(super) struct Leases {
     /// The entry that ends leases, or only records the time.
     ending: Option<EntryId>,
     /// No renewal is proposed before this uptime.
-    not_before: u64,
+    not_before: Uptime,
     /// The uptime from which renewals are refused again if the disks are full.
-    next_refusal: u64,
+    next_refusal: Uptime,
 }
 
 impl Leases {
@@ -118,14 +119,15 @@ impl Leases {
 
     /// Proposes the entries that are due, if this node leads. Returns whether it proposed any.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
-        if !replica.is_leader() || replica.is_quarantined || !replica.has_room_for_internal() {
+        if !replica.is_leader() || replica.is_quarantined || !replica.space.has_room_for_internal()
+        {
             return false;
         }
         self.propose_renewals(replica) || self.propose_ends(replica)
     }
 
     fn propose_renewals(&mut self, replica: &mut Replica) -> bool {
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         if self.waiting.is_empty() || self.proposed.is_some() || now < self.not_before {
             return false;
         }
@@ -171,11 +173,11 @@ impl Leases {
         if self.ending.is_some() || replica.store.leases().is_empty() {
             return false;
         }
-        let now_ms = replica.log_time_ms();
+        let now = replica.log_time();
         // The time of a grant or renewal is rounded down, by a tick at most.
-        let due = replica.store.leases().due(now_ms.saturating_sub(TICK_MS));
+        let due = replica.store.leases().due(now.0.saturating_sub(TICK_MS));
         let ids: Vec<u64> = due.take(LEASES_PER_COMMAND).collect();
-        if ids.is_empty() && now_ms < replica.store.log_time_ms() + STAMP_MS {
+        if ids.is_empty() && now < replica.applied_log_time() + STAMP_MS {
             return false;
         }
         let command = Command::Lease(LeaseChange::Expire { ids });
@@ -226,7 +228,7 @@ impl Leases {
     /// Refuses the renewals that have timed out. If no quorum has room, it periodically refuses all
     /// of them, before the forwarding nodes time out.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         let is_due = now >= self.next_refusal;
         if is_due {
             self.next_refusal = now + NO_ROOM_MS;
@@ -259,7 +261,7 @@ pub(super) fn list(who: PrincipalRef<'_>, after: u64, limit: u32, replica: &Repl
         0 => ANSWER_ITEMS_CEILING,
         limit => limit.min(ANSWER_ITEMS_CEILING),
     };
-    let now = replica.estimated_time_ms();
+    let now = replica.estimated_log_time().0;
     let table = replica.store.leases();
     let mut infos = table.ids_after(after).filter_map(|id| {
         if replica.store.shows_lease(who, id) {

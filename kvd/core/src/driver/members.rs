@@ -34,7 +34,9 @@ use self::reconcile::due_edits;
 use self::relays::Relays;
 use self::tokens::Tokens;
 use super::Output;
+use super::memory::Budgets;
 use super::replica::Replica;
+use super::time::{Tick, Uptime};
 use super::writes::Origin;
 
 /// The most requests to change members that may wait for the end of a turn.
@@ -46,11 +48,11 @@ const JUST_ELECTED: &str = "the leader has just been elected, and has committed 
 /// Changes in progress. This state may be lost, because the log is enough to complete a change.
 #[derive(Debug, Default)]
 pub(super) struct Members {
-    /// Index of the last change of the table that the shell was given.
+    /// Index of the last change of the table that the caller was given.
     reported: u64,
     /// Requests that wait for the end of the turn, or for the first commit of a new leader. Each
     /// has its deadline.
-    asked: VecDeque<(u64, Asked)>,
+    asked: VecDeque<(Uptime, Asked)>,
     /// The request that waits for its answer.
     job: Option<Job>,
     /// A change of the table that is not applied yet.
@@ -58,11 +60,11 @@ pub(super) struct Members {
     /// The versions of table and configuration that were last found to match.
     reconciled: Option<(u64, LogIndex)>,
     /// The tick of the last check of the learners.
-    looked_at_tick: u64,
+    looked_at_tick: Tick,
     moves: Moves,
     pub(super) relays: Relays,
     pub(super) tokens: Tokens,
-    /// Addresses from an administrator that the shell has not taken yet.
+    /// Addresses from an administrator that the caller has not taken yet.
     suggested: Vec<(NodeId, String)>,
 }
 
@@ -81,7 +83,7 @@ pub(super) struct Asked {
 #[derive(Debug)]
 struct Job {
     origin: Origin,
-    deadline: u64,
+    deadline: Uptime,
     stage: Stage,
     /// The change also edits the table. A refusal of the rest does not undo that edit.
     announces: bool,
@@ -155,7 +157,7 @@ impl Members {
         true
     }
 
-    fn begin_change(&mut self, asked: Asked, deadline: u64, replica: &mut Replica) {
+    fn begin_change(&mut self, asked: Asked, deadline: Uptime, replica: &mut Replica) {
         let Asked {
             origin,
             by,
@@ -334,7 +336,7 @@ impl Members {
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
         self.relays.expire(replica);
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         let asked = std::mem::take(&mut self.asked).into_iter();
         let (late, open): (VecDeque<_>, VecDeque<_>) =
             asked.partition(|(deadline, _)| *deadline <= now);
@@ -359,7 +361,7 @@ impl Members {
             && due_edits(replica).is_empty()
     }
 
-    /// Tells the shell who the members are, if that has changed.
+    /// Tells the caller who the members are, if that has changed.
     pub(super) fn report(&mut self, replica: &mut Replica) {
         let table = replica.store.members();
         if table.changed_at() == self.reported {
@@ -426,7 +428,7 @@ fn propose_change(
     let planned = planned.map_err(|error| refusal_of(&error, replica))?;
     for change in changes {
         if let raft_core::MemberChange::Promote(learner) = change {
-            replica.check_memory_to_vote(*learner)?;
+            Budgets::of(replica).check_voter(*learner)?;
         }
     }
     // Learners do not affect the quorum. They are in the table by now, so a refusal would leave

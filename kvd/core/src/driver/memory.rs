@@ -30,7 +30,13 @@ const REPORT_TICKS: u64 = 1_000 / TICK_MS;
 pub(super) struct Memory {
     /// The last report of each member, this node included. Release `b645346` reports nothing.
     reports: BTreeMap<NodeId, MemoryReport>,
-    pending: admission::Pending,
+}
+
+/// The budgets of the members, against the present state.
+#[derive(Clone, Copy)]
+pub(super) struct Budgets<'a> {
+    reports: &'a BTreeMap<NodeId, MemoryReport>,
+    replica: &'a Replica,
 }
 
 /// The size of the state, and what the smallest budget allows.
@@ -51,17 +57,23 @@ fn data_bytes(store: &Store) -> u64 {
     store.budgeted_bytes() - store.history_bytes()
 }
 
-impl Replica {
-    /// The budget of this node.
-    pub(super) fn budget(&self) -> Budget {
-        let own = self.memory.reports.get(&self.id);
-        own.map_or(Budget::UNLIMITED, |it| Budget(it.budget_bytes))
+impl Memory {
+    /// Stores the report of a member. Returns whether it has changed.
+    pub(super) fn note(&mut self, member: NodeId, report: MemoryReport) -> bool {
+        self.reports.insert(member, report) != Some(report)
+    }
+}
+
+impl Budgets<'_> {
+    pub(super) fn of(replica: &Replica) -> Budgets<'_> {
+        let reports = &replica.memory.reports;
+        Budgets { reports, replica }
     }
 
-    /// The bytes of writes that may wait for their answers.
-    pub(super) fn waiting_bytes_max(&self) -> u64 {
-        let share = self.budget().waiting_bytes();
-        self.options.waiting_bytes.min(share)
+    /// The budget of this node.
+    pub(super) fn own(&self) -> Budget {
+        let own = self.reports.get(&self.replica.id);
+        own.map_or(Budget::UNLIMITED, |it| Budget(it.budget_bytes))
     }
 
     /// The reports of the members that can hold the data.
@@ -69,78 +81,37 @@ impl Replica {
     /// An absent member counts, so that it can return. One that is too small for the data stops
     /// anyway, and must not block the others. Nor must a learner that is too small to be promoted.
     fn counted_reports(&self) -> impl Iterator<Item = (NodeId, MemoryReport)> {
-        let data_bytes = data_bytes(&self.store);
-        let reports = self.memory.reports.iter().map(|(id, it)| (*id, *it));
+        let data_bytes = data_bytes(&self.replica.store);
+        let reports = self.reports.iter().map(|(id, it)| (*id, *it));
         reports.filter(move |(id, report)| {
             let holds_data = data_bytes <= Budget(report.budget_bytes).state_bytes_max();
-            let is_member = self.node.configuration().contains(*id);
-            *id == self.id || holds_data && is_member && self.too_small_to_vote(*id).is_none()
+            let is_member = self.replica.node.configuration().contains(*id);
+            *id == self.replica.id
+                || holds_data && is_member && self.too_small_to_vote(*id).is_none()
         })
     }
 
     /// The smallest budget, and its member.
-    pub(super) fn smallest_budget(&self) -> (Budget, NodeId) {
+    pub(super) fn smallest(&self) -> (Budget, NodeId) {
         let reports = self.counted_reports();
         let budgets = reports.map(|(id, report)| (Budget(report.budget_bytes), id));
-        budgets.min().unwrap_or((Budget::UNLIMITED, self.id))
+        budgets
+            .min()
+            .unwrap_or((Budget::UNLIMITED, self.replica.id))
     }
 
     /// The budget of a running member whose memory is exhausted.
-    fn exhausted_budget(&self) -> Option<Budget> {
+    fn exhausted(&self) -> Option<Budget> {
         let mut reports = self.counted_reports();
-        let (_, report) = reports.find(|(id, it)| it.is_exhausted && self.reaches(*id))?;
+        let (_, report) = reports.find(|(id, it)| it.is_exhausted && self.replica.reaches(*id))?;
         Some(Budget(report.budget_bytes))
-    }
-
-    pub(super) fn note_own_memory(&mut self, budget_bytes: u64, is_exhausted: bool) {
-        let report = MemoryReport {
-            budget_bytes,
-            is_exhausted,
-            applied: 0,
-        };
-        if self.memory.reports.insert(self.id, report) != Some(report) {
-            let cache_bytes = CACHE_BYTES.min(self.budget().cache_bytes());
-            self.node.storage_mut().set_limit(cache_bytes);
-            self.report_memory();
-        }
-    }
-
-    pub(super) fn handle_memory_report(&mut self, from: NodeId, report: MemoryReport) {
-        self.memory.reports.insert(from, report);
-    }
-
-    pub(super) fn tick_memory(&mut self) {
-        if self.now.is_multiple_of(REPORT_TICKS) {
-            self.report_memory();
-        }
-    }
-
-    fn report_memory(&mut self) {
-        for peer in self.links.clone() {
-            self.report_memory_to(peer);
-        }
-    }
-
-    pub(super) fn report_memory_to(&mut self, peer: NodeId) {
-        if let Some(report) = self.memory.reports.get(&self.id)
-            && self.versions.peer_knows(peer, Feature::MEMORY)
-        {
-            let applied = match self.stopping {
-                None => self.store.applied_index(),
-                Some(_) => 0,
-            };
-            self.send(
-                peer,
-                PeerMessage::Memory(MemoryReport { applied, ..*report }),
-            );
-        }
     }
 
     /// The compaction that the smallest budget needs. It begins when the history takes seven
     /// eighths of its room, so that writes rarely wait for it, and keeps five eighths.
-    pub(super) fn compaction_for_memory(&self) -> Option<HistoryChange> {
-        let store = &self.store;
-        let room = self.smallest_budget().0.history_bytes(data_bytes(store));
+    pub(super) fn compaction(&self) -> Option<HistoryChange> {
+        let store = &self.replica.store;
+        let room = self.smallest().0.history_bytes(data_bytes(store));
         if store.history_bytes() <= room / 8 * 7 {
             return None;
         }
@@ -152,14 +123,48 @@ impl Replica {
     }
 }
 
+/// Takes a measurement of this node.
+pub(super) fn note_own(budget_bytes: u64, is_exhausted: bool, replica: &mut Replica) {
+    let report = MemoryReport {
+        budget_bytes,
+        is_exhausted,
+        applied: 0,
+    };
+    if replica.memory.note(replica.id, report) {
+        let cache_bytes = CACHE_BYTES.min(Budget(budget_bytes).cache_bytes());
+        replica.node.storage_mut().set_limit(cache_bytes);
+        send_report(replica.links.clone(), replica);
+    }
+}
+
+pub(super) fn tick(replica: &mut Replica) {
+    if replica.now.0.is_multiple_of(REPORT_TICKS) {
+        send_report(replica.links.clone(), replica);
+    }
+}
+
+pub(super) fn send_report(peers: impl IntoIterator<Item = NodeId>, replica: &mut Replica) {
+    let Some(mut report) = replica.memory.reports.get(&replica.id).copied() else {
+        return;
+    };
+    if replica.stopping.is_none() {
+        report.applied = replica.store.applied_index();
+    }
+    for peer in peers {
+        if replica.versions.peer_knows(peer, Feature::MEMORY) {
+            replica.send(peer, PeerMessage::Memory(report));
+        }
+    }
+}
+
 impl Driver {
     /// The size of the state, and its limits.
     pub fn memory_use(&self) -> MemoryUse {
         let replica = &self.replica;
         MemoryUse {
-            budget_bytes: replica.budget().0,
+            budget_bytes: Budgets::of(replica).own().0,
             data_bytes: data_bytes(&replica.store),
-            data_bytes_max: replica.smallest_budget().0.data_bytes(),
+            data_bytes_max: Budgets::of(replica).smallest().0.data_bytes(),
             history_bytes: replica.store.history_bytes(),
         }
     }

@@ -1,13 +1,14 @@
 //! Stores settings and facts about the surroundings.
 
-use super::{Driver, Note};
+use super::time::UnixTime;
+use super::{Driver, Note, memory};
 
 impl Driver {
     pub(super) fn handle_note(&mut self, note: Note) {
         let replica = &mut self.replica;
         match note {
             Note::Clock(us) => replica.read_clock(us),
-            Note::TimeOfDay(unix_ms) => replica.unix_ms = Some(unix_ms),
+            Note::TimeOfDay(unix_ms) => replica.time.of_day = Some(UnixTime(unix_ms)),
             Note::RightsSeenAt(index) => replica.rights_seen_at = index,
             Note::ClientSlow(client) => _ = replica.slow_clients.insert(client),
             Note::ClientCaughtUp(client) => _ = replica.slow_clients.remove(&client),
@@ -25,8 +26,8 @@ impl Driver {
             Note::Memory {
                 budget_bytes,
                 is_exhausted,
-            } => replica.note_own_memory(budget_bytes, is_exhausted),
-            Note::HasReserve => replica.reserve.exists = true,
+            } => memory::note_own(budget_bytes, is_exhausted, replica),
+            Note::HasReserve => replica.space.reserve.exists = true,
             Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,
             Note::LogBytesBetweenSnapshots(bytes) => self.snapshots.log_bytes_max = bytes,

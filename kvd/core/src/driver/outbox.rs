@@ -51,7 +51,7 @@ impl Outbox {
             return;
         }
         self.persisted = persisted;
-        replica.syncs.finish(persisted);
+        replica.space.syncs.finish(persisted);
         replica.node.on_persisted(persisted);
         let is_due = |(after, _): &(PersistId, Vec<Envelope>)| *after <= persisted;
         while self.held.front().is_some_and(is_due) {

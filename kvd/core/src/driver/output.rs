@@ -14,7 +14,7 @@ use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_worker::LogJob;
 use crate::storage::snapshots::Divergence;
 
-/// An action that the shell must carry out, in order.
+/// An action that the caller must carry out, in order.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Output {
@@ -54,7 +54,7 @@ pub enum Output {
     },
     /// Tell the sender of a staged snapshot that it arrived (and was installed, or was not needed).
     SnapshotTaken {
-        /// The number under which the shell staged it.
+        /// The number under which the caller staged it.
         ticket: u64,
     },
     /// Mark the snapshot directory as suspect: this node's state is not that of the majority.
@@ -80,7 +80,7 @@ pub enum Output {
         /// Why the entry cannot be applied.
         refusal: ApplyRefusal,
     },
-    /// The members or their addresses have changed. The shell dials new members and refuses removed
+    /// The members or their addresses have changed. The caller dials new members and refuses removed
     /// ones.
     Members {
         /// All members, this node too unless it was removed.
@@ -88,7 +88,7 @@ pub enum Output {
         /// The former members.
         removed: BTreeSet<NodeId>,
     },
-    /// The hand-over is complete; the shell may close the log and the endpoint.
+    /// The hand-over is complete; the caller may close the log and the endpoint.
     Stopped,
     /// Let the log use the reserved disk space. Follows all other jobs of this turn for the log.
     UseReserve,

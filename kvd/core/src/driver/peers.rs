@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kvd_api::protocol::Concern;
 use raft_core::NodeId;
 
+use super::memory;
 use super::replica::Replica;
 use super::voters::Hindrance;
 
@@ -27,7 +28,7 @@ impl Peers {
         replica.versions.note(peer, protocol);
         replica.links.insert(peer);
         replica.node.on_reachable(peer);
-        replica.report_memory_to(peer);
+        memory::send_report([peer], replica);
         let before = self.boots.insert(peer, boot_counter);
         if before.is_some_and(|before| before < boot_counter) {
             replica.node.on_peer_restarted(peer);

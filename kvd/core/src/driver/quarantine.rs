@@ -19,6 +19,7 @@ use kvd_api::table::Needs;
 use raft_core::{EntryId, LogIndex, Message, NodeId, Term};
 
 use super::replica::Replica;
+use super::time::Tick;
 use super::{Output, StagedSnapshot};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
@@ -47,19 +48,19 @@ struct Rebuild {
 enum Stage {
     /// The mark must be durable before anything else. After a failure it is tried again at this
     /// tick.
-    Marking { again: Option<u64> },
+    Marking { again: Option<Tick> },
     /// Waits for a snapshot: which node was asked last, how often in a row, and at which tick.
     Asking {
         asked: Option<NodeId>,
         times: u32,
-        at: u64,
+        at: Tick,
     },
     /// The state is that of this node's snapshot; older files are still to be removed.
     Settling { from: NodeId },
 }
 
 impl Stage {
-    fn ask(now: u64) -> Stage {
+    fn ask(now: Tick) -> Stage {
         Stage::Asking {
             asked: None,
             times: 0,
@@ -135,7 +136,7 @@ impl Quarantine {
     }
 
     /// The mark is durable, or could not be written.
-    pub(super) fn handle_marked(&mut self, done: bool, now: u64) {
+    pub(super) fn handle_marked(&mut self, done: bool, now: Tick) {
         if let Some(rebuild) = &mut self.0
             && let Stage::Marking { again } = &mut rebuild.stage
         {
@@ -214,7 +215,7 @@ impl Quarantine {
 fn next_ask(
     asked: Option<NodeId>,
     times: u32,
-    at: u64,
+    at: Tick,
     replica: &Replica,
 ) -> Option<(NodeId, u32)> {
     let patience = ASK_AGAIN_TIMEOUTS * replica.options.election_timeout_ticks;

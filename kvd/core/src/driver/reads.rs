@@ -15,9 +15,11 @@ use kvd_store::history::{NotKept, PastPage};
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 
 use super::backups::BackupOrder;
+use super::history;
 use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
 use super::requester::Requester;
+use super::time::{Tick, Uptime};
 use super::views::Views;
 use super::{ClientId, leases};
 
@@ -98,7 +100,7 @@ impl Wanted {
 struct Read {
     by: Requester,
     wanted: Wanted,
-    deadline: u64,
+    deadline: Uptime,
     /// It is answered locally if no quorum has confirmed it by then.
     may_be_local: bool,
 }
@@ -113,7 +115,7 @@ struct Due {
 
 #[derive(Debug)]
 struct Round {
-    asked_at: u64,
+    asked_at: Tick,
     reads: Vec<Read>,
 }
 
@@ -128,10 +130,10 @@ pub(super) struct Reads {
     last: u64,
     count: usize,
     /// A round was refused; no new round starts before this tick.
-    not_before: u64,
+    not_before: Tick,
     /// The views that are kept for paged reads.
     views: Views,
-    /// Pieces of backups that the shell has not taken yet.
+    /// Pieces of backups that the caller has not taken yet.
     pub(super) backups: Vec<BackupOrder>,
 }
 
@@ -390,7 +392,8 @@ impl Reads {
     /// Refers reads to the leader if they need entries that this node may never get. A follower
     /// whose log is full acknowledges nothing, so its leader soon stops sending entries.
     fn pass_on_stuck_reads(&mut self, replica: &mut Replica) {
-        if !replica.is_blocked() || replica.is_leader() || replica.leader.is_none() {
+        if !replica.space.is_blocked(replica.now) || replica.is_leader() || replica.leader.is_none()
+        {
             return;
         }
         let last = replica.node.storage().last_index();
@@ -417,7 +420,7 @@ impl Reads {
             .map(|(id, _)| *id)
             .collect();
         self.failed(&stale);
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         let mut late = Vec::new();
         let mut expire =
             |reads: &mut Vec<Read>| late.extend(reads.extract_if(.., |read| read.deadline <= now));
@@ -437,7 +440,7 @@ impl Reads {
 }
 
 fn past(revision: u64, query: &RangeQuery, replica: &Replica) -> Response {
-    if let Some(refusal) = replica.without_history() {
+    if let Some(refusal) = history::without_history(replica) {
         return Response::Refused(refusal);
     }
     match replica.store.query_at(revision, query) {

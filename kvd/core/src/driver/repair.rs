@@ -24,7 +24,7 @@ impl Snapshots {
         let covered = storage.snapshot().map(|meta| meta.id.index);
         let is_covered = |index: &LogIndex| *index >= first && Some(*index) <= covered;
         if let Some(index) = indexes.iter().copied().filter(is_covered).max() {
-            self.want_instead_of(index);
+            self.note_damage(index);
         }
     }
 
@@ -45,7 +45,7 @@ impl Snapshots {
             if let raft_core::Event::SnapshotAccepted { meta } = event {
                 self.accept(meta.id, replica);
             } else if let raft_core::Event::SnapshotWanted { index } = event {
-                self.want_instead_of(*index);
+                self.note_damage(*index);
             } else if let raft_core::Event::SnapshotUnavailable { .. } = event {
                 self.want();
             }

@@ -17,11 +17,9 @@ use raft_core::{
 
 use super::heavy::Helper;
 use super::memory::Memory;
-use super::reserve::Reserve;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
-use super::syncs::Syncs;
-use super::time::Time;
+use super::time::{Tick, Time};
 use super::versions::Versions;
 use super::voters::Laggards;
 use super::{ClientId, DriverOptions, Output};
@@ -35,10 +33,6 @@ const WATCHERS_MAX: usize = 100_000;
 
 /// The default limit for the size of a command. Its entry fits into a frame between nodes.
 const REQUEST_BYTES_MAX: u64 = raft_net::limits::CLIENT_FRAME_BYTES_MAX as u64;
-
-/// Room in the log for an entry that the leader proposes by itself. A change of members may need
-/// more.
-pub(super) const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
 
 /// Why an entry of the leader itself was not proposed.
 #[derive(Debug, thiserror::Error)]
@@ -66,17 +60,10 @@ pub(super) struct Replica {
     pub(super) applied_term: Term,
     /// Index of the last change of the rights that an earlier start has applied.
     pub(super) rights_seen_at: u64,
-    /// Milliseconds since 1970; `None` if the shell does not tell.
-    pub(super) unix_ms: Option<u64>,
     /// The nodes with a join token that had a link to this one in time. Followers note them too,
     /// because there may be no leader until the time is over.
-    pub(super) punctual: BTreeSet<u64>,
-    /// Ticks that this node has handled since the driver was made.
-    pub(super) now: u64,
-    /// The last reading of the monotonic clock, in microseconds; 0 without one.
-    pub(super) clock_us: u64,
-    /// How long the current event waited before it was handled.
-    pub(super) waited_us: u64,
+    pub(super) joined_before_token_expiry: BTreeSet<u64>,
+    pub(super) now: Tick,
     /// Leader, role and term of the core when its last events were handled.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
@@ -102,13 +89,8 @@ pub(super) struct Replica {
     /// The alarm about another line that runs but has halted.
     pub(super) other_line: Option<String>,
     pub(super) space: LogSpace,
-    pub(super) reserve: Reserve,
     pub(super) memory: Memory,
-    /// The newest revision, if a client has compacted up to it to make room. Its own
-    /// changes are to be dropped too.
-    pub(super) compacted_for_room: Option<u64>,
     pub(super) helper: Helper,
-    pub(super) syncs: Syncs,
     pub(super) laggards: Laggards,
     pub(super) stopping: Option<Stopping>,
     /// The effects of this turn, in order.
@@ -127,11 +109,8 @@ impl Replica {
             id: node.id(),
             applied_term: snapshot.map_or(Term(0), |meta| meta.id.term),
             rights_seen_at: 0,
-            unix_ms: None,
-            punctual: BTreeSet::new(),
-            now: 0,
-            clock_us: 0,
-            waited_us: 0,
+            joined_before_token_expiry: BTreeSet::new(),
+            now: Tick(0),
             leader: None,
             role: node.role(),
             term: node.term(),
@@ -147,11 +126,8 @@ impl Replica {
             line: None,
             other_line: None,
             space: LogSpace::new(log),
-            reserve: Reserve::default(),
             memory: Memory::default(),
-            compacted_for_room: None,
             helper: Helper::default(),
-            syncs: Syncs::default(),
             laggards: Laggards::default(),
             stopping: None,
             effects: Vec::new(),
@@ -172,11 +148,6 @@ impl Replica {
     pub(super) fn report_fit(&mut self) {
         self.node
             .report_fit(!self.is_quarantined && !self.is_drained);
-    }
-
-    /// Whether parts of the log wait for room on the disk.
-    pub(super) fn is_blocked(&self) -> bool {
-        self.space.is_blocked(self.syncs.age_ticks(self.now))
     }
 
     /// Replaces the state by that of a snapshot.
@@ -292,7 +263,7 @@ impl Replica {
             session,
             sequence: 0,
             done_below,
-            log_time_ms: self.log_time_ms(),
+            log_time_ms: self.log_time().0,
             command_crc: command_crc(&command),
             command: &command,
         }
@@ -312,11 +283,6 @@ impl Replica {
         let entry = propose(&mut self.node, Proposal { payload, checksum })?;
         self.space.propose(bytes);
         Ok(entry)
-    }
-
-    /// Whether the log has room for a small entry that no client waits for.
-    pub(super) fn has_room_for_internal(&self) -> bool {
-        !self.space.is_full() && self.space.left() >= INTERNAL_ENTRY_BYTES
     }
 }
 

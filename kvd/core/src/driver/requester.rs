@@ -40,7 +40,7 @@ impl Requester {
 
     /// Answers with the present state.
     pub(super) fn hand_view(&self, replica: &mut Replica) {
-        let mut view = View::new(replica.store.clone(), replica.estimated_time_ms());
+        let mut view = View::new(replica.store.clone(), replica.estimated_log_time().0);
         view.has_old_rights = replica.has_old_rights();
         replica.effects.push(Output::View {
             client: self.client,

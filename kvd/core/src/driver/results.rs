@@ -10,7 +10,9 @@ use kvd_api::envelope::SessionRef;
 use kvd_api::limits::SessionLimits;
 use raft_core::{EntryId, LogIndex};
 
+use super::memory::Budgets;
 use super::replica::Replica;
+use super::time::Tick;
 
 /// A session with fewer bytes of results keeps them. A full table of such sessions takes at most a
 /// quarter of the limit.
@@ -28,14 +30,14 @@ pub(super) struct Results {
     /// The last entry of the round in flight.
     proposed: Option<EntryId>,
     /// No round begins before this tick.
-    not_before: u64,
+    not_before: Tick,
 }
 
 impl Results {
     /// Begins a round if this node leads and more than half of the limit is taken. The round drops
     /// the oldest results, down to three eighths. Returns whether it has proposed anything.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
-        let share = replica.smallest_budget().0.result_bytes();
+        let share = Budgets::of(replica).smallest().0.result_bytes();
         let limit = share.min(SessionLimits::default().total_result_bytes as u64);
         let mut kept = replica.store.sessions().kept_bytes();
         if kept <= limit / 2
@@ -49,7 +51,7 @@ impl Results {
         self.not_before = replica.now + 1;
         let sessions = replica.store.sessions().clone();
         for results in sessions.large_results(LARGE_BYTES).take(ROUND_ENTRIES_MAX) {
-            if kept <= limit / 8 * 3 || !replica.has_room_for_internal() {
+            if kept <= limit / 8 * 3 || !replica.space.has_room_for_internal() {
                 break;
             }
             let session = (SessionRef::Id(results.session), results.next);

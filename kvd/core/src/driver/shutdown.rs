@@ -2,6 +2,7 @@
 //! one stops answering.
 
 use super::replica::Replica;
+use super::time::Tick;
 use super::{Driver, Output};
 
 /// Election timeouts that a stopping leader waits for its hand-over.
@@ -10,7 +11,7 @@ const HAND_OVER_TIMEOUTS: u64 = 4;
 /// A stop in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stopping {
-    deadline: u64,
+    deadline: Tick,
     /// The node was the leader when it was told to stop.
     leads: bool,
     /// [`Output::Stopped`] was returned.

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use kvd_api::health::SLOW_SYNC;
 
+use super::time::Tick;
 use crate::tick::TICK_MS;
 
 const SLOW_MS: u64 = SLOW_SYNC.as_millis() as u64;
@@ -23,11 +24,11 @@ pub(super) struct SlowDisk {
     /// Newest first.
     durations_ms: VecDeque<u64>,
     /// The tick at which the last slow sync ended.
-    last_slow_at: u64,
+    last_slow_at: Tick,
 }
 
 impl SlowDisk {
-    pub(super) fn note_sync(&mut self, ms: u64, now: u64) {
+    pub(super) fn note_sync(&mut self, ms: u64, now: Tick) {
         self.durations_ms.truncate(SYNCS_MAX - 1);
         self.durations_ms.push_front(ms);
         if ms >= SLOW_MS {
@@ -36,7 +37,7 @@ impl SlowDisk {
     }
 
     /// How long a sync takes, if the disk is slow. `open_ms`: the age of the oldest unfinished one.
-    pub(super) fn slow_sync_ms(&self, open_ms: u64, now: u64) -> Option<u64> {
+    pub(super) fn slow_sync_ms(&self, open_ms: u64, now: Tick) -> Option<u64> {
         let is_recent = now < self.last_slow_at + MEMORY_TICKS;
         let finished = self.finished_ms().filter(|_| is_recent);
         finished.max(Some(open_ms).filter(|ms| *ms >= VERY_SLOW_MS))
@@ -56,7 +57,9 @@ mod tests {
 
     fn after(durations_ms: &[u64]) -> SlowDisk {
         let mut disk = SlowDisk::default();
-        durations_ms.iter().for_each(|ms| disk.note_sync(*ms, 7));
+        durations_ms
+            .iter()
+            .for_each(|ms| disk.note_sync(*ms, Tick(7)));
         disk
     }
 
@@ -72,7 +75,7 @@ mod tests {
             (&[300, 300, 300, 1, 1], Some(300)),
             (&[300, 300, 300, 1, 1, 1], None),
         ] {
-            let found = after(durations_ms).slow_sync_ms(0, 7);
+            let found = after(durations_ms).slow_sync_ms(0, Tick(7));
             assert_eq!(found, expected, "{durations_ms:?}");
         }
     }
@@ -80,8 +83,8 @@ mod tests {
     #[test]
     fn open_sync_counts_and_finished_ones_are_forgotten() {
         let (disk, end) = (after(&[2_000]), 7 + MEMORY_TICKS);
-        assert_eq!(disk.slow_sync_ms(0, end - 1), Some(2_000));
-        assert_eq!(disk.slow_sync_ms(999, end), None);
-        assert_eq!(disk.slow_sync_ms(1_000, end), Some(1_000));
+        assert_eq!(disk.slow_sync_ms(0, Tick(end - 1)), Some(2_000));
+        assert_eq!(disk.slow_sync_ms(999, Tick(end)), None);
+        assert_eq!(disk.slow_sync_ms(1_000, Tick(end)), Some(1_000));
     }
 }

@@ -5,7 +5,10 @@ use kvd_store::store::Store;
 use raft_core::{Entry, EntryId, Envelope, LogIndex, Persist, SnapshotMeta, Storage as _};
 
 use super::Output;
+use super::memory::Budgets;
 use super::replica::Replica;
+use super::space;
+use super::time::Tick;
 use crate::storage::log_worker::LogJob;
 use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 
@@ -13,7 +16,7 @@ use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 /// core.
 #[derive(Debug)]
 pub struct StagedSnapshot {
-    /// The shell's number for it, see [`Output::SnapshotTaken`].
+    /// The caller's number for it, see [`Output::SnapshotTaken`].
     pub ticket: u64,
     /// The peer's message.
     pub envelope: Envelope,
@@ -37,24 +40,44 @@ const SHRUNK_BYTES_MIN: u64 = 64 << 10;
 /// Otherwise each write would pay for a larger snapshot, the more data there is.
 const PROPORTIONAL_FROM_BYTES: u64 = 512 << 20;
 
+/// The kind of a snapshot. A later variant includes the earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Ordinary,
+    /// A disk is full, so the snapshot replaces all older ones and the log. A full follower then
+    /// gets it instead of entries that it has no room for.
+    ReplaceAll,
+}
+
+/// ```text
+/// Idle --> Writing --> Idle
+///            ^  +----> Failed --+
+///            +------------------+
+/// ```
+#[derive(Clone, Copy, Debug, Default)]
+enum State {
+    #[default]
+    Idle,
+    /// With the kind that is wanted again if the snapshot fails.
+    Writing(Kind),
+    /// With the tick of the next attempt.
+    Failed(Tick),
+}
+
 /// When the next snapshot is due.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Snapshots {
     newest: LogIndex,
     bytes_since: u64,
     /// A large state does not delay its snapshot beyond this many bytes of log.
     pub(super) log_bytes_max: u64,
-    writing: bool,
-    wanted: bool,
+    state: State,
+    /// A snapshot is due, however little was applied since the last one.
+    wanted: Option<Kind>,
     /// An administrator wants a snapshot that covers this entry.
     wanted_through: LogIndex,
     /// The log has become full: a snapshot may make room.
     wants_room: bool,
-    /// A disk is full, so a snapshot should replace all older ones and the log. A full follower
-    /// then gets this snapshot instead of entries that it has no room for.
-    wants_only_one: bool,
-    /// The snapshot in progress was ordered because of `wants_only_one`.
-    writes_only_one: bool,
     /// The state has shrunk, and no disk was known to be full since then.
     has_shrunk: bool,
     /// The largest size of the state since it last shrank.
@@ -63,9 +86,7 @@ pub(super) struct Snapshots {
     replay_bytes: u64,
     /// The log is damaged at this entry. A snapshot should cover it, so that the log can be purged
     /// up to there.
-    instead_of: Option<LogIndex>,
-    /// After a failed snapshot, the next one is not tried before this tick.
-    not_before: u64,
+    damaged_at: Option<LogIndex>,
     /// The snapshot that is being offered to the core.
     offered: Option<StagedSnapshot>,
     /// The snapshot that the core has accepted. The core installs it at once, or as soon as the log
@@ -75,30 +96,15 @@ pub(super) struct Snapshots {
 
 impl Snapshots {
     pub(super) fn new(newest: Option<SnapshotMeta>) -> Snapshots {
-        let id = newest.map_or(EntryId::default(), |meta| meta.id);
         Snapshots {
-            newest: id.index,
-            bytes_since: 0,
-            log_bytes_max: 0,
-            writing: false,
-            wanted: false,
-            wanted_through: LogIndex(0),
-            wants_room: false,
-            wants_only_one: false,
-            writes_only_one: false,
-            has_shrunk: false,
-            peak_bytes: 0,
-            replay_bytes: 0,
-            instead_of: None,
-            not_before: 0,
-            offered: None,
-            accepted: None,
+            newest: newest.map_or(LogIndex(0), |meta| meta.id.index),
+            ..Snapshots::default()
         }
     }
 
     /// Wants a snapshot in place of the damaged entry at `index`, which is applied.
-    pub(super) fn want_instead_of(&mut self, index: LogIndex) {
-        self.instead_of = self.instead_of.max(Some(index));
+    pub(super) fn note_damage(&mut self, index: LogIndex) {
+        self.damaged_at = self.damaged_at.max(Some(index));
     }
 
     /// Stops relying on the newest snapshot.
@@ -127,7 +133,7 @@ impl Snapshots {
     }
 
     pub(super) fn is_writing(&self) -> bool {
-        self.writing
+        matches!(self.state, State::Writing(_))
     }
 
     /// The state was replaced by another node's snapshot.
@@ -144,13 +150,15 @@ impl Snapshots {
 impl Snapshots {
     /// Writes a snapshot as soon as possible, however little was applied since the last one.
     pub(super) fn want(&mut self) {
-        self.wanted = true;
+        self.wanted.get_or_insert(Kind::Ordinary);
     }
 
     /// An administrator wants the log discarded.
     pub(super) fn want_discard(&mut self, replica: &Replica) {
         self.wanted_through = LogIndex(replica.store.applied_index());
-        self.wants_only_one |= replica.knows_of_a_full_disk();
+        if space::knows_of_a_full_disk(replica) {
+            self.wanted = Some(Kind::ReplaceAll);
+        }
     }
 
     /// Frees the space of deleted data if a disk is full. A node may learn of the full disk only
@@ -162,10 +170,10 @@ impl Snapshots {
             self.peak_bytes = bytes;
             self.has_shrunk = true;
         }
-        let looks = shrinks || self.has_shrunk && replica.now.is_multiple_of(RETRY_TICKS);
-        if looks && replica.knows_of_a_full_disk() {
+        let looks = shrinks || self.has_shrunk && replica.now.0.is_multiple_of(RETRY_TICKS);
+        if looks && space::knows_of_a_full_disk(replica) {
             self.has_shrunk = false;
-            self.wants_only_one = true;
+            self.wanted = Some(Kind::ReplaceAll);
         }
     }
 
@@ -174,8 +182,10 @@ impl Snapshots {
     fn watch_memory(&mut self, replica: &Replica) {
         let present = replica.store.needed_bytes();
         self.replay_bytes = self.replay_bytes.max(present);
-        let limit = replica.budget().replay_bytes_max(present);
-        self.wanted |= present <= limit && limit < self.replay_bytes;
+        let limit = Budgets::of(replica).own().replay_bytes_max(present);
+        if present <= limit && limit < self.replay_bytes {
+            self.want();
+        }
     }
 
     /// Orders a snapshot when one is due.
@@ -191,27 +201,30 @@ impl Snapshots {
         let state_bytes = replica.store.snapshot_bytes();
         self.watch_size(state_bytes, replica);
         self.watch_memory(replica);
+        match self.state {
+            State::Writing(_) => return,
+            State::Failed(retry_at) if replica.now < retry_at => return,
+            State::Idle | State::Failed(_) => {}
+        }
         // A full log blocks all writes, so the count of applied bytes never triggers a snapshot. If
         // the disk is full for another reason, a snapshot makes no room. So only one is written,
         // not one after each entry.
         let waits_for_room = self.wants_room && replica.space.is_full()
             || replica.space.has_starved(replica.now)
-            || replica.is_blocked();
+            || replica.space.is_blocked(replica.now);
         let starved = waits_for_room && replica.node.storage().first_index() <= applied;
         let every_bytes = replica.options.snapshot_every_bytes;
-        let due = self.wanted
+        let due = self.wanted.is_some()
             || self.wanted_through > self.newest
             || self.bytes_since >= interval(every_bytes, state_bytes, self.log_bytes_max);
-        let new = applied > self.newest;
         let first = replica.node.storage().first_index();
-        self.instead_of.take_if(|index| *index < first); // Purged meanwhile.
-        let damaged = self.instead_of.is_some_and(|index| index <= applied);
-        let only_one = starved || damaged || self.wants_only_one && applied > LogIndex(0);
-        if !(due && new || only_one)
-            || self.writing
-            || replica.now < self.not_before
-            || applied > replica.node.persisted_index() && !starved
-        {
+        self.damaged_at.take_if(|index| *index < first); // Purged meanwhile.
+        let damaged = self.damaged_at.is_some_and(|index| index <= applied);
+        let replace_all =
+            starved || damaged || self.wanted == Some(Kind::ReplaceAll) && applied > LogIndex(0);
+        let is_needed = replace_all || due && applied > self.newest;
+        let is_allowed = starved || applied <= replica.node.persisted_index();
+        if !is_needed || !is_allowed {
             return;
         }
         let Some((configuration_index, configuration)) = replica.node.configuration_at(applied)
@@ -228,10 +241,8 @@ impl Snapshots {
             configuration,
             configuration_index,
         };
-        self.writing = true;
-        self.wanted = false;
+        self.state = State::Writing(self.wanted.take().unwrap_or(Kind::Ordinary));
         self.wants_room = false;
-        self.writes_only_one = std::mem::take(&mut self.wants_only_one);
         self.bytes_since = 0;
         self.replay_bytes = replica.store.needed_bytes();
         replica
@@ -239,7 +250,7 @@ impl Snapshots {
             .push(Output::WriteSnapshot(Box::new(SnapshotOrder {
                 view: replica.store.clone(),
                 meta,
-                only_one,
+                only_one: replace_all,
             })));
     }
 
@@ -248,12 +259,13 @@ impl Snapshots {
         written: Option<WrittenSnapshot>,
         replica: &mut Replica,
     ) {
-        self.writing = false;
+        let ended = std::mem::take(&mut self.state);
         let Some(written) = written else {
-            self.wanted = true;
+            if let State::Writing(kind) = ended {
+                self.wanted = self.wanted.max(Some(kind));
+            }
             self.wants_room = true;
-            self.wants_only_one |= self.writes_only_one;
-            self.not_before = replica.now + RETRY_TICKS;
+            self.state = State::Failed(replica.now + RETRY_TICKS);
             return;
         };
         if written.meta.id.index < self.newest || replica.is_quarantined {

@@ -17,11 +17,18 @@ use kvd_api::protocol::Refusal;
 use raft_core::{Persist, PersistId};
 
 use super::replica::Replica;
+use super::reserve::Reserve;
+use super::syncs::Syncs;
+use super::time::Tick;
 use crate::storage::log_worker::LogReport;
 
 /// The bytes of a write in the log beside its command, rounded up: local prefix, header, envelope
 /// and padding.
 pub(super) const ENTRY_OVERHEAD_BYTES: u64 = 256;
+
+/// Room in the log for an entry that the leader proposes by itself. A change of members may need
+/// more.
+pub(super) const INTERNAL_ENTRY_BYTES: u64 = 4 * ENTRY_OVERHEAD_BYTES;
 
 /// Room in the log that is kept for the first entries of a few leaders. Even entries that free
 /// space must not use it.
@@ -54,16 +61,21 @@ pub(super) struct LogSpace {
     /// For how long it has been full, without the time in which a snapshot was being written.
     full_ticks: u64,
     /// The tick since which a write has waited for room.
-    starved_since: Option<u64>,
+    starved_since: Option<Tick>,
     /// Ticks of that wait beyond [`STARVED_TICKS`], without the time in which a snapshot was being
     /// written.
     overdue_ticks: u64,
     /// Writes have waited for room in vain, and no room has been added since.
     lacks_room: bool,
     /// The last tick at which the log was short of room.
-    short_at: Option<u64>,
+    short_at: Option<Tick>,
     /// Whether the core was last told that the log lacks room.
     reported_lack: bool,
+    pub(super) reserve: Reserve,
+    pub(super) syncs: Syncs,
+    /// The newest revision, if a client has compacted up to it to make room. Its own
+    /// changes are to be dropped too.
+    pub(super) compacted_for_room: Option<u64>,
 }
 
 impl LogSpace {
@@ -79,6 +91,9 @@ impl LogSpace {
             lacks_room: false,
             short_at: None,
             reported_lack: false,
+            reserve: Reserve::default(),
+            syncs: Syncs::default(),
+            compacted_for_room: None,
         }
     }
 
@@ -118,7 +133,7 @@ impl LogSpace {
     }
 
     /// One tick has gone by.
-    pub(super) fn tick(&mut self, now: u64, is_writing_snapshot: bool) {
+    pub(super) fn tick(&mut self, now: Tick, is_writing_snapshot: bool) {
         if self.is_short() {
             self.short_at = Some(now);
         }
@@ -129,7 +144,7 @@ impl LogSpace {
     }
 
     /// Notes at each turn of a leader whether a write waits for room.
-    pub(super) fn note_starved(&mut self, starved: bool, now: u64) {
+    pub(super) fn note_starved(&mut self, starved: bool, now: Tick) {
         if starved {
             self.starved_since.get_or_insert(now);
             self.lacks_room |= self.overdue_ticks >= FULL_TICKS;
@@ -140,7 +155,7 @@ impl LogSpace {
     }
 
     /// Whether writes have waited longer than it takes to prepare the next segment.
-    pub(super) fn has_starved(&self, now: u64) -> bool {
+    pub(super) fn has_starved(&self, now: Tick) -> bool {
         let begun = self.starved_since;
         begun.is_some_and(|since| since + STARVED_TICKS <= now)
     }
@@ -158,17 +173,13 @@ impl LogSpace {
         self.full || self.lacks_room
     }
 
-    pub(super) fn was_short_lately(&self, now: u64) -> bool {
-        self.is_short() || self.short_at.is_some_and(|at| now < at + LATELY_TICKS)
-    }
-
     pub(super) fn is_full(&self) -> bool {
         self.full
     }
 
-    /// Whether parts in the log wait for room. `age_ticks` is the age of the oldest one.
-    pub(super) fn is_blocked(&self, age_ticks: u32) -> bool {
-        self.full && age_ticks >= BLOCKED_TICKS
+    /// Whether parts in the log wait for room.
+    pub(super) fn is_blocked(&self, now: Tick) -> bool {
+        self.full && self.syncs.age_ticks(now) >= BLOCKED_TICKS
     }
 
     /// The bytes that may still be proposed. The rest of a full log is kept for entries that free
@@ -190,44 +201,50 @@ impl LogSpace {
         let spent: u64 = self.spent.iter().map(|(_, bytes)| bytes).sum();
         self.prepared.saturating_sub(spent + self.proposed)
     }
-}
 
-impl Replica {
+    /// Whether the log has room for a small entry that no client waits for.
+    pub(super) fn has_room_for_internal(&self) -> bool {
+        !self.is_full() && self.left() >= INTERNAL_ENTRY_BYTES
+    }
+
     /// The refusal of a write that timed out while it waited for room. Clients treat *no space* as
     /// final, so it is not used while a snapshot may still make room.
     pub(super) fn no_room(&self) -> Refusal {
-        match self.space.lacks_room(0) {
+        match self.lacks_room(0) {
             true => Refusal::NoSpace,
             false => making_room(),
         }
     }
+}
 
-    /// Tells the core whether the log has room: at each tick, and when the log has reported.
-    ///
-    /// A leader reports a lack of room more than a heartbeat later than its followers; an election
-    /// timeout has at least five heartbeats. So it knows which followers are full, and does not
-    /// hand over to one whose disk filled up together with its own.
-    pub(super) fn report_room(&mut self) {
-        let patience = match self.is_leader() {
-            true => self.options.election_timeout_ticks / 4,
-            false => 0,
-        };
-        let lacks_room = self.space.lacks_room(patience);
-        if lacks_room != std::mem::replace(&mut self.space.reported_lack, lacks_room) {
-            match lacks_room {
-                true => {
-                    tracing::warn!(
-                        target: "kvd::driver::space",
-                        "the log has no free space: this node can store no writes"
-                    )
-                }
-                false => {
-                    tracing::info!(target: "kvd::driver::space", "the log has free space again")
-                }
-            }
-        }
-        self.node.report_room(!lacks_room);
+/// Tells the core whether the log has room: at each tick, and when the log has reported.
+///
+/// A leader reports a lack of room more than a heartbeat later than its followers; an election
+/// timeout has at least five heartbeats. So it knows which followers are full, and does not
+/// hand over to one whose disk filled up together with its own.
+pub(super) fn report_room(replica: &mut Replica) {
+    let delay = replica.options.election_timeout_ticks / 4;
+    let patience = if replica.is_leader() { delay } else { 0 };
+    let lacks_room = replica.space.lacks_room(patience);
+    let lacked_room = std::mem::replace(&mut replica.space.reported_lack, lacks_room);
+    if lacks_room && !lacked_room {
+        tracing::warn!(
+            target: "kvd::driver::space",
+            "the log has no free space: this node can store no writes"
+        );
+    } else if lacked_room && !lacks_room {
+        tracing::info!(target: "kvd::driver::space", "the log has free space again");
     }
+    replica.node.report_room(!lacks_room);
+}
+
+/// Whether this node has lacked room recently, or leads and knows of a member that lacks room.
+pub(super) fn knows_of_a_full_disk(replica: &Replica) -> bool {
+    let Replica { space, node, .. } = replica;
+    let is_recent = |at| replica.now < at + LATELY_TICKS;
+    space.is_short()
+        || space.short_at.is_some_and(is_recent)
+        || node.status().progress.iter().any(|peer| peer.lacks_room)
 }
 
 /// The refusal of a write that may get room soon. Clients try again.
@@ -252,7 +269,7 @@ mod tests {
             sync_us: None,
         };
         let mut space = LogSpace::new(&report(true));
-        for now in 0..=STARVED_TICKS + FULL_TICKS {
+        for now in (0..=STARVED_TICKS + FULL_TICKS).map(Tick) {
             space.tick(now, false);
             space.note_starved(true, now);
         }

@@ -9,12 +9,13 @@ use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStat
 use raft_core::{NodeId, Role};
 
 use super::Driver;
+use super::memory::Budgets;
 use super::replica::hex;
 use super::voters::Hindrance;
 use crate::peers::wire::report::MemberReport;
 use crate::tick::TICK_MS;
 
-/// Facts about the machine that only the shell can measure.
+/// Facts about the machine that only the caller can measure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
     /// Bytes of the log on disk.
@@ -94,7 +95,7 @@ impl Driver {
                     .or_else(|| self.checkpoints.alarm().cloned()),
             },
             certificate_expires: self.facts.certificate_expires.clone(),
-            uptime_s: self.replica.uptime_ms() / 1000,
+            uptime_s: self.replica.uptime().0 / 1000,
             version: self.version.into(),
             repair: self.replica.repair_progress(),
             longest_turn_us: self.facts.longest_turn_us,
@@ -145,7 +146,7 @@ impl Driver {
         let healthy = reasons.is_empty();
         let line = |concern: Concern| format!("{}: {}", concern.member, concern.text);
         reasons.extend(self.peers.concerns(&self.replica).into_iter().map(line));
-        reasons.extend(self.replica.memory_warnings().into_iter().map(line));
+        reasons.extend(Budgets::of(&self.replica).warnings().into_iter().map(line));
         reasons.extend(self.certificate_warnings.iter().cloned());
         Response::Health { healthy, reasons }
     }
@@ -165,13 +166,13 @@ impl Driver {
         }
     }
 
-    /// The node's vitals without the round trips, which only the shell knows.
+    /// The node's vitals without the round trips, which only the caller knows.
     pub fn vitals(&self) -> Vitals {
         let replica = &self.replica;
         // An entry that waits for space says nothing about the speed of the disk.
         let open_ms = match replica.space.is_short() {
             true => 0,
-            false => u64::from(replica.syncs.age_ticks(replica.now)) * TICK_MS,
+            false => u64::from(replica.space.syncs.age_ticks(replica.now)) * TICK_MS,
         };
         let outgoing = replica.node.configuration().voters_outgoing.iter();
         let mut vitals = Vitals::default();
@@ -230,7 +231,7 @@ impl Driver {
         let all = certificates.chain(backup).chain(self.drained());
         all.chain(self.replica.other_line.clone())
             .map(note)
-            .chain(self.replica.memory_warnings())
+            .chain(Budgets::of(&self.replica).warnings())
             .collect()
     }
 

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 use raft_core::PersistId;
 
+use super::time::Tick;
+
 /// Persist parts that the log was given and has not reported yet, by the tick in which they were
 /// given.
 ///
@@ -11,11 +13,11 @@ use raft_core::PersistId;
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
     /// The newest part of each tick, and the tick; oldest first.
-    unfinished: VecDeque<(PersistId, u64)>,
+    unfinished: VecDeque<(PersistId, Tick)>,
 }
 
 impl Syncs {
-    pub(super) fn begin(&mut self, id: PersistId, now: u64) {
+    pub(super) fn begin(&mut self, id: PersistId, now: Tick) {
         match self.unfinished.back_mut() {
             Some((newest, tick)) if *tick == now => *newest = id,
             Some(_) | None => self.unfinished.push_back((id, now)),
@@ -34,7 +36,7 @@ impl Syncs {
     }
 
     /// Age of the oldest unfinished part in ticks; 0 if there is none.
-    pub(super) fn age_ticks(&self, now: u64) -> u32 {
+    pub(super) fn age_ticks(&self, now: Tick) -> u32 {
         let since = self.unfinished.front().map_or(now, |(_, tick)| *tick);
         u32::try_from(now - since).unwrap_or(u32::MAX)
     }
@@ -47,16 +49,16 @@ mod tests {
     #[test]
     fn age_is_that_of_the_oldest_unfinished_part() {
         let mut syncs = Syncs::default();
-        assert_eq!(syncs.age_ticks(9), 0);
-        syncs.begin(PersistId(1), 9);
-        syncs.begin(PersistId(2), 9);
-        syncs.begin(PersistId(3), 12);
-        assert_eq!(syncs.age_ticks(13), 4);
+        assert_eq!(syncs.age_ticks(Tick(9)), 0);
+        syncs.begin(PersistId(1), Tick(9));
+        syncs.begin(PersistId(2), Tick(9));
+        syncs.begin(PersistId(3), Tick(12));
+        assert_eq!(syncs.age_ticks(Tick(13)), 4);
         syncs.finish(PersistId(1));
-        assert_eq!(syncs.age_ticks(13), 4);
+        assert_eq!(syncs.age_ticks(Tick(13)), 4);
         syncs.finish(PersistId(2));
-        assert_eq!(syncs.age_ticks(13), 1);
+        assert_eq!(syncs.age_ticks(Tick(13)), 1);
         syncs.finish(PersistId(3));
-        assert_eq!(syncs.age_ticks(13), 0);
+        assert_eq!(syncs.age_ticks(Tick(13)), 0);
     }
 }

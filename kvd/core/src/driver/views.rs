@@ -13,6 +13,7 @@ use kvd_store::store::Store;
 
 use super::ClientId;
 use super::replica::Replica;
+use super::time::Uptime;
 
 /// The most views at a time. Each keeps old values in memory.
 const VIEWS_MAX: usize = 64;
@@ -31,7 +32,7 @@ pub(super) struct Views {
 struct View {
     store: Store,
     local: bool,
-    used_at: u64,
+    used_at: Uptime,
 }
 
 impl Views {
@@ -41,7 +42,7 @@ impl Views {
     }
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         self.kept.retain(|_, view| {
             let stays = view.used_at + IDLE_MS > now;
             self.ended.extend((!stays).then(|| view.store.clone()));
@@ -72,7 +73,7 @@ impl Views {
         let view = View {
             store: replica.store.clone(),
             local,
-            used_at: replica.uptime_ms(),
+            used_at: replica.uptime(),
         };
         self.kept.insert(client, view);
         let ended = self.ended.len();
@@ -96,7 +97,7 @@ impl Views {
             let why = "the state that was read is kept for a minute without a question: read again from the beginning";
             return Response::Refused(Refusal::BadRequest { why: why.into() });
         };
-        view.used_at = replica.uptime_ms();
+        view.used_at = replica.uptime();
         let page = Response::Range {
             result: view.store.query(query),
             applied: view.store.applied_index(),

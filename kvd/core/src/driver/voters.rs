@@ -8,6 +8,7 @@ use kvd_api::protocol::Quorum;
 use raft_core::{Configuration, LogIndex, NodeId, PeerStatus, quorum_size};
 
 use super::replica::Replica;
+use super::time::Tick;
 use crate::tick::TICK_MS;
 
 /// Ticks between two checks of the other members' progress.
@@ -59,7 +60,7 @@ impl Replica {
     pub(super) fn hindrance(&self, id: NodeId) -> Option<Hindrance> {
         let status = self.node.status();
         if id == self.id {
-            let age_ticks = self.syncs.age_ticks(self.now);
+            let age_ticks = self.space.syncs.age_ticks(self.now);
             return self.of_disk(self.space.is_short(), age_ticks, status.repair.is_some());
         }
         // What a member reported before it lost its link may be out of date.
@@ -76,7 +77,7 @@ impl Replica {
         let matched = peer.matched;
         let stands_still = self.laggards.stands_still(peer.id, matched, self.now);
         let heard = self.laggards.heard.get(&peer.id);
-        let is_silent = heard.is_some_and(|at| at + self.hanging_ticks() <= self.now);
+        let is_silent = heard.is_some_and(|at| *at + self.hanging_ticks() <= self.now);
         self.of_disk(peer.lacks_room, age_ticks.unwrap_or(0), peer.repairing > 0)
             .or_else(|| stands_still.then_some(Hindrance::Behind { matched, commit }))
             .or_else(|| is_silent.then_some(Hindrance::Silent))
@@ -129,7 +130,7 @@ impl Replica {
             }
         }
         heard.retain(|peer, _| self.links.contains(peer));
-        if self.now.is_multiple_of(LOOK_TICKS) {
+        if self.now.0.is_multiple_of(LOOK_TICKS) {
             let progress = status.progress.iter();
             let lacking = progress.filter(|peer| peer.matched < status.commit);
             let behind = lacking.map(|peer| (peer.id, peer.matched)).collect();
@@ -142,14 +143,14 @@ impl Replica {
 #[derive(Debug, Default)]
 pub(super) struct Laggards {
     /// For each lagging member: its match index, and the tick since which that is unchanged.
-    behind: BTreeMap<NodeId, (LogIndex, u64)>,
+    behind: BTreeMap<NodeId, (LogIndex, Tick)>,
     /// For each member with a link: the last tick at which it counted as active.
-    heard: BTreeMap<NodeId, u64>,
+    heard: BTreeMap<NodeId, Tick>,
 }
 
 impl Laggards {
     /// Records the match index of each lagging member.
-    fn look(&mut self, behind: &BTreeMap<NodeId, LogIndex>, now: u64) {
+    fn look(&mut self, behind: &BTreeMap<NodeId, LogIndex>, now: Tick) {
         self.behind.retain(|member, _| behind.contains_key(member));
         for (member, matched) in behind {
             let since = self.behind.entry(*member).or_insert((*matched, now));
@@ -160,9 +161,9 @@ impl Laggards {
     }
 
     /// Whether this member has been at `matched` for too long.
-    fn stands_still(&self, member: NodeId, matched: LogIndex, now: u64) -> bool {
+    fn stands_still(&self, member: NodeId, matched: LogIndex, now: Tick) -> bool {
         let seen = self.behind.get(&member);
-        seen.is_some_and(|(at, since)| *at == matched && since + STILL_TICKS <= now)
+        seen.is_some_and(|(at, since)| *at == matched && *since + STILL_TICKS <= now)
     }
 }
 
@@ -175,15 +176,15 @@ mod tests {
         let mut laggards = Laggards::default();
         let n2 = NodeId(2);
         let at = |index| BTreeMap::from([(n2, LogIndex(index))]);
-        laggards.look(&at(5), 0);
-        laggards.look(&at(5), STILL_TICKS - 1);
-        assert!(!laggards.stands_still(n2, LogIndex(5), STILL_TICKS - 1));
-        assert!(laggards.stands_still(n2, LogIndex(5), STILL_TICKS));
+        laggards.look(&at(5), Tick(0));
+        laggards.look(&at(5), Tick(STILL_TICKS - 1));
+        assert!(!laggards.stands_still(n2, LogIndex(5), Tick(STILL_TICKS - 1)));
+        assert!(laggards.stands_still(n2, LogIndex(5), Tick(STILL_TICKS)));
         // A single new acknowledgement is progress, and a member with all entries is not behind.
-        assert!(!laggards.stands_still(n2, LogIndex(6), STILL_TICKS));
-        laggards.look(&at(6), STILL_TICKS);
-        assert!(!laggards.stands_still(n2, LogIndex(6), STILL_TICKS));
-        laggards.look(&BTreeMap::new(), STILL_TICKS + 1);
-        assert!(!laggards.stands_still(n2, LogIndex(6), 9 * STILL_TICKS));
+        assert!(!laggards.stands_still(n2, LogIndex(6), Tick(STILL_TICKS)));
+        laggards.look(&at(6), Tick(STILL_TICKS));
+        assert!(!laggards.stands_still(n2, LogIndex(6), Tick(STILL_TICKS)));
+        laggards.look(&BTreeMap::new(), Tick(STILL_TICKS + 1));
+        assert!(!laggards.stands_still(n2, LogIndex(6), Tick(9 * STILL_TICKS)));
     }
 }

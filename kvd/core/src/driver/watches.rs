@@ -25,9 +25,11 @@ pub(super) use self::changed::ChangedKeys;
 use self::progress::Progress;
 use self::views::AwaitedViews;
 use super::ClientId;
+use super::history;
 use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
 use super::requester::Requester;
+use super::time::{Tick, Uptime};
 
 /// The work of comparing a changed key with a range, as bytes of an answer.
 const VISIT_BYTES: usize = 8;
@@ -56,7 +58,7 @@ struct Waiting {
     authors: Authors,
     /// The revision with which the client would ask another node.
     asked_from: u64,
-    deadline: u64,
+    deadline: Uptime,
 }
 
 impl Waiting {
@@ -82,7 +84,7 @@ impl Waiting {
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     waiting: BTreeMap<WaitId, Waiting>,
-    deadlines: BTreeSet<(u64, WaitId)>,
+    deadlines: BTreeSet<(Uptime, WaitId)>,
     /// Each HTTP request is a client that leaves, which must not cost a look at all watchers.
     by_client: BTreeSet<(ClientId, WaitId)>,
     index: WatchIndex,
@@ -96,7 +98,7 @@ pub(super) struct Watches {
     /// The beginning of the history at the last tick.
     oldest: u64,
     /// The last tick at which this node knew a leader.
-    led_at: u64,
+    led_at: Tick,
     progress: Progress,
     views: AwaitedViews,
 }
@@ -308,7 +310,7 @@ impl Watches {
             self.give_up(why, replica);
         }
         while let Some((deadline, wait)) = self.deadlines.first().copied()
-            && deadline <= replica.uptime_ms()
+            && deadline <= replica.uptime()
         {
             self.answer_position(wait, replica);
         }
@@ -378,7 +380,7 @@ fn is_news(changes: &Changes) -> bool {
 }
 
 fn changes(query: &WatchQuery, replica: &Replica) -> Result<(Changes, usize), Refusal> {
-    if let Some(refusal) = replica.without_history() {
+    if let Some(refusal) = history::without_history(replica) {
         return Err(refusal);
     }
     replica
@@ -405,7 +407,7 @@ mod tests {
             query: WatchQuery::new(KeyRange::All, Position::at(1)),
             authors: Authors::Hidden,
             asked_from: 1,
-            deadline: 0,
+            deadline: Uptime(0),
         };
         watches.look(waiting(), &mut replica);
         watches.add(waiting());

@@ -40,8 +40,10 @@ use times::Stopwatch;
 pub use times::WriteTimes;
 
 use super::ClientId;
+use super::memory::admission::Pending;
 use super::replica::Replica;
 use super::space::making_room;
+use super::time::{Micros, Tick, Uptime};
 use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
 
 /// The timeout for opening a session. The request carries none.
@@ -66,14 +68,15 @@ pub(super) struct Writes {
     /// The id of the last ticket.
     last: u64,
     /// No ticket expires before this uptime.
-    first_deadline: u64,
+    first_deadline: Uptime,
     /// The last entry that this node proposed as leader.
     last_proposed: Option<(LogIndex, Term)>,
     /// After a leader's refusal, nothing is sent before this tick. Otherwise two nodes that each
     /// consider the other the leader would spin.
-    not_before: u64,
+    not_before: Tick,
     /// The last batch ended at a write that may not fit into memory.
     is_held_for_memory: bool,
+    pending: Pending,
     pub(super) stopwatch: Stopwatch,
 }
 
@@ -223,7 +226,7 @@ impl Writes {
             principal,
             deadline: replica.deadline(write.timeout_ms),
             write,
-            arrived_us: replica.clock_us.saturating_sub(replica.waited_us),
+            arrived: Micros(replica.time.clock.0.saturating_sub(replica.time.waited_us)),
             in_doubt: false,
             traits,
         };
@@ -273,7 +276,7 @@ impl Writes {
         applied: Option<Applied>,
         replica: &mut Replica,
     ) {
-        self.stopwatch.note_applied(index, replica.clock_us);
+        self.stopwatch.note_applied(index, replica.time.clock);
         let Some(applied) = applied else { return };
         while let Some((entry, ticket)) = self.proposed.pop_through(index) {
             if entry == (index, term) {
@@ -337,7 +340,7 @@ impl Writes {
 
     /// Answers the writes whose time is over.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         if now < self.first_deadline {
             return;
         }
@@ -352,7 +355,8 @@ impl Writes {
         }
         let sent = self.proposed.tickets().chain(self.forwarded.tickets());
         let all = sent.chain(self.waiting.in_order().iter());
-        self.first_deadline = all.map(|it| it.deadline).min().unwrap_or(u64::MAX);
+        let first = all.map(|ticket| ticket.deadline).min();
+        self.first_deadline = first.unwrap_or(Uptime(u64::MAX));
     }
 
     /// Ends all open writes, because this node must not report their outcome. The refusal gives
@@ -386,7 +390,7 @@ fn never_sent(ticket: &Ticket, replica: &Replica) -> Refusal {
     if ticket.traits.frees_space && !replica.node.quorum_has_room() {
         making_room()
     } else if replica.is_leader() && waits_for_room {
-        replica.no_room()
+        replica.space.no_room()
     } else {
         replica.no_leader()
     }

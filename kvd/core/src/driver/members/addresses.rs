@@ -8,6 +8,7 @@ use raft_core::NodeId;
 use super::Members;
 use super::plan::check_reachable;
 use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
 use crate::tick::TICK_MS;
 
 /// Ticks for which a report of a move is valid. It is repeated every ten seconds while it is true.
@@ -26,13 +27,13 @@ struct Move {
     from: String,
     to: String,
     /// The tick of the report.
-    at: u64,
+    at: Tick,
 }
 
 impl Moves {
     /// Takes the moves that can be made together. A move to the listed address of another member
     /// stays until that member is reported to have moved too.
-    fn take_possible(&mut self, members: &[MemberAddress], now: u64) -> BTreeMap<NodeId, Move> {
+    fn take_possible(&mut self, members: &[MemberAddress], now: Tick) -> BTreeMap<NodeId, Move> {
         let holder = |address: &str| {
             let member = members.iter().find(|member| member.address == address);
             member.map(|member| NodeId(member.id))

@@ -11,6 +11,7 @@ use kvd_store::members::MemberTable;
 use raft_core::{ChangeError, Configuration, ConfigurationChange, NodeId, quorum_size};
 
 use super::{Goal, JUST_ELECTED, Members};
+use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 use crate::driver::voters::Hindrance;
 
@@ -361,7 +362,8 @@ fn plan_one(
         MemberRequest::Promote { name } => {
             let id = NodeId(named(table, name)?);
             // A learner that only lags is waited for.
-            if let Err(refusal @ Refusal::MembersRefused { .. }) = replica.check_memory_to_vote(id)
+            if let Err(refusal @ Refusal::MembersRefused { .. }) =
+                Budgets::of(replica).check_voter(id)
             {
                 return Err(refusal);
             }

@@ -6,6 +6,7 @@ use raft_core::{ConfigurationChange, MemberChange, NodeId};
 
 use super::plan::check_quorum;
 use super::{Members, propose_change};
+use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 
 impl Members {
@@ -75,7 +76,7 @@ impl Members {
                 record.state == MemberState::Learner && replica.links.contains(&NodeId(*id))
             })
             .filter(|(id, _)| !tokens.contains_key(id))
-            .filter(|(id, _)| replica.check_memory_to_vote(NodeId(*id)).is_ok())
+            .filter(|(id, _)| Budgets::of(replica).check_voter(NodeId(*id)).is_ok())
             .map(|(id, record)| (id, record.replaces))
             .collect();
         let mut changes = Vec::new();

@@ -12,6 +12,7 @@ use raft_core::NodeId;
 use super::ASKED_MAX;
 use crate::driver::replica::Replica;
 use crate::driver::requester::Requester;
+use crate::driver::time::Uptime;
 use crate::driver::versions::older_members;
 use crate::peers::wire::peer::PeerMessage;
 use crate::peers::wire::relay::RelayedChange;
@@ -27,7 +28,7 @@ pub(in crate::driver) struct Relays {
 struct Relay {
     by: Requester,
     leader: NodeId,
-    deadline: u64,
+    deadline: Uptime,
 }
 
 impl Relays {
@@ -94,7 +95,7 @@ impl Relays {
     }
 
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         for (_, relay) in self.waiting.extract_if(.., |_, it| it.deadline <= now) {
             let why =
                 "the leader has not answered in time; the change may still take effect".into();

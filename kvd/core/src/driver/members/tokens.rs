@@ -12,6 +12,7 @@ use raft_core::{MemberChange, NodeId};
 
 use super::{Members, propose_change};
 use crate::driver::replica::Replica;
+use crate::driver::time::UnixTime;
 
 /// How long after its end a token is kept for a node that was never added.
 const ADDING_MS_MAX: u64 = 24 * 3_600_000;
@@ -20,20 +21,25 @@ const ADDING_MS_MAX: u64 = 24 * 3_600_000;
 #[derive(Debug, Default)]
 pub(in crate::driver) struct Tokens {
     /// The time of day at the last tick, until the leader has checked the tokens against it.
-    unchecked_ms: Option<u64>,
+    unchecked: Option<UnixTime>,
 }
 
 impl Tokens {
     pub(in crate::driver) fn tick(&mut self, replica: &mut Replica) {
         let tokens = &replica.store.rights().table().join_tokens;
-        self.unchecked_ms = replica.unix_ms.filter(|_| !tokens.is_empty());
-        replica.punctual.retain(|id| tokens.contains_key(id));
-        let Some(now_ms) = self.unchecked_ms else {
+        self.unchecked = replica.time.of_day.filter(|_| !tokens.is_empty());
+        let joined = &mut replica.joined_before_token_expiry;
+        joined.retain(|id| tokens.contains_key(id));
+        let Some(now) = self.unchecked else {
             return;
         };
-        let is_in_time = |id: &u64| tokens.get(id).is_some_and(|it| now_ms < it.expires_ms);
+        let is_in_time = |id: &u64| {
+            tokens
+                .get(id)
+                .is_some_and(|it| now < UnixTime(it.expires_ms))
+        };
         let linked = replica.links.iter().map(|id| id.0);
-        replica.punctual.extend(linked.filter(is_in_time));
+        joined.extend(linked.filter(is_in_time));
     }
 }
 
@@ -43,10 +49,11 @@ impl Replica {
     pub(in crate::driver) fn may_be_late(&self, node: NodeId) -> bool {
         if let Some(token) = self.store.rights().table().join_tokens.get(&node.0) {
             let is_voter = self.node.configuration().voters.contains(&node);
-            return !is_voter && (token.is_expired || !self.punctual.contains(&node.0));
+            return !is_voter
+                && (token.is_expired || !self.joined_before_token_expiry.contains(&node.0));
         }
         // Without the time of day there are no tokens.
-        self.unix_ms.is_some()
+        self.time.of_day.is_some()
             && self.is_leader()
             && !self.has_applied_earlier_terms()
             && self.node.configuration().learners.contains(&node)
@@ -56,10 +63,11 @@ impl Replica {
 /// The change that is due for a token that has not expired.
 fn decide(
     (member, token): (u64, &JoinToken),
-    now_ms: u64,
+    now: UnixTime,
     replica: &Replica,
 ) -> Option<RightsChange> {
-    let is_over = token.expires_ms <= now_ms;
+    let expires = UnixTime(token.expires_ms);
+    let is_over = expires <= now;
     let close = RightsChange::CloseJoinToken { member };
     match replica
         .store
@@ -68,10 +76,10 @@ fn decide(
         .map(|record| record.state)
     {
         // The token comes first, so its node may still be added.
-        None => (token.expires_ms.saturating_add(ADDING_MS_MAX) <= now_ms).then_some(close),
+        None => (expires + ADDING_MS_MAX <= now).then_some(close),
         // An administrator has decided.
         Some(MemberState::Voter | MemberState::Removed) => Some(close),
-        Some(_) if replica.punctual.contains(&member) => Some(close),
+        Some(_) if replica.joined_before_token_expiry.contains(&member) => Some(close),
         Some(_) => is_over.then_some(RightsChange::ExpireJoinToken { member }),
     }
 }
@@ -80,20 +88,20 @@ impl Members {
     /// Takes the next step that the tokens call for, at most once per tick. Returns whether there
     /// was one.
     pub(super) fn follow_tokens(&mut self, replica: &mut Replica) -> bool {
-        let Some(now_ms) = self.tokens.unchecked_ms else {
+        let Some(now) = self.tokens.unchecked else {
             return false;
         };
         if self.under_way(replica).is_some() {
             return false;
         }
-        self.tokens.unchecked_ms = None;
+        self.tokens.unchecked = None;
         let late = late_learners(replica);
         if !late.is_empty() {
             return propose_change(&late, replica).is_ok();
         }
         let tokens = &replica.store.rights().table().join_tokens;
         let open = tokens.iter().filter(|(_, it)| !it.is_expired);
-        let due = open.filter_map(|(id, token)| decide((*id, token), now_ms, replica));
+        let due = open.filter_map(|(id, token)| decide((*id, token), now, replica));
         let due: Vec<RightsChange> = due.collect();
         if due.is_empty() {
             return false;

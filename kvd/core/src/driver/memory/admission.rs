@@ -12,11 +12,12 @@ use raft_core::EntryId;
 
 use super::data_bytes;
 use crate::budget::Budget;
+use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 
 /// The costs of the batches that this node has proposed and not applied yet.
 #[derive(Debug, Default)]
-pub(super) struct Pending {
+pub(in crate::driver) struct Pending {
     /// Each with its last entry, oldest first.
     batches: VecDeque<(EntryId, u64)>,
     bytes: u64,
@@ -74,7 +75,7 @@ impl Admission {
             Some(_) if ahead > 0 => Verdict::Wait,
             Some(budget) => Verdict::Refuse(Refusal::out_of_memory(budget.0)),
             None if ahead + cost <= self.history_left => Verdict::Admit,
-            None if ahead > 0 || replica.compaction_for_memory().is_some() => Verdict::Wait,
+            None if ahead > 0 || Budgets::of(replica).compaction().is_some() => Verdict::Wait,
             // No compaction is due. This write makes one due, and the next write waits for it.
             None => Verdict::Admit,
         }
@@ -90,39 +91,37 @@ impl Admission {
     }
 }
 
-impl Replica {
+impl Pending {
     /// Begins to judge the writes of one batch.
-    pub(in crate::driver) fn admission(&mut self) -> Admission {
-        self.forget_applied_batches();
-        let (budget, _) = self.smallest_budget();
-        let data_bytes = data_bytes(&self.store);
+    pub(in crate::driver) fn admission(&mut self, replica: &Replica) -> Admission {
+        self.forget_applied_batches(replica);
+        let (budget, _) = Budgets::of(replica).smallest();
+        let data_bytes = data_bytes(&replica.store);
         let history_room = budget.history_bytes(data_bytes);
         Admission {
             budget,
-            exhausted: self.exhausted_budget(),
+            exhausted: Budgets::of(replica).exhausted(),
             data_left: budget.data_bytes().saturating_sub(data_bytes),
-            history_left: history_room.saturating_sub(self.store.history_bytes()),
-            pending: self.memory.pending.bytes,
+            history_left: history_room.saturating_sub(replica.store.history_bytes()),
+            pending: self.bytes,
             admitted: 0,
         }
     }
 
     /// The admitted writes were proposed, as the entries up to `last`.
     pub(in crate::driver) fn note_admitted(&mut self, admission: &Admission, last: EntryId) {
-        let pending = &mut self.memory.pending;
-        pending.batches.push_back((last, admission.admitted));
-        pending.bytes += admission.admitted;
+        self.batches.push_back((last, admission.admitted));
+        self.bytes += admission.admitted;
     }
 
     /// Batches of earlier terms go too, because a new leader applies its log before it admits more.
-    fn forget_applied_batches(&mut self) {
-        let (term, applied) = (self.node.term(), self.store.applied_index());
-        let pending = &mut self.memory.pending;
-        while let Some(&(last, bytes)) = pending.batches.front()
-            && (last.term != term || last.index.0 <= applied)
+    fn forget_applied_batches(&mut self, replica: &Replica) {
+        let applied = replica.store.applied_index();
+        while let Some(&(last, bytes)) = self.batches.front()
+            && (last.term != replica.node.term() || last.index.0 <= applied)
         {
-            pending.batches.pop_front();
-            pending.bytes -= bytes;
+            self.batches.pop_front();
+            self.bytes -= bytes;
         }
     }
 }

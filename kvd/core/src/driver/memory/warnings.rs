@@ -2,30 +2,29 @@
 
 use kvd_api::protocol::Concern;
 
-use super::data_bytes;
+use super::{Budgets, data_bytes};
 use crate::budget::{Budget, mebibytes};
-use crate::driver::replica::Replica;
 
-impl Replica {
+impl Budgets<'_> {
     /// A node speaks for itself, and a leader also for an absent member that limits the cluster,
     /// and for a learner that is too small.
-    pub(in crate::driver) fn memory_warnings(&self) -> Vec<Concern> {
-        let data_bytes = data_bytes(&self.store);
-        let own = self.memory.reports.get(&self.id);
+    pub(in crate::driver) fn warnings(&self) -> Vec<Concern> {
+        let data_bytes = data_bytes(&self.replica.store);
+        let own = self.reports.get(&self.replica.id);
         let own = match own.is_some_and(|it| it.is_exhausted) {
-            true => Some(exhausted(self.budget())),
-            false => nearly_full(data_bytes, self.budget()),
+            true => Some(exhausted(self.own())),
+            false => nearly_full(data_bytes, self.own()),
         };
-        let (smallest, member) = self.smallest_budget();
-        let is_absent = self.is_leader() && !self.reaches(member);
+        let (smallest, member) = self.smallest();
+        let is_absent = self.replica.is_leader() && !self.replica.reaches(member);
         let absent = nearly_full(data_bytes, smallest).filter(|_| is_absent);
         let concern = |(id, text): (_, Option<String>)| {
-            let (member, text) = (self.name_of(id), text?);
-            Some(Concern { member, text })
+            let member = self.replica.name_of(id);
+            text.map(|text| Concern { member, text })
         };
-        let warnings = [(self.id, own), (member, absent)];
-        let learners = self.node.configuration().learners.iter();
-        let learners = learners.filter(|_| self.is_leader()).map(|id| {
+        let warnings = [(self.replica.id, own), (member, absent)];
+        let learners = self.replica.node.configuration().learners.iter();
+        let learners = learners.filter(|_| self.replica.is_leader()).map(|id| {
             let budget = self.too_small_to_vote(*id);
             (*id, budget.map(|it| self.why_no_vote(it)))
         });

@@ -2,6 +2,7 @@
 
 use crate::driver::replica::Replica;
 use crate::driver::requester::Requester;
+use crate::driver::time::Uptime;
 
 #[derive(Debug)]
 struct Awaited {
@@ -9,7 +10,7 @@ struct Awaited {
     revision: u64,
     /// Rights of another log index end the wait too.
     rights_changed_at: Option<u64>,
-    deadline: u64,
+    deadline: Uptime,
 }
 
 /// The waiting requests. There are few, because whoever asks for a view shares it among its clients.
@@ -22,7 +23,7 @@ impl AwaitedViews {
         by: Requester,
         revision: u64,
         rights_changed_at: Option<u64>,
-        deadline: u64,
+        deadline: Uptime,
     ) {
         self.0.push(Awaited {
             by,
@@ -50,7 +51,7 @@ impl AwaitedViews {
 
     /// Answers the requests whose time is over, with the present state.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
-        let now = replica.uptime_ms();
+        let now = replica.uptime();
         for awaited in self.0.extract_if(.., |it| it.deadline <= now) {
             awaited.by.hand_view(replica);
         }

@@ -11,12 +11,13 @@ impl Writes {
     /// and gets its first result.
     pub(super) fn refuse_for_want_of_memory(&mut self, replica: &mut Replica) {
         while let Some(next) = self.waiting.in_order().front() {
-            let (cost, command) = (next.traits.memory_cost, &next.write.command);
-            let Verdict::Refuse(refusal) = replica.admission().judge(cost, command, replica) else {
+            let mut admission = self.pending.admission(replica);
+            let verdict = admission.judge(next.traits.memory_cost, &next.write.command, replica);
+            let Verdict::Refuse(refusal) = verdict else {
                 return;
             };
             let ticket = self.waiting.in_order().pop_front().expect("just seen");
-            let envelope = ticket.envelope(replica.log_time_ms());
+            let envelope = ticket.envelope(replica.log_time());
             let earlier = replica.store.earlier_result(&envelope);
             let response = earlier.map_or(Response::Refused(refusal), response_of);
             self.finish(ticket, response, replica);
@@ -31,8 +32,8 @@ impl Writes {
         replica: &Replica,
     ) -> usize {
         let held = self.waiting.in_order().range(..count).position(|ticket| {
-            let (cost, command) = (ticket.traits.memory_cost, &ticket.write.command);
-            admission.judge(cost, command, replica) != Verdict::Admit
+            admission.judge(ticket.traits.memory_cost, &ticket.write.command, replica)
+                != Verdict::Admit
         });
         self.is_held_for_memory = held.is_some();
         held.unwrap_or(count)

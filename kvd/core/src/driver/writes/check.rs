@@ -11,6 +11,8 @@ use kvd_store::store::{Applied, Store};
 use super::Writes;
 use super::keyed::check_members;
 use super::ticket::{Ticket, Traits};
+use crate::driver::history;
+use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 use crate::driver::versions::{met_without, older_members};
 use crate::peers::wire::peer::ForwardedWrite;
@@ -26,7 +28,8 @@ impl Writes {
         if replica.stopping.is_some() && !replica.is_leader() {
             return Err(Refusal::Stopping);
         }
-        let limit = replica.waiting_bytes_max();
+        let share = Budgets::of(replica).own().waiting_bytes();
+        let limit = replica.options.waiting_bytes.min(share);
         if self.count >= replica.options.waiting_count || self.bytes >= limit {
             let what = match limit < replica.options.waiting_bytes {
                 true => "requests waiting in memory".into(),
@@ -69,7 +72,7 @@ impl Writes {
         }
         check_members(write, replica)?;
         if command.needs_history()
-            && let Some(refusal) = replica.without_history()
+            && let Some(refusal) = history::without_history(replica)
         {
             return Err(refusal);
         }
@@ -97,7 +100,7 @@ impl Writes {
             replica.store.check_machine_command(custom)?;
         }
         self.check_share(write, replica)?;
-        replica.note_compaction(&command);
+        history::note_compaction(&command, replica);
         // A loop that deletes absent keys would use up the reserve. The keys are looked up only
         // when that matters, and when the store has all keys of earlier leaders.
         let looks_up = !replica.node.quorum_has_room() && replica.has_applied_earlier_terms();
@@ -132,7 +135,7 @@ impl Writes {
 /// only absent, this keeps the client from sending the older form, which would truncate the reads
 /// and run.
 fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
-    let payload = ticket.payload(replica.log_time_ms());
+    let payload = ticket.payload(replica.log_time());
     let Applied::Done { result, .. } = replica.try_strict(&payload)? else {
         return None;
     };

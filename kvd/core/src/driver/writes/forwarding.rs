@@ -96,7 +96,7 @@ fn refusal(ticket: &Ticket, leader: NodeId, replica: &Replica) -> Option<Refusal
 }
 
 fn message(ticket: &Ticket, leader: NodeId, replica: &Replica) -> PeerMessage {
-    let left_ms = ticket.deadline.saturating_sub(replica.uptime_ms());
+    let left_ms = ticket.deadline - replica.uptime();
     let principal = ticket.principal(replica.versions.peer_knows(leader, Feature::RIGHTS));
     PeerMessage::Forward {
         request: ticket.id,

@@ -11,6 +11,7 @@ use kvd_api::wording::agreeing;
 use super::ticket::envelope;
 use super::{Writes, response_of};
 use crate::driver::replica::Replica;
+use crate::driver::time::LogTime;
 use crate::driver::versions::met_without;
 use crate::peers::wire::peer::ForwardedWrite;
 
@@ -44,7 +45,7 @@ pub(super) fn first_answer(
     if !is_keyed(write) {
         return None;
     }
-    let envelope = envelope(principal.borrowed(), write, replica.log_time_ms());
+    let envelope = envelope(principal.borrowed(), write, replica.log_time());
     let earlier = replica.store.earlier_result(&envelope).map(response_of);
     earlier.or_else(|| (write.timeout_ms == 0).then(|| Response::Refused(replica.no_leader())))
 }
@@ -82,7 +83,9 @@ impl Writes {
         let share = limits.count / 4 * 3;
         let newer = share.saturating_sub(self.new_keys + 1);
         let used_at_ms = replica.store.sessions().used_at_ms(newer);
-        match used_at_ms.is_some_and(|ms| replica.log_time_ms() < ms + limits.kept_at_least_ms) {
+        match used_at_ms
+            .is_some_and(|ms| replica.log_time() < LogTime(ms) + limits.kept_at_least_ms)
+        {
             true => Err(Refusal::Overloaded {
                 what: "idempotency keys and sessions in a minute".into(),
                 limit: share as u64,

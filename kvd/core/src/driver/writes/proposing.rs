@@ -10,6 +10,7 @@ use raft_core::{EntryId, LogIndex, Proposal, ProposeError, Term};
 use super::ticket::{Ticket, envelope};
 use super::{Writes, response_of};
 use crate::driver::replica::Replica;
+use crate::driver::reserve;
 
 /// The most payload bytes that one call proposes. This bounds the data that one turn queues before
 /// a heartbeat.
@@ -54,9 +55,9 @@ impl Writes {
         let Some(next) = self.waiting.in_order().front() else {
             return;
         };
-        let left = replica.room_to_free(next.bytes());
+        let left = reserve::room_to_free(next.bytes(), replica);
         self.propose_batch(left, replica);
-        if replica.is_reserve_used_up() {
+        if reserve::is_used_up(replica) {
             self.refuse_for_want_of_room(|_| true, replica);
         }
     }
@@ -64,7 +65,7 @@ impl Writes {
     /// A write that ran before needs no room, and gets its first result.
     fn refuse_for_want_of_room(&mut self, is_refused: fn(&Ticket) -> bool, replica: &mut Replica) {
         for ticket in self.waiting.take_if(is_refused) {
-            let envelope = ticket.envelope(replica.log_time_ms());
+            let envelope = ticket.envelope(replica.log_time());
             let earlier = replica.store.earlier_result(&envelope);
             let response = earlier.map_or(Response::Refused(Refusal::NoSpace), response_of);
             self.finish(ticket, response, replica);
@@ -77,7 +78,7 @@ impl Writes {
         let count_max = UNCOMMITTED_COUNT_MAX.saturating_sub(self.uncommitted_count(replica));
         self.refuse_for_want_of_memory(replica);
         let count = batch_size(self.waiting.in_order(), count_max as usize, left);
-        let mut admission = replica.admission();
+        let mut admission = self.pending.admission(replica);
         let count = self.admitted_count(count, &mut admission, replica);
         if count == 0 {
             return false;
@@ -96,7 +97,7 @@ impl Writes {
             .propose(waiting.range(..count).map(Ticket::bytes).sum());
         let last = LogIndex(first.index.0 + count as u64 - 1);
         self.last_proposed = Some((last, first.term));
-        replica.note_admitted(
+        self.pending.note_admitted(
             &admission,
             EntryId {
                 index: last,
@@ -104,7 +105,7 @@ impl Writes {
             },
         );
         self.stopwatch
-            .note_proposed(last, count as u64, waiting[0].arrived_us, replica.clock_us);
+            .note_proposed(last, count as u64, waiting[0].arrived, replica.time.clock);
         for (ticket, index) in waiting.drain(..count).zip(first.index.0..) {
             self.proposed.push((LogIndex(index), first.term), ticket);
         }
@@ -140,9 +141,9 @@ fn proposals<'a>(
     tickets: impl Iterator<Item = &'a Ticket> + Clone,
     replica: &Replica,
 ) -> Vec<Proposal> {
-    let log_time_ms = replica.log_time_ms();
+    let log_time = replica.log_time();
     let is_known = replica.cluster_knows(Feature::RIGHTS);
-    let envelopes = tickets.map(|it| envelope(it.principal(is_known), &it.write, log_time_ms));
+    let envelopes = tickets.map(|it| envelope(it.principal(is_known), &it.write, log_time));
     let mut buffer = Vec::with_capacity(envelopes.clone().map(|it| it.typical_bytes()).sum());
     let encode = envelopes.map(|envelope| {
         let start = buffer.len();

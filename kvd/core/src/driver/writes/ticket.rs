@@ -10,6 +10,7 @@ use kvd_api::protocol::{Outcome, Refusal, Response};
 
 use super::Origin;
 use crate::driver::space::ENTRY_OVERHEAD_BYTES;
+use crate::driver::time::{LogTime, Micros, Uptime};
 use crate::peers::wire::peer::ForwardedWrite;
 
 #[derive(Debug)]
@@ -19,10 +20,8 @@ pub(super) struct Ticket {
     pub(super) origin: Origin,
     pub(super) principal: Arc<Principal>,
     pub(super) write: ForwardedWrite,
-    /// The uptime at which it expires.
-    pub(super) deadline: u64,
-    /// Microseconds, by the clock of the shell.
-    pub(super) arrived_us: u64,
+    pub(super) deadline: Uptime,
+    pub(super) arrived: Micros,
     /// An earlier attempt may still take effect, so a later refusal leaves the outcome unknown.
     pub(super) in_doubt: bool,
     pub(super) traits: Traits,
@@ -60,12 +59,12 @@ impl Ticket {
         }
     }
 
-    pub(super) fn payload(&self, log_time_ms: u64) -> Bytes {
-        self.envelope(log_time_ms).encode()
+    pub(super) fn payload(&self, log_time: LogTime) -> Bytes {
+        self.envelope(log_time).encode()
     }
 
-    pub(super) fn envelope(&self, log_time_ms: u64) -> CommandEnvelope<'_> {
-        envelope(self.principal.borrowed(), &self.write, log_time_ms)
+    pub(super) fn envelope(&self, log_time: LogTime) -> CommandEnvelope<'_> {
+        envelope(self.principal.borrowed(), &self.write, log_time)
     }
 
     /// Turns a refusal into an unknown outcome if an earlier attempt is in doubt. This includes an
@@ -87,14 +86,14 @@ impl Ticket {
 pub(super) fn envelope<'a>(
     principal: PrincipalRef<'a>,
     write: &'a ForwardedWrite,
-    log_time_ms: u64,
+    log_time: LogTime,
 ) -> CommandEnvelope<'a> {
     CommandEnvelope {
         principal,
         session: write.session,
         sequence: write.sequence,
         done_below: write.done_below,
-        log_time_ms,
+        log_time_ms: log_time.0,
         command_crc: write.crc,
         command: &write.command,
     }

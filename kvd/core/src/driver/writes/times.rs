@@ -9,6 +9,7 @@ use kvd_timeline::Stages;
 use raft_core::LogIndex;
 
 use crate::driver::Durations;
+use crate::driver::time::Micros;
 
 /// Where writes spent their time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,17 +61,17 @@ impl WriteTimes {
     }
 }
 
-/// Writes that were proposed together. All times in microseconds.
+/// Writes that were proposed together.
 #[derive(Debug)]
 struct Batch {
     last: LogIndex,
     count: u64,
     /// Arrival of the write that waited longest.
-    arrived: u64,
-    proposed: u64,
+    arrived: Micros,
+    proposed: Micros,
     /// When the leader's own log had all of them.
-    durable: Option<u64>,
-    committed: Option<u64>,
+    durable: Option<Micros>,
+    committed: Option<Micros>,
 }
 
 /// Follows the batches of a leader from their proposal until they are applied.
@@ -85,8 +86,8 @@ impl Stopwatch {
         &mut self,
         last: LogIndex,
         count: u64,
-        arrived: u64,
-        now: u64,
+        arrived: Micros,
+        now: Micros,
     ) {
         self.batches.push_back(Batch {
             last,
@@ -99,17 +100,17 @@ impl Stopwatch {
     }
 
     /// The leader's own log is durable up to `through`.
-    pub(in crate::driver) fn note_durable(&mut self, through: LogIndex, now: u64) {
+    pub(in crate::driver) fn note_durable(&mut self, through: LogIndex, now: Micros) {
         let covered = self.batches.iter_mut().take_while(|it| it.last <= through);
         covered.for_each(|batch| _ = batch.durable.get_or_insert(now));
     }
 
-    pub(in crate::driver) fn note_committed(&mut self, commit: LogIndex, now: u64) {
+    pub(in crate::driver) fn note_committed(&mut self, commit: LogIndex, now: Micros) {
         let covered = self.batches.iter_mut().take_while(|it| it.last <= commit);
         covered.for_each(|batch| _ = batch.committed.get_or_insert(now));
     }
 
-    pub(in crate::driver) fn note_applied(&mut self, index: LogIndex, now: u64) {
+    pub(in crate::driver) fn note_applied(&mut self, index: LogIndex, now: Micros) {
         let is_applied = |batch: &Batch| batch.last <= index;
         while self.batches.front().is_some_and(is_applied) {
             let Some(batch) = self.batches.pop_front() else {
@@ -131,7 +132,7 @@ impl Stopwatch {
 }
 
 impl Batch {
-    fn stages(&self, applied: u64) -> Stages {
+    fn stages(&self, applied: Micros) -> Stages {
         let committed = self.committed.unwrap_or(applied);
         // If the followers were faster than the leader's own disk, the batch waited only for them.
         let durable = self.durable.filter(|durable| *durable <= committed);
@@ -152,14 +153,14 @@ mod tests {
     #[test]
     fn stages_follow_each_other() {
         let mut watch = Stopwatch::default();
-        watch.note_proposed(LogIndex(2), 2, 10, 15);
-        watch.note_proposed(LogIndex(3), 1, 16, 16);
-        watch.note_durable(LogIndex(2), 25);
-        watch.note_committed(LogIndex(3), 40);
-        watch.note_durable(LogIndex(3), 60);
-        watch.note_applied(LogIndex(1), 41);
+        watch.note_proposed(LogIndex(2), 2, Micros(10), Micros(15));
+        watch.note_proposed(LogIndex(3), 1, Micros(16), Micros(16));
+        watch.note_durable(LogIndex(2), Micros(25));
+        watch.note_committed(LogIndex(3), Micros(40));
+        watch.note_durable(LogIndex(3), Micros(60));
+        watch.note_applied(LogIndex(1), Micros(41));
         assert_eq!(watch.take(), WriteTimes::default());
-        watch.note_applied(LogIndex(3), 42);
+        watch.note_applied(LogIndex(3), Micros(42));
         let stages = |queue, log, quorum, apply| Stages {
             queue,
             log,
@@ -170,9 +171,9 @@ mod tests {
         assert_eq!((times.count, times.slowest), (3, stages(5, 10, 15, 2)));
         assert_eq!(times.sum, stages(10, 20, 54, 6));
         assert!(times.histograms().iter().all(|(_, it)| it.count() == 3));
-        watch.note_proposed(LogIndex(4), 1, 50, 50);
+        watch.note_proposed(LogIndex(4), 1, Micros(50), Micros(50));
         watch.forget();
-        watch.note_applied(LogIndex(4), 60);
+        watch.note_applied(LogIndex(4), Micros(60));
         assert_eq!(watch.take(), WriteTimes::default());
     }
 }
