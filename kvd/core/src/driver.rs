@@ -9,10 +9,8 @@
 //! arrived together become one batch of entries, reads one read-index round. The outputs are to be
 //! carried out in order.
 //!
-//! The state that all parts share is in `replica.rs`. Each part has its own state and methods,
-//! which take the replica: `writes`, `reads`, `watches`, `leases`, `history`, `members`,
-//! `snapshots` (with `repair`), `checkpoints` and `quarantine`, `outbox`. This file and
-//! `applying.rs` connect them.
+//! The state that all parts share is in `replica.rs`. Each part has its own state, and functions
+//! that take the replica. This file and `applying.rs` connect them.
 //!
 //! ```text
 //!   requests --> writes --> core.propose -+                +-> Send      to a peer, now
@@ -22,43 +20,24 @@
 //! ```
 
 mod applying;
-mod backups;
-mod checkpoints;
-mod clock;
-mod conflict;
-mod durations;
-mod heavy;
+mod divergence;
 mod history;
 mod input;
 mod leases;
 mod members;
 mod memory;
-mod notes;
 mod outbox;
 mod output;
-mod paced;
-mod peers;
-mod quarantine;
 mod reads;
 mod released;
-mod repair;
 mod replica;
-mod requester;
 mod requests;
-mod reserve;
-mod results;
-mod rights;
 mod shutdown;
-mod slow_disk;
 mod snapshots;
 mod space;
-mod standstill;
 mod status;
-mod syncs;
 mod time;
 mod versions;
-mod views;
-mod voters;
 mod watches;
 mod writes;
 
@@ -71,22 +50,28 @@ use kvd_store::store::Store;
 use kvd_timeline::Unfitness;
 use raft_core::{Envelope, LogIndex, Node, NodeId, Ready, Storage as _};
 
+use self::divergence::{checkpoints, quarantine};
+use self::members::peers;
+use self::space::reserve;
+use self::status::{slow_disk, standstill};
+use self::time::clock;
+use self::writes::results;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_cache::LogCache;
 use crate::storage::log_worker::{LogJob, LogReport};
 use crate::storage::snapshots::Divergence;
 
 pub use self::applying::TURN_APPLY_BYTES;
-pub use self::backups::BackupOrder;
-pub use self::durations::Durations;
-pub use self::heavy::{ApplyOrder, ApplyOutcome, TURN_APPLY_KEYS};
+pub use self::applying::heavy::{ApplyOrder, ApplyOutcome, TURN_APPLY_KEYS};
 pub use self::input::{Input, Note};
 pub use self::memory::MemoryUse;
 pub use self::output::Output;
-pub use self::paced::answer_bytes;
+pub use self::reads::backups::BackupOrder;
+pub use self::reads::paced::answer_bytes;
 pub use self::released::{Effect, Event};
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
+pub use self::status::durations::Durations;
 pub use self::writes::{WriteTimes, session_of_key};
 pub use crate::storage::snapshots::{SnapshotOrder, WrittenSnapshot};
 pub use crate::tick::{PAUSE_MS, TICK_MS};

@@ -5,7 +5,9 @@
 //! however many are committed.
 //!
 //! A portion is also bounded in keys. An entry with more keys than a whole portion is
-//! [heavy](super::heavy).
+//! [heavy](self::heavy).
+
+pub(super) mod heavy;
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,7 @@
 //! The inputs of the driver.
 
+mod notes;
+
 use std::sync::Arc;
 
 use kvd_api::auth::Principal;

@@ -14,10 +14,12 @@
 //! table. So all state is in the log, and no change stays half done when a leader dies.
 
 mod addresses;
+pub(super) mod peers;
 mod plan;
 mod reconcile;
 mod relays;
 mod tokens;
+pub(super) mod voters;
 
 use std::collections::{BTreeSet, VecDeque};
 

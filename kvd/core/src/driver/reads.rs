@@ -6,6 +6,11 @@
 //!      +--------------+  round failed, leader changed, or no answer for an election timeout
 //! ```
 
+pub(super) mod backups;
+pub(super) mod paced;
+pub(super) mod requester;
+pub(super) mod views;
+
 use std::collections::BTreeMap;
 
 use kvd_api::command::{Custom, KeyRange, RangeQuery};
@@ -14,13 +19,13 @@ use kvd_api::protocol::{Consistency, Refusal, Response};
 use kvd_store::history::{NotKept, PastPage};
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 
-use super::backups::BackupOrder;
+use self::backups::BackupOrder;
+use self::paced::{Paced, answer_bytes};
+use self::requester::Requester;
+use self::views::Views;
 use super::history;
-use super::paced::{Paced, answer_bytes};
 use super::replica::Replica;
-use super::requester::Requester;
 use super::time::{Tick, Uptime};
-use super::views::Views;
 use super::{ClientId, leases};
 
 /// How long a local backup waits for a quorum. The caller must not choose this time.

@@ -15,13 +15,13 @@ use raft_core::{
     EntryId, LogIndex, Node, NodeId, Proposal, ProposeError, Role, Storage as _, Term, quorum_size,
 };
 
-use super::heavy::Helper;
+use super::applying::heavy::Helper;
+use super::members::voters::Laggards;
 use super::memory::Memory;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::time::{Tick, Time};
 use super::versions::Versions;
-use super::voters::Laggards;
 use super::{ClientId, DriverOptions, Output};
 use crate::peers::lineage::{Line, Outsiders};
 use crate::peers::wire::peer::PeerMessage;
@@ -44,7 +44,7 @@ pub(super) enum NotProposed {
 }
 
 /// This node as every part of the driver sees it.
-pub(super) struct Replica {
+pub(crate) struct Replica {
     pub(super) id: NodeId,
     pub(super) options: DriverOptions,
     /// The most requests that wait for changes on this node.

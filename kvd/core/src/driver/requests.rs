@@ -1,5 +1,7 @@
 //! Dispatches requests: checks rights, and hands each kind to the part that answers it.
 
+mod rights;
+
 use std::sync::Arc;
 
 use kvd_api::auth::{Operation, Principal, Role};
@@ -15,8 +17,8 @@ use raft_core::NodeId;
 
 use super::members::{Asked, member_table};
 use super::reads::Wanted;
+use super::reads::requester::Requester;
 use super::replica::Replica;
-use super::requester::Requester;
 use super::watches::Authors;
 use super::writes::Origin;
 use super::{ClientId, Driver, Output};
@@ -108,7 +110,7 @@ impl Driver {
         }
     }
 
-    /// Takes one request. [`super::rights`] says when its rights are checked.
+    /// Takes one request. [`self::rights`] says when its rights are checked.
     pub(super) fn handle_request(
         &mut self,
         client: ClientId,

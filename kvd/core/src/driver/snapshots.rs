@@ -1,5 +1,7 @@
 //! When this node writes a snapshot, and how one from the leader replaces the store.
 
+mod repair;
+
 use kvd_store::snapshot::SnapshotHeader;
 use kvd_store::store::Store;
 use raft_core::{Entry, EntryId, Envelope, LogIndex, Persist, SnapshotMeta, Storage as _};
@@ -66,7 +68,7 @@ enum State {
 
 /// When the next snapshot is due.
 #[derive(Debug, Default)]
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     newest: LogIndex,
     bytes_since: u64,
     /// A large state does not delay its snapshot beyond this many bytes of log.

@@ -11,14 +11,17 @@
 //! long as a quorum has room. Otherwise they are refused before they are proposed, unless they free
 //! space (`reserve.rs`). See `docs/dev/design/008`.
 
+pub(super) mod reserve;
+pub(super) mod syncs;
+
 use std::collections::VecDeque;
 
 use kvd_api::protocol::Refusal;
 use raft_core::{Persist, PersistId};
 
+use self::reserve::Reserve;
+use self::syncs::Syncs;
 use super::replica::Replica;
-use super::reserve::Reserve;
-use super::syncs::Syncs;
 use super::time::Tick;
 use crate::storage::log_worker::LogReport;
 

@@ -1,5 +1,9 @@
 //! A node's reports about itself: status, health and notes.
 
+pub(super) mod durations;
+pub(super) mod slow_disk;
+pub(super) mod standstill;
+
 use std::collections::BTreeMap;
 
 use kvd_api::feature::Feature;
@@ -9,9 +13,9 @@ use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStat
 use raft_core::{NodeId, Role};
 
 use super::Driver;
+use super::members::voters::Hindrance;
 use super::memory::Budgets;
 use super::replica::hex;
-use super::voters::Hindrance;
 use crate::peers::wire::report::MemberReport;
 use crate::tick::TICK_MS;
 

@@ -4,6 +4,7 @@
 //! Ticks are another measure: a node that does not run misses them. They count how long the node
 //! waits for a peer or a disk, so that it blames neither for its own delay.
 
+pub(super) mod clock;
 mod units;
 
 use std::collections::BTreeMap;

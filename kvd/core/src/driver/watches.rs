@@ -5,7 +5,7 @@
 //!
 //! After each turn, the changed keys are looked up among the waiting requests. Only the matching
 //! requests read the history, from the first revision of the turn on, and [a portion at a
-//! time](super::paced).
+//! time](super::reads::paced).
 
 mod changed;
 mod progress;
@@ -26,9 +26,9 @@ use self::progress::Progress;
 use self::views::AwaitedViews;
 use super::ClientId;
 use super::history;
-use super::paced::{Paced, answer_bytes};
+use super::reads::paced::{Paced, answer_bytes};
+use super::reads::requester::Requester;
 use super::replica::Replica;
-use super::requester::Requester;
 use super::time::{Tick, Uptime};
 
 /// The work of comparing a changed key with a range, as bytes of an answer.

@@ -19,6 +19,7 @@ mod keyed;
 mod origin;
 mod proposing;
 mod queues;
+pub(super) mod results;
 mod ticket;
 mod times;
 

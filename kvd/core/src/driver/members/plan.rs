@@ -11,9 +11,9 @@ use kvd_store::members::MemberTable;
 use raft_core::{ChangeError, Configuration, ConfigurationChange, NodeId, quorum_size};
 
 use super::{Goal, JUST_ELECTED, Members};
+use crate::driver::members::voters::Hindrance;
 use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
-use crate::driver::voters::Hindrance;
 
 /// A change that can be made.
 #[derive(Debug, Default)]

@@ -10,8 +10,8 @@ use kvd_api::protocol::{MemberRequest, Refusal, Response};
 use raft_core::NodeId;
 
 use super::ASKED_MAX;
+use crate::driver::reads::requester::Requester;
 use crate::driver::replica::Replica;
-use crate::driver::requester::Requester;
 use crate::driver::time::Uptime;
 use crate::driver::versions::older_members;
 use crate::peers::wire::peer::PeerMessage;

@@ -1,7 +1,7 @@
 //! Requests for views that wait for a revision.
 
+use crate::driver::reads::requester::Requester;
 use crate::driver::replica::Replica;
-use crate::driver::requester::Requester;
 use crate::driver::time::Uptime;
 
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use raft_core::{EntryId, LogIndex, Proposal, ProposeError, Term};
 use super::ticket::{Ticket, envelope};
 use super::{Writes, response_of};
 use crate::driver::replica::Replica;
-use crate::driver::reserve;
+use crate::driver::space::reserve;
 
 /// The most payload bytes that one call proposes. This bounds the data that one turn queues before
 /// a heartbeat.

@@ -18,9 +18,9 @@ use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;
 use raft_core::{EntryId, LogIndex, Message, NodeId, Term};
 
-use super::replica::Replica;
-use super::time::Tick;
-use super::{Output, StagedSnapshot};
+use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
+use crate::driver::{Output, StagedSnapshot};
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
 
@@ -36,7 +36,7 @@ const ASKS_MAX: u32 = 5;
 
 /// The quarantine of this replica, if it has diverged.
 #[derive(Debug, Default)]
-pub(super) struct Quarantine(Option<Rebuild>);
+pub(crate) struct Quarantine(Option<Rebuild>);
 
 #[derive(Debug)]
 struct Rebuild {
@@ -75,13 +75,13 @@ impl Stage {
 
 impl Quarantine {
     /// Begins the quarantine of a replica that was just found to have diverged.
-    pub(super) fn begin(&mut self, suspect: Divergence, replica: &mut Replica) {
+    pub(crate) fn begin(&mut self, suspect: Divergence, replica: &mut Replica) {
         self.enter(suspect, Stage::Marking { again: None }, replica);
         replica.effects.push(Output::Quarantine(suspect));
     }
 
     /// Continues the quarantine of an earlier start, whose mark is on the disk.
-    pub(super) fn resume(&mut self, suspect: Divergence, replica: &mut Replica) {
+    pub(crate) fn resume(&mut self, suspect: Divergence, replica: &mut Replica) {
         self.enter(suspect, Stage::ask(replica.now), replica);
     }
 
@@ -99,7 +99,7 @@ impl Quarantine {
     }
 
     /// Whether the replica has no state to apply entries to.
-    pub(super) fn is_frozen(&self) -> bool {
+    pub(crate) fn is_frozen(&self) -> bool {
         match self.0.as_ref().map(|rebuild| &rebuild.stage) {
             Some(Stage::Marking { .. } | Stage::Asking { .. }) => true,
             Some(Stage::Settling { .. }) | None => false,
@@ -107,7 +107,7 @@ impl Quarantine {
     }
 
     /// The refusal of a request that needs the state of this node; `None` if it can be answered.
-    pub(super) fn refusal(&self, needs: Needs, replica: &Replica) -> Option<Refusal> {
+    pub(crate) fn refusal(&self, needs: Needs, replica: &Replica) -> Option<Refusal> {
         let text = self.text(replica)?;
         if needs == Needs::OwnState {
             // The client wants this node and no other.
@@ -118,7 +118,7 @@ impl Quarantine {
     }
 
     /// The problem and the progress of the rebuild, for people; `None` outside of a quarantine.
-    pub(super) fn text(&self, replica: &Replica) -> Option<String> {
+    pub(crate) fn text(&self, replica: &Replica) -> Option<String> {
         let Rebuild { suspect, stage } = self.0.as_ref()?;
         let from = match stage {
             Stage::Marking { .. } | Stage::Asking { asked: None, .. } => String::new(),
@@ -136,7 +136,7 @@ impl Quarantine {
     }
 
     /// The mark is durable, or could not be written.
-    pub(super) fn handle_marked(&mut self, done: bool, now: Tick) {
+    pub(crate) fn handle_marked(&mut self, done: bool, now: Tick) {
         if let Some(rebuild) = &mut self.0
             && let Stage::Marking { again } = &mut rebuild.stage
         {
@@ -149,7 +149,7 @@ impl Quarantine {
 
     /// Takes the next step. It asks for no snapshot while this node writes one, which could get the
     /// same name.
-    pub(super) fn advance(&mut self, is_writing_snapshot: bool, replica: &mut Replica) {
+    pub(crate) fn advance(&mut self, is_writing_snapshot: bool, replica: &mut Replica) {
         let Some(Rebuild { suspect, stage }) = &mut self.0 else {
             return;
         };
@@ -170,7 +170,7 @@ impl Quarantine {
 
     /// Adopts the state of a snapshot that the core declined, if it is the requested one. Returns
     /// whether it did.
-    pub(super) fn rebuild(&mut self, staged: StagedSnapshot, replica: &mut Replica) -> bool {
+    pub(crate) fn rebuild(&mut self, staged: StagedSnapshot, replica: &mut Replica) -> bool {
         let from = staged.envelope.from;
         let is_answer = matches!(staged.envelope.message, Message::RepairSnapshot(_));
         let is_usable = is_answer && staged.header.index >= replica.store.applied_index();
@@ -192,7 +192,7 @@ impl Quarantine {
 
     /// The older snapshots and the mark are removed, or the snapshot is damaged and another one
     /// must be asked for. Returns whether this node is back in service.
-    pub(super) fn handle_settled(&mut self, done: bool, replica: &mut Replica) -> bool {
+    pub(crate) fn handle_settled(&mut self, done: bool, replica: &mut Replica) -> bool {
         let Some(rebuild) = &mut self.0 else {
             return false;
         };

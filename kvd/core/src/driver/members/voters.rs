@@ -7,8 +7,8 @@ use std::fmt;
 use kvd_api::protocol::Quorum;
 use raft_core::{Configuration, LogIndex, NodeId, PeerStatus, quorum_size};
 
-use super::replica::Replica;
-use super::time::Tick;
+use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
 use crate::tick::TICK_MS;
 
 /// Ticks between two checks of the other members' progress.
@@ -20,7 +20,7 @@ const HANGING_TIMEOUTS: u64 = 10;
 
 /// Why a member cannot take a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hindrance {
+pub(crate) enum Hindrance {
     NoSpace,
     HangingSync,
     Repairing,
@@ -57,7 +57,7 @@ impl fmt::Display for Hindrance {
 impl Replica {
     /// Why this member cannot take a write, as far as this node knows. A follower knows only
     /// whether it has a link to another member.
-    pub(super) fn hindrance(&self, id: NodeId) -> Option<Hindrance> {
+    pub(crate) fn hindrance(&self, id: NodeId) -> Option<Hindrance> {
         let status = self.node.status();
         if id == self.id {
             let age_ticks = self.space.syncs.age_ticks(self.now);
@@ -98,13 +98,13 @@ impl Replica {
     }
 
     /// How many of these voters can take a write.
-    pub(super) fn available_count(&self, voters: &BTreeSet<NodeId>) -> usize {
+    pub(crate) fn available_count(&self, voters: &BTreeSet<NodeId>) -> usize {
         let available = voters.iter().filter(|id| self.hindrance(**id).is_none());
         available.count()
     }
 
     /// The size of the quorum, and the number of voters that can take a write.
-    pub(super) fn quorum_of(&self, configuration: &Configuration) -> Quorum {
+    pub(crate) fn quorum_of(&self, configuration: &Configuration) -> Quorum {
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let voters = &configuration.voters;
         Quorum {
@@ -117,7 +117,7 @@ impl Replica {
 
     /// Checks at each tick which members answer, and once a second how far they are. Only a leader
     /// knows that.
-    pub(super) fn watch_progress(&mut self) {
+    pub(crate) fn watch_progress(&mut self) {
         if !self.is_leader() {
             self.laggards = Laggards::default();
             return;
@@ -141,7 +141,7 @@ impl Replica {
 
 /// A leader's observations of lagging members.
 #[derive(Debug, Default)]
-pub(super) struct Laggards {
+pub(crate) struct Laggards {
     /// For each lagging member: its match index, and the tick since which that is unchanged.
     behind: BTreeMap<NodeId, (LogIndex, Tick)>,
     /// For each member with a link: the last tick at which it counted as active.

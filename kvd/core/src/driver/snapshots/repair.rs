@@ -12,12 +12,12 @@
 
 use raft_core::{EntryId, LogIndex, Storage as _};
 
-use super::replica::Replica;
-use super::snapshots::Snapshots;
+use super::Snapshots;
+use crate::driver::replica::Replica;
 
 impl Snapshots {
     /// Stored entries turned out to be damaged when they were read.
-    pub(super) fn handle_faulty(&mut self, indexes: &[LogIndex], replica: &mut Replica) {
+    pub(crate) fn handle_faulty(&mut self, indexes: &[LogIndex], replica: &mut Replica) {
         replica.node.on_faulty(indexes.iter().copied());
         let storage = replica.node.storage();
         let first = storage.first_index();
@@ -30,7 +30,7 @@ impl Snapshots {
 
     /// The snapshot that was to be sent is damaged. A new one is needed, unless a newer one exists
     /// already.
-    pub(super) fn handle_damaged(&mut self, id: EntryId, replica: &mut Replica) {
+    pub(crate) fn handle_damaged(&mut self, id: EntryId, replica: &mut Replica) {
         let newest = replica.node.storage().snapshot().map(|meta| meta.id);
         if newest == Some(id) {
             replica.node.storage_mut().forget_snapshot();
@@ -40,7 +40,7 @@ impl Snapshots {
     }
 
     /// Carries out the repairs that the core requests.
-    pub(super) fn handle_events(&mut self, events: &[raft_core::Event], replica: &mut Replica) {
+    pub(crate) fn handle_events(&mut self, events: &[raft_core::Event], replica: &mut Replica) {
         for event in events {
             if let raft_core::Event::SnapshotAccepted { meta } = event {
                 self.accept(meta.id, replica);

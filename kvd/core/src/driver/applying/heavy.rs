@@ -15,10 +15,10 @@ use kvd_api::transaction::Step;
 use kvd_store::store::{Applied, Store};
 use raft_core::{Entry, LogIndex};
 
-use super::Output;
-use super::replica::Replica;
-use super::time::Uptime;
-use super::watches::ChangedKeys;
+use crate::driver::Output;
+use crate::driver::replica::Replica;
+use crate::driver::time::Uptime;
+use crate::driver::watches::ChangedKeys;
 
 /// Keys that the entries of one turn may change or compare: about 10 ms of work.
 pub const TURN_APPLY_KEYS: u64 = 4096;
@@ -37,16 +37,16 @@ pub struct ApplyOrder {
 /// What has become of an [`ApplyOrder`].
 #[derive(Debug)]
 pub struct ApplyOutcome {
-    pub(super) store: Store,
-    pub(super) applied: Applied,
+    pub(crate) store: Store,
+    pub(crate) applied: Applied,
     pub(super) changed: ChangedKeys,
 }
 
 /// The driver's knowledge of the thread that applies heavy entries and drops stores.
 #[derive(Debug, Default)]
-pub(super) struct Helper {
+pub(crate) struct Helper {
     /// The keys of one turn; `None` if the caller has no such thread.
-    pub(super) turn_keys: Option<u64>,
+    pub(crate) turn_keys: Option<u64>,
     job: Option<Job>,
     backlog: Backlog,
     /// Stores that the caller is to drop.
@@ -86,30 +86,30 @@ impl ApplyOrder {
 
 impl Helper {
     /// Whether a heavy entry is being applied.
-    pub(super) fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.job.is_some()
     }
 
     /// Must be called when the state changes other than by an entry.
-    pub(super) fn note_other_store(&mut self) {
+    pub(crate) fn note_other_store(&mut self) {
         if let Some(job) = &mut self.job {
             job.is_stale = true;
         }
     }
 
     /// The outcome has arrived. Returns whether it follows from the present store.
-    pub(super) fn end_job(&mut self) -> bool {
+    pub(crate) fn end_job(&mut self) -> bool {
         self.job.take().is_some_and(|job| !job.is_stale)
     }
 
     /// Drops a store outside the loop. It may be the last owner of any number of records.
-    pub(super) fn discard(&mut self, store: Store) {
+    pub(crate) fn discard(&mut self, store: Store) {
         if self.turn_keys.is_some() {
             self.discarded.push(store);
         }
     }
 
-    pub(super) fn take_discarded(&mut self) -> Option<Output> {
+    pub(crate) fn take_discarded(&mut self) -> Option<Output> {
         let stores = std::mem::take(&mut self.discarded);
         (!stores.is_empty()).then_some(Output::Discard(stores))
     }
@@ -117,13 +117,13 @@ impl Helper {
 
 impl Replica {
     /// Whether heavy entries have been holding up the others for a noticeable time.
-    pub(super) fn is_held_up(&self) -> bool {
+    pub(crate) fn is_held_up(&self) -> bool {
         let Backlog { since, last } = self.helper.backlog;
         self.store.applied_index() < last.0 && since + SLOW_MS <= self.uptime()
     }
 
     /// Hands the next entry to the helper thread.
-    pub(super) fn order_apply(&mut self, entry: &Entry) {
+    pub(crate) fn order_apply(&mut self, entry: &Entry) {
         self.helper.job = Some(Job { is_stale: false });
         if self.helper.backlog.last < entry.index {
             self.helper.backlog = Backlog {
@@ -141,7 +141,7 @@ impl Replica {
     /// What a strict transaction would answer at this moment; `None` for other commands.
     ///
     /// A heavy one is tried without its deletions of ranges, so its reads may find more keys.
-    pub(super) fn try_strict(&self, payload: &Bytes) -> Option<Applied> {
+    pub(crate) fn try_strict(&self, payload: &Bytes) -> Option<Applied> {
         let envelope = CommandEnvelope::decode(payload).ok()?;
         let Ok(Command::StrictTransaction(mut transaction)) = Command::decode(envelope.command)
         else {

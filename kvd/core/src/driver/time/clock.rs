@@ -3,15 +3,15 @@
 
 use kvd_api::command::Command;
 
-use super::replica::Replica;
-use super::time::UnixTime;
+use super::UnixTime;
+use crate::driver::replica::Replica;
 
 /// The most that the time of a change differs from the clock of its leader.
 const DRIFT_MS_MAX: u64 = 250;
 
 /// What this leader has said about the time of day.
 #[derive(Debug, Default)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     /// The time of day minus log time, in the last entry of this leader.
     proposed_offset_ms: Option<i64>,
 }
@@ -19,7 +19,7 @@ pub(super) struct Clock {
 impl Clock {
     /// States the time if this node leads and the last statement has drifted. To be called before
     /// changes are proposed, so that an idle cluster writes nothing.
-    pub(super) fn state_time(&mut self, replica: &mut Replica) {
+    pub(crate) fn state_time(&mut self, replica: &mut Replica) {
         let Some(UnixTime(unix_ms)) = replica.time.of_day.filter(|_| replica.is_leader()) else {
             return;
         };
@@ -42,7 +42,7 @@ impl Clock {
     }
 
     /// Role, term or leader has changed.
-    pub(super) fn leadership_changed(&mut self) {
+    pub(crate) fn leadership_changed(&mut self) {
         self.proposed_offset_ms = None;
     }
 }

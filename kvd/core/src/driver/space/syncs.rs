@@ -4,20 +4,20 @@ use std::collections::VecDeque;
 
 use raft_core::PersistId;
 
-use super::time::Tick;
+use crate::driver::time::Tick;
 
 /// Persist parts that the log was given and has not reported yet, by the tick in which they were
 /// given.
 ///
 /// A part that waits for space counts as well: a leader that cannot write should not lead either.
 #[derive(Debug, Default)]
-pub(super) struct Syncs {
+pub(crate) struct Syncs {
     /// The newest part of each tick, and the tick; oldest first.
     unfinished: VecDeque<(PersistId, Tick)>,
 }
 
 impl Syncs {
-    pub(super) fn begin(&mut self, id: PersistId, now: Tick) {
+    pub(crate) fn begin(&mut self, id: PersistId, now: Tick) {
         match self.unfinished.back_mut() {
             Some((newest, tick)) if *tick == now => *newest = id,
             Some(_) | None => self.unfinished.push_back((id, now)),
@@ -25,7 +25,7 @@ impl Syncs {
     }
 
     /// Everything up to `id` is on the disk.
-    pub(super) fn finish(&mut self, id: PersistId) {
+    pub(crate) fn finish(&mut self, id: PersistId) {
         while self
             .unfinished
             .front()
@@ -36,7 +36,7 @@ impl Syncs {
     }
 
     /// Age of the oldest unfinished part in ticks; 0 if there is none.
-    pub(super) fn age_ticks(&self, now: Tick) -> u32 {
+    pub(crate) fn age_ticks(&self, now: Tick) -> u32 {
         let since = self.unfinished.front().map_or(now, |(_, tick)| *tick);
         u32::try_from(now - since).unwrap_or(u32::MAX)
     }

@@ -10,9 +10,9 @@ use kvd_api::envelope::SessionRef;
 use kvd_api::limits::SessionLimits;
 use raft_core::{EntryId, LogIndex};
 
-use super::memory::Budgets;
-use super::replica::Replica;
-use super::time::Tick;
+use crate::driver::memory::Budgets;
+use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
 
 /// A session with fewer bytes of results keeps them. A full table of such sessions takes at most a
 /// quarter of the limit.
@@ -26,7 +26,7 @@ const IN_VAIN_TICKS: u64 = 10;
 
 /// The upkeep of the results in the table of sessions.
 #[derive(Debug, Default)]
-pub(super) struct Results {
+pub(crate) struct Results {
     /// The last entry of the round in flight.
     proposed: Option<EntryId>,
     /// No round begins before this tick.
@@ -36,7 +36,7 @@ pub(super) struct Results {
 impl Results {
     /// Begins a round if this node leads and more than half of the limit is taken. The round drops
     /// the oldest results, down to three eighths. Returns whether it has proposed anything.
-    pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
+    pub(crate) fn advance(&mut self, replica: &mut Replica) -> bool {
         let share = Budgets::of(replica).smallest().0.result_bytes();
         let limit = share.min(SessionLimits::default().total_result_bytes as u64);
         let mut kept = replica.store.sessions().kept_bytes();
@@ -70,12 +70,12 @@ impl Results {
     }
 
     /// An entry was applied.
-    pub(super) fn note_applied(&mut self, index: LogIndex) {
+    pub(crate) fn note_applied(&mut self, index: LogIndex) {
         self.proposed.take_if(|entry| entry.index <= index);
     }
 
     /// Role, term or leader has changed.
-    pub(super) fn leadership_changed(&mut self) {
+    pub(crate) fn leadership_changed(&mut self) {
         self.proposed = None;
     }
 }

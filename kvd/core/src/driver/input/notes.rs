@@ -1,10 +1,10 @@
 //! Stores settings and facts about the surroundings.
 
-use super::time::UnixTime;
-use super::{Driver, Note, memory};
+use crate::driver::time::UnixTime;
+use crate::driver::{Driver, Note, memory};
 
 impl Driver {
-    pub(super) fn handle_note(&mut self, note: Note) {
+    pub(crate) fn handle_note(&mut self, note: Note) {
         let replica = &mut self.replica;
         match note {
             Note::Clock(us) => replica.read_clock(us),

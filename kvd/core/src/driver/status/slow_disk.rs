@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use kvd_api::health::SLOW_SYNC;
 
-use super::time::Tick;
+use crate::driver::time::Tick;
 use crate::tick::TICK_MS;
 
 const SLOW_MS: u64 = SLOW_SYNC.as_millis() as u64;
@@ -20,7 +20,7 @@ const MEMORY_TICKS: u64 = 10_000 / TICK_MS;
 
 /// The durations of the newest syncs.
 #[derive(Debug, Default)]
-pub(super) struct SlowDisk {
+pub(crate) struct SlowDisk {
     /// Newest first.
     durations_ms: VecDeque<u64>,
     /// The tick at which the last slow sync ended.
@@ -28,7 +28,7 @@ pub(super) struct SlowDisk {
 }
 
 impl SlowDisk {
-    pub(super) fn note_sync(&mut self, ms: u64, now: Tick) {
+    pub(crate) fn note_sync(&mut self, ms: u64, now: Tick) {
         self.durations_ms.truncate(SYNCS_MAX - 1);
         self.durations_ms.push_front(ms);
         if ms >= SLOW_MS {
@@ -37,7 +37,7 @@ impl SlowDisk {
     }
 
     /// How long a sync takes, if the disk is slow. `open_ms`: the age of the oldest unfinished one.
-    pub(super) fn slow_sync_ms(&self, open_ms: u64, now: Tick) -> Option<u64> {
+    pub(crate) fn slow_sync_ms(&self, open_ms: u64, now: Tick) -> Option<u64> {
         let is_recent = now < self.last_slow_at + MEMORY_TICKS;
         let finished = self.finished_ms().filter(|_| is_recent);
         finished.max(Some(open_ms).filter(|ms| *ms >= VERY_SLOW_MS))

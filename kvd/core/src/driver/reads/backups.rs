@@ -6,13 +6,13 @@ use kvd_store::snapshot::SnapshotContext;
 use kvd_store::store::Store;
 use raft_core::LogIndex;
 
-use super::ClientId;
-use super::reads::Reads;
-use super::replica::Replica;
+use super::Reads;
+use crate::driver::ClientId;
+use crate::driver::replica::Replica;
 use crate::storage::snapshots::CLUSTER_VERSION;
 
 /// A piece of a backup that a client waits for. The caller answers with
-/// [`Input::Answered`](super::Input::Answered).
+/// [`Input::Answered`](crate::driver::Input::Answered).
 #[derive(Debug)]
 pub struct BackupOrder {
     /// The client that asked.
@@ -26,7 +26,7 @@ pub struct BackupOrder {
 
 impl Reads {
     /// Begins a backup of the state as it is now.
-    pub(super) fn begin_backup(&mut self, client: ClientId, id: u64, replica: &mut Replica) {
+    pub(crate) fn begin_backup(&mut self, client: ClientId, id: u64, replica: &mut Replica) {
         let applied = LogIndex(replica.store.applied_index());
         let Some((since, configuration)) = replica.node.configuration_at(applied) else {
             let what = "a change of the members".to_owned();
@@ -44,7 +44,7 @@ impl Reads {
         self.backups.push(BackupOrder { client, id, begins });
     }
 
-    pub(super) fn continue_backup(&mut self, client: ClientId, id: u64) {
+    pub(crate) fn continue_backup(&mut self, client: ClientId, id: u64) {
         let begins = None;
         self.backups.push(BackupOrder { client, id, begins });
     }

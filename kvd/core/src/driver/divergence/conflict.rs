@@ -10,13 +10,13 @@ use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;
 use raft_core::{NodeId, Rejected, Storage as _};
 
-use super::Driver;
-use super::replica::Replica;
+use crate::driver::Driver;
+use crate::driver::replica::Replica;
 
 impl Driver {
     /// Stops taking part if the core has rejected a message because it contradicts a committed
     /// entry.
-    pub(super) fn handle_rejection(&mut self, from: NodeId, rejected: &Rejected) {
+    pub(crate) fn handle_rejection(&mut self, from: NodeId, rejected: &Rejected) {
         let Rejected::CommittedConflict { conflict, .. } = rejected else {
             return;
         };
@@ -35,7 +35,7 @@ impl Driver {
     }
 
     /// Stops taking part until the next start, for this reason.
-    pub(super) fn halt(&mut self, why: String) {
+    pub(crate) fn halt(&mut self, why: String) {
         if self.replica.second_history.is_none() {
             tracing::error!(target: "kvd::driver::conflict", "{why}");
             self.give_up(&why);
@@ -53,12 +53,12 @@ impl Driver {
 
 impl Replica {
     /// Whether this node takes no part because it holds one of two histories.
-    pub(super) fn is_halted(&self) -> bool {
+    pub(crate) fn is_halted(&self) -> bool {
         self.second_history.is_some()
     }
 
     /// The refusal of a request that this node does not answer while it holds one of two histories.
-    pub(super) fn outside_of_history(&self, needs: Needs) -> Option<Refusal> {
+    pub(crate) fn outside_of_history(&self, needs: Needs) -> Option<Refusal> {
         let detail = self.second_history.clone()?;
         let is_answered = matches!(needs, Needs::Nothing | Needs::OwnState);
         (!is_answered).then_some(Refusal::NoLeader { detail })

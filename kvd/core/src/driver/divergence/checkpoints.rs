@@ -17,8 +17,8 @@ use kvd_api::feature::Feature;
 use kvd_store::state_hash::STATE_HASH_ALGORITHM;
 use raft_core::{Configuration, Envelope, LogIndex, Message, NodeId, SnapshotAsk};
 
-use super::replica::Replica;
-use super::time::Tick;
+use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::snapshots::Divergence;
 
@@ -32,7 +32,7 @@ const PATIENCE_TIMEOUTS: u64 = 5;
 
 /// The comparison of states, as this node sees it.
 #[derive(Debug)]
-pub(super) struct Checkpoints {
+pub(crate) struct Checkpoints {
     /// Entries between two checkpoints.
     every: u64,
     /// Hashes of this node's state at the last checkpoints, oldest first.
@@ -58,7 +58,7 @@ struct Reports {
 }
 
 impl Checkpoints {
-    pub(super) fn new(every: u64) -> Checkpoints {
+    pub(crate) fn new(every: u64) -> Checkpoints {
         // Each checkpoint adds an entry, so an interval of 1 would loop for ever.
         assert!(every > 1, "the distance of checkpoints is {every}");
         Checkpoints {
@@ -73,16 +73,16 @@ impl Checkpoints {
         }
     }
 
-    pub(super) fn agreed(&self) -> u64 {
+    pub(crate) fn agreed(&self) -> u64 {
         self.agreed
     }
 
-    pub(super) fn alarm(&self) -> Option<&String> {
+    pub(crate) fn alarm(&self) -> Option<&String> {
         self.alarm.as_ref()
     }
 
     /// There is a new link to a peer, which may have restarted and forgotten the last report.
-    pub(super) fn handle_peer_up(&mut self, peer: NodeId) {
+    pub(crate) fn handle_peer_up(&mut self, peer: NodeId) {
         self.reported.take_if(|(to, ..)| *to == peer);
     }
 
@@ -93,7 +93,7 @@ impl Checkpoints {
     }
 
     /// Forgets this node's hashes, because its state has diverged.
-    pub(super) fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.own.clear();
         self.agreed = 0;
         self.reset_reports();
@@ -156,7 +156,7 @@ impl Reports {
 impl Checkpoints {
     /// Remembers the hash of this node's state if the entry at `index`, which was just applied, is
     /// a checkpoint.
-    pub(super) fn note_applied(&mut self, index: u64, replica: &Replica) {
+    pub(crate) fn note_applied(&mut self, index: u64, replica: &Replica) {
         if !index.is_multiple_of(self.every) || replica.is_quarantined {
             return;
         }
@@ -176,7 +176,7 @@ impl Checkpoints {
 
     /// Compares this node's state with the majority's hash from the entry that was just applied.
     /// Returns the difference if this replica has diverged.
-    pub(super) fn compare(&mut self, agreed: HashAt) -> Option<Divergence> {
+    pub(crate) fn compare(&mut self, agreed: HashAt) -> Option<Divergence> {
         self.settle(agreed.index);
         // No comparison is possible after a start from a later snapshot, or with a hash of another
         // algorithm.
@@ -191,7 +191,7 @@ impl Checkpoints {
     }
 
     /// Role, term or leader has changed.
-    pub(super) fn leadership_changed(&mut self, replica: &Replica) {
+    pub(crate) fn leadership_changed(&mut self, replica: &Replica) {
         self.reset_reports();
         if replica.is_leader() && !replica.is_quarantined {
             for own in self.own.clone() {
@@ -201,7 +201,7 @@ impl Checkpoints {
     }
 
     /// Takes the report of another voter.
-    pub(super) fn handle_report(&mut self, from: NodeId, hash: HashAt, replica: &Replica) {
+    pub(crate) fn handle_report(&mut self, from: NodeId, hash: HashAt, replica: &Replica) {
         let is_checkpoint =
             hash.index.is_multiple_of(self.every) && hash.index <= replica.node.commit_index().0;
         if replica.is_leader() && is_checkpoint && hash.algorithm == STATE_HASH_ALGORITHM {
@@ -210,7 +210,7 @@ impl Checkpoints {
     }
 
     /// Sends this node's newest hash to the leader, and repeats that while no majority is known.
-    pub(super) fn report(&mut self, replica: &mut Replica) {
+    pub(crate) fn report(&mut self, replica: &mut Replica) {
         let Some(own) = self.own.back().copied() else {
             return;
         };
@@ -234,7 +234,7 @@ impl Checkpoints {
 
     /// A diverged replica asks for a snapshot. It gets one only if this node is known to have
     /// agreed with the majority.
-    pub(super) fn handle_state_ask(
+    pub(crate) fn handle_state_ask(
         &self,
         from: NodeId,
         agreed: HashAt,
@@ -261,7 +261,7 @@ impl Checkpoints {
     /// # Errors
     /// The own state differs, so this leader proposes nothing. The next leader gets the reports
     /// again.
-    pub(super) fn propose(&mut self, replica: &mut Replica) -> Result<bool, Divergence> {
+    pub(crate) fn propose(&mut self, replica: &mut Replica) -> Result<bool, Divergence> {
         if !replica.is_leader() || replica.is_quarantined || self.reports.is_empty() {
             return Ok(false);
         }
@@ -291,7 +291,7 @@ impl Checkpoints {
     }
 
     /// Raises the alarm if the newest reports differ and no state has a majority.
-    pub(super) fn watch_reports(&mut self, replica: &Replica) {
+    pub(crate) fn watch_reports(&mut self, replica: &Replica) {
         let mut newest = self.reports.iter().rev();
         let Some((index, reports)) = newest.find(|(_, reports)| reports.differ()) else {
             return;

@@ -2,7 +2,7 @@
 
 use raft_core::{LogIndex, Storage as _};
 
-use super::replica::Replica;
+use crate::driver::replica::Replica;
 use crate::tick::TICK_MS;
 
 /// Election timeouts without a commit after which a node is not healthy.
@@ -10,7 +10,7 @@ const PATIENCE_TIMEOUTS: u64 = 10;
 
 /// For how long the commit index has stood still while writes wait.
 #[derive(Debug, Default)]
-pub(super) struct Standstill {
+pub(crate) struct Standstill {
     commit: LogIndex,
     ticks: u64,
 }
@@ -18,7 +18,7 @@ pub(super) struct Standstill {
 impl Standstill {
     /// Counts a tick. `has_writes` says that clients wait here for writes, which may not be in the
     /// log yet.
-    pub(super) fn tick(&mut self, has_writes: bool, replica: &Replica) {
+    pub(crate) fn tick(&mut self, has_writes: bool, replica: &Replica) {
         let commit = replica.node.commit_index();
         // Behind a heavy entry, writes wait although they are committed.
         let has_writes = has_writes && !replica.helper.is_busy();
@@ -31,7 +31,7 @@ impl Standstill {
     }
 
     /// The reason why this node is not healthy, if the standstill has lasted too long.
-    pub(super) fn text(&self, replica: &Replica) -> Option<String> {
+    pub(crate) fn text(&self, replica: &Replica) -> Option<String> {
         let patience = PATIENCE_TIMEOUTS * replica.options.election_timeout_ticks;
         let (commit, seconds) = (self.commit.0, self.ticks * TICK_MS / 1000);
         (self.ticks >= patience).then(|| {

@@ -11,9 +11,9 @@ use kvd_api::limits;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::Store;
 
-use super::ClientId;
-use super::replica::Replica;
-use super::time::Uptime;
+use crate::driver::ClientId;
+use crate::driver::replica::Replica;
+use crate::driver::time::Uptime;
 
 /// The most views at a time. Each keeps old values in memory.
 const VIEWS_MAX: usize = 64;
@@ -22,7 +22,7 @@ const IDLE_MS: u64 = 60_000;
 
 /// All views that are kept.
 #[derive(Debug, Default)]
-pub(super) struct Views {
+pub(crate) struct Views {
     kept: BTreeMap<ClientId, View>,
     /// The states of the views that have ended since the last tick.
     ended: Vec<Store>,
@@ -36,12 +36,12 @@ struct View {
 }
 
 impl Views {
-    pub(super) fn forget(&mut self, client: ClientId) {
+    pub(crate) fn forget(&mut self, client: ClientId) {
         let view = self.kept.remove(&client);
         self.ended.extend(view.map(|view| view.store));
     }
 
-    pub(super) fn expire(&mut self, replica: &mut Replica) {
+    pub(crate) fn expire(&mut self, replica: &mut Replica) {
         let now = replica.uptime();
         self.kept.retain(|_, view| {
             let stays = view.used_at + IDLE_MS > now;
@@ -56,7 +56,7 @@ impl Views {
 
 impl Views {
     /// Reads the first page, and keeps the view for the other pages.
-    pub(super) fn first_page(
+    pub(crate) fn first_page(
         &mut self,
         client: ClientId,
         query: &RangeQuery,
@@ -84,7 +84,7 @@ impl Views {
     }
 
     /// Reads a page from the view of this stream.
-    pub(super) fn next_page(
+    pub(crate) fn next_page(
         &mut self,
         client: ClientId,
         query: &RangeQuery,

@@ -16,11 +16,11 @@ use kvd_api::protocol::{Refusal, Request};
 use kvd_api::table::{Needs, Row};
 use raft_core::LogIndex;
 
-use super::replica::Replica;
+use crate::driver::replica::Replica;
 
 impl Replica {
     /// Checks a request that has just arrived.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         &self,
         principal: &Principal,
         request: &Request,
@@ -48,7 +48,7 @@ impl Replica {
 
     /// Refuses a write before it is proposed, if this node leads and so has applied every change of
     /// the rights that was acknowledged.
-    pub(super) fn authorize_early(
+    pub(crate) fn authorize_early(
         &self,
         principal: &Principal,
         access: Access<'_>,
@@ -59,20 +59,20 @@ impl Replica {
         }
     }
 
-    pub(super) fn has_applied_earlier_terms(&self) -> bool {
+    pub(crate) fn has_applied_earlier_terms(&self) -> bool {
         self.applied_term == self.node.term()
     }
 
     /// Whether this node replays a log, and so passes through rights that have long ended: it has
     /// applied a later change before its start, or it is new and has not reached its own entry.
-    pub(super) fn has_old_rights(&self) -> bool {
+    pub(crate) fn has_old_rights(&self) -> bool {
         let applied = self.store.applied_index();
         let then = self.node.configuration_at(LogIndex(applied));
         applied < self.rights_seen_at || then.is_some_and(|(_, members)| !members.contains(self.id))
     }
 
     /// Logs the changes of the rights that an entry has just made, unless an earlier start has.
-    pub(super) fn log_rights(&self, index: u64, payload: &[u8]) {
+    pub(crate) fn log_rights(&self, index: u64, payload: &[u8]) {
         if self.store.rights().changed_at() != index || index <= self.rights_seen_at {
             return;
         }

@@ -11,7 +11,7 @@ use kvd_api::command::{KeyValue, RangeResult};
 use kvd_api::history::KeyChange;
 use kvd_api::protocol::Response;
 
-use super::ClientId;
+use crate::driver::ClientId;
 
 /// The work of one portion, as the [size](answer_bytes) of its answers. It takes a few milliseconds.
 const PORTION_BYTES: usize = 2 << 20;
@@ -21,7 +21,7 @@ const ITEM_BYTES: usize = 256;
 
 /// Requests that could be answered, by client and in order.
 #[derive(Debug)]
-pub(super) struct Paced<T> {
+pub(crate) struct Paced<T> {
     queues: BTreeMap<ClientId, VecDeque<T>>,
     /// The client that was served last.
     last: ClientId,
@@ -30,7 +30,7 @@ pub(super) struct Paced<T> {
 
 impl<T> Paced<T> {
     /// Returns the request if it can be answered at once, and queues it otherwise.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         &mut self,
         client: ClientId,
         request: T,
@@ -46,23 +46,23 @@ impl<T> Paced<T> {
         None
     }
 
-    pub(super) fn push(&mut self, client: ClientId, request: T) {
+    pub(crate) fn push(&mut self, client: ClientId, request: T) {
         self.queues.entry(client).or_default().push_back(request);
     }
 
     /// Begins a portion. In each turn, new requests and queued requests get separate portions, so
     /// that neither starves the other.
-    pub(super) fn begin_portion(&mut self) {
+    pub(crate) fn begin_portion(&mut self) {
         self.spent = 0;
     }
 
     /// Counts work against the portion.
-    pub(super) fn spend(&mut self, bytes: usize) {
+    pub(crate) fn spend(&mut self, bytes: usize) {
         self.spent += bytes;
     }
 
     /// The next request to answer in this portion.
-    pub(super) fn next(&mut self, slow: &BTreeSet<ClientId>) -> Option<T> {
+    pub(crate) fn next(&mut self, slow: &BTreeSet<ClientId>) -> Option<T> {
         if self.spent >= PORTION_BYTES {
             return None;
         }
@@ -80,15 +80,15 @@ impl<T> Paced<T> {
     }
 
     /// Whether the next portion has something to answer.
-    pub(super) fn has_more(&self, slow: &BTreeSet<ClientId>) -> bool {
+    pub(crate) fn has_more(&self, slow: &BTreeSet<ClientId>) -> bool {
         self.queues.keys().any(|client| !slow.contains(client))
     }
 
-    pub(super) fn forget(&mut self, client: ClientId) {
+    pub(crate) fn forget(&mut self, client: ClientId) {
         self.queues.remove(&client);
     }
 
-    pub(super) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
         std::mem::take(&mut self.queues).into_values().flatten()
     }
 }

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use kvd_api::protocol::Concern;
 use raft_core::NodeId;
 
-use super::memory;
-use super::replica::Replica;
 use super::voters::Hindrance;
+use crate::driver::memory;
+use crate::driver::replica::Replica;
 
 /// The other members.
 #[derive(Debug, Default)]
-pub(super) struct Peers {
+pub(crate) struct Peers {
     /// Boot counter of each peer, as of its last link.
     boots: BTreeMap<NodeId, u64>,
 }
 
 impl Peers {
     /// There is a new link to a peer.
-    pub(super) fn handle_up(
+    pub(crate) fn handle_up(
         &mut self,
         peer: NodeId,
         boot_counter: u64,
@@ -37,7 +37,7 @@ impl Peers {
 
     /// One line for each member with a problem that this node can see. Members report other
     /// problems in their own status.
-    pub(super) fn concerns(&self, replica: &Replica) -> Vec<Concern> {
+    pub(crate) fn concerns(&self, replica: &Replica) -> Vec<Concern> {
         let concern = |id: NodeId, text: String| Concern {
             member: replica.name_of(id),
             text,

@@ -8,24 +8,24 @@ use kvd_api::command::KeyRange;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::view::View;
 
-use super::replica::Replica;
-use super::{ClientId, Output};
+use crate::driver::replica::Replica;
+use crate::driver::{ClientId, Output};
 
 /// The origin of a request that may wait. It keeps the principal, because an answer must respect
 /// the rights in the state from which it is made.
 #[derive(Debug)]
-pub(super) struct Requester {
-    pub(super) client: ClientId,
+pub(crate) struct Requester {
+    pub(crate) client: ClientId,
     /// The id of the request.
-    pub(super) id: u64,
-    pub(super) principal: Arc<Principal>,
+    pub(crate) id: u64,
+    pub(crate) principal: Arc<Principal>,
     /// The operation in the row of the request.
-    pub(super) operation: Operation,
+    pub(crate) operation: Operation,
 }
 
 impl Requester {
     /// Checks the right to an answer about this range again, by the present state.
-    pub(super) fn authorize(
+    pub(crate) fn authorize(
         &self,
         range: Option<&KeyRange>,
         replica: &Replica,
@@ -34,12 +34,12 @@ impl Requester {
         replica.store.authorize(self.principal.borrowed(), access)
     }
 
-    pub(super) fn answer(&self, response: Response, replica: &mut Replica) {
+    pub(crate) fn answer(&self, response: Response, replica: &mut Replica) {
         replica.answer(self.client, self.id, response);
     }
 
     /// Answers with the present state.
-    pub(super) fn hand_view(&self, replica: &mut Replica) {
+    pub(crate) fn hand_view(&self, replica: &mut Replica) {
         let mut view = View::new(replica.store.clone(), replica.estimated_log_time().0);
         view.has_old_rights = replica.has_old_rights();
         replica.effects.push(Output::View {
@@ -48,13 +48,13 @@ impl Requester {
         });
     }
 
-    pub(super) fn refuse(&self, refusal: Refusal, replica: &mut Replica) {
+    pub(crate) fn refuse(&self, refusal: Refusal, replica: &mut Replica) {
         replica.refuse(self.client, self.id, refusal);
     }
 
     /// A client without an administrator's rights.
     #[cfg(test)]
-    pub(super) fn client(operation: Operation) -> Requester {
+    pub(crate) fn client(operation: Operation) -> Requester {
         Requester {
             client: ClientId(1),
             id: 1,

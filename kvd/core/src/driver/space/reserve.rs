@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use kvd_api::feature::Feature;
 use raft_core::{LogIndex, NodeId, PeerStatus, Storage as _, quorum_size};
 
-use super::replica::Replica;
-use super::time::Tick;
+use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
 use crate::peers::wire::peer::PeerMessage;
 
 /// Ticks between two attempts to get space from the reserve.
@@ -21,9 +21,9 @@ const PATIENCE_TIMEOUTS: u64 = 10;
 
 /// The use of the reserve of this node.
 #[derive(Debug, Default)]
-pub(super) struct Reserve {
+pub(crate) struct Reserve {
     /// Whether the log has a reserve.
-    pub(super) exists: bool,
+    pub(crate) exists: bool,
     /// An order for the log that the caller has not taken yet.
     is_ordered: bool,
     /// No further order is given before this tick.
@@ -42,7 +42,7 @@ impl Reserve {
 
     /// Takes the order for the log. With `must_wait` the order is dropped and soon given again;
     /// that time does not count as waiting in vain.
-    pub(super) fn take_order(&mut self, must_wait: bool) -> bool {
+    pub(crate) fn take_order(&mut self, must_wait: bool) -> bool {
         if !self.exists {
             return false;
         }
@@ -58,7 +58,7 @@ impl Reserve {
 ///
 /// Nothing is proposed while entries are uncommitted. The followers may have no room for them,
 /// and more entries would use up the room that the next leader needs.
-pub(super) fn room_to_free(needed_bytes: u64, replica: &mut Replica) -> u64 {
+pub(crate) fn room_to_free(needed_bytes: u64, replica: &mut Replica) -> u64 {
     let left = match has_uncommitted(replica) {
         true => 0,
         false => replica.space.left_to_free(),
@@ -78,14 +78,14 @@ pub(super) fn room_to_free(needed_bytes: u64, replica: &mut Replica) -> u64 {
 }
 
 /// Whether entries that free space have waited for so long that no room is expected any more.
-pub(super) fn is_used_up(replica: &Replica) -> bool {
+pub(crate) fn is_used_up(replica: &Replica) -> bool {
     let patience = PATIENCE_TIMEOUTS * replica.options.election_timeout_ticks;
     let waiting = replica.space.reserve.waiting;
     waiting.is_some_and(|(_, since)| since + patience <= replica.now)
 }
 
 /// Called at each tick. Stores waiting entries if the cluster cannot continue without them.
-pub(super) fn unblock(replica: &mut Replica) {
+pub(crate) fn unblock(replica: &mut Replica) {
     if replica.leader.is_none() {
         // A vote is sent only when everything before it is stored.
         store_waiting_entries(replica);
@@ -102,7 +102,7 @@ pub(super) fn unblock(replica: &mut Replica) {
 }
 
 /// Uses the reserve if entries wait for space.
-pub(super) fn store_waiting_entries(replica: &mut Replica) {
+pub(crate) fn store_waiting_entries(replica: &mut Replica) {
     if replica.space.is_blocked(replica.now) {
         replica.space.reserve.order(replica.now);
     }
