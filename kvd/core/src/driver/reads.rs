@@ -10,11 +10,11 @@ pub(super) mod backups;
 pub(super) mod paced;
 pub(super) mod requester;
 pub(super) mod views;
+pub(super) mod wanted;
 
 use std::collections::BTreeMap;
 
-use kvd_api::command::{Custom, KeyRange, RangeQuery};
-use kvd_api::limits::{self, CommandLimits};
+use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Refusal, Response};
 use kvd_store::history::{NotKept, PastPage};
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
@@ -23,6 +23,7 @@ use self::backups::BackupOrder;
 use self::paced::{Paced, answer_bytes};
 use self::requester::Requester;
 use self::views::Views;
+use self::wanted::Wanted;
 use super::history;
 use super::replica::Replica;
 use super::time::{Tick, Uptime};
@@ -30,76 +31,6 @@ use super::{ClientId, leases};
 
 /// How long a local backup waits for a quorum. The caller must not choose this time.
 const CATCH_UP_MS: u32 = 2_000;
-
-/// The subject of a read.
-#[derive(Debug)]
-pub(super) enum Wanted {
-    Range(RangeQuery),
-    /// The first of many pages.
-    FirstPage(RangeQuery),
-    /// One of the other pages.
-    NextPage(RangeQuery),
-    /// The reply of a state machine.
-    Reply(Custom),
-    /// How much history the cluster keeps.
-    HistoryLimits,
-    /// The table of users, roles and denied clients.
-    Rights,
-    /// What the caller may do.
-    OwnRights,
-    /// A backup.
-    Everything,
-    /// The whole state, for a part of the node.
-    View,
-    /// Keys as they were at a revision.
-    Past(u64, RangeQuery),
-    /// Leases with a higher id than `after`.
-    Leases {
-        after: u64,
-        limit: u32,
-    },
-}
-
-impl Wanted {
-    /// The keys that the answer may contain.
-    fn range(&self) -> Option<&KeyRange> {
-        match self {
-            Wanted::Range(query)
-            | Wanted::FirstPage(query)
-            | Wanted::NextPage(query)
-            | Wanted::Past(_, query) => Some(&query.range),
-            Wanted::Everything | Wanted::View | Wanted::Reply(_) => Some(&KeyRange::All),
-            Wanted::Rights | Wanted::OwnRights | Wanted::HistoryLimits | Wanted::Leases { .. } => {
-                None
-            }
-        }
-    }
-
-    fn check(&self, limits: &CommandLimits) -> Result<(), Refusal> {
-        match self {
-            Wanted::Range(query) | Wanted::Past(_, query) => {
-                Ok(limits::check_query(limits, query)?)
-            }
-            Wanted::Reply(question) if question.command.len() > limits.value_bytes => {
-                Err(Refusal::TooLarge {
-                    what: "question".into(),
-                    bytes: question.command.len() as u64,
-                    limit: limits.value_bytes as u64,
-                })
-            }
-            // Each page is checked when it is read.
-            Wanted::FirstPage(_)
-            | Wanted::NextPage(_)
-            | Wanted::Reply(_)
-            | Wanted::HistoryLimits
-            | Wanted::Rights
-            | Wanted::OwnRights
-            | Wanted::Everything
-            | Wanted::View
-            | Wanted::Leases { .. } => Ok(()),
-        }
-    }
-}
 
 #[derive(Debug)]
 struct Read {

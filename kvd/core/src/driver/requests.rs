@@ -16,8 +16,8 @@ use kvd_store::view::Freshness;
 use raft_core::NodeId;
 
 use super::members::{Asked, member_table};
-use super::reads::Wanted;
 use super::reads::requester::Requester;
+use super::reads::wanted::Wanted;
 use super::replica::Replica;
 use super::watches::Authors;
 use super::writes::Origin;
@@ -87,7 +87,8 @@ impl Driver {
             principal: Principal::new(Role::Internal, "").into(),
             operation: Operation::Read,
         };
-        let (lack, replica) = (self.lack(needs), &mut self.replica);
+        let lack = self.lack(needs);
+        let replica = &mut self.replica;
         match (lack, freshness) {
             (Some(refusal), _) => by.refuse(refusal, replica),
             (None, Freshness::Revision(revision)) => {
@@ -110,7 +111,7 @@ impl Driver {
         }
     }
 
-    /// Takes one request. [`self::rights`] says when its rights are checked.
+    /// Takes one request. [`rights`] says when its rights are checked.
     pub(super) fn handle_request(
         &mut self,
         client: ClientId,
@@ -158,121 +159,20 @@ impl Driver {
                 };
                 self.writes.take(client, id, principal, write, replica);
             }
-            Request::Read {
-                consistency,
-                query,
-                timeout_ms,
-            } => {
-                let wanted = Wanted::Range(query);
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
-            }
-            Request::Ask {
-                consistency,
-                question,
-                timeout_ms,
-            } => {
-                let wanted = Wanted::Reply(question);
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
-            }
-            Request::Scan {
-                consistency,
-                query,
-                timeout_ms,
-            } => {
-                let wanted = Wanted::FirstPage(query);
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
-            }
-            Request::ScanOn { query } => {
-                let wanted = Wanted::NextPage(query);
-                self.reads
-                    .take(requester(principal), Consistency::Local, wanted, 0, replica);
-            }
             Request::Backup {
                 consistency: Consistency::Local,
                 ..
-            } if catches_up => {
-                self.reads.take_fresh_backup(requester(principal), replica);
-            }
-            Request::Backup {
-                consistency,
-                timeout_ms,
-            } => {
-                let wanted = Wanted::Everything;
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
-            }
+            } if catches_up => self.reads.take_fresh_backup(requester(principal), replica),
             Request::BackupOn => self.reads.continue_backup(client, id),
-            Request::ReadAt {
-                revision,
-                consistency,
-                query,
-                timeout_ms,
-            } => {
-                let wanted = Wanted::Past(revision, query);
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
-            }
             Request::Watch { query, timeout_ms } => {
-                self.watches.take(
-                    requester(principal),
-                    query,
-                    Authors::Hidden,
-                    timeout_ms,
-                    replica,
-                );
+                let by = requester(principal);
+                self.watches
+                    .take(by, query, Authors::Hidden, timeout_ms, replica);
             }
             Request::WatchAuthors { query, timeout_ms } => {
-                self.watches.take(
-                    requester(principal),
-                    query,
-                    Authors::Shown,
-                    timeout_ms,
-                    replica,
-                );
-            }
-            Request::Rights {
-                consistency,
-                timeout_ms,
-            } => {
                 let by = requester(principal);
-                self.reads
-                    .take(by, consistency, Wanted::Rights, timeout_ms, replica);
-            }
-            Request::OwnRights {
-                consistency,
-                timeout_ms,
-            } => {
-                let by = requester(principal);
-                self.reads
-                    .take(by, consistency, Wanted::OwnRights, timeout_ms, replica);
+                self.watches
+                    .take(by, query, Authors::Shown, timeout_ms, replica);
             }
             Request::KeepLease {
                 id: lease,
@@ -289,31 +189,6 @@ impl Driver {
                 let origin = Origin::Renewing { client, id };
                 self.writes
                     .forward_renewal(origin, principal, lease, timeout_ms, replica);
-            }
-            Request::Leases {
-                after,
-                limit,
-                timeout_ms,
-            } => {
-                let (wanted, consistency) =
-                    (Wanted::Leases { after, limit }, Consistency::Linearizable);
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
-            }
-            Request::HistoryLimits { timeout_ms } => {
-                let (wanted, consistency) = (Wanted::HistoryLimits, Consistency::Linearizable);
-                self.reads.take(
-                    requester(principal),
-                    consistency,
-                    wanted,
-                    timeout_ms,
-                    replica,
-                );
             }
             Request::Status => {
                 let status = Box::new(self.status());
@@ -361,12 +236,8 @@ impl Driver {
                 self.members.take_request(asked, replica);
             }
             Request::RelayMemberChange { change, timeout_ms } if replica.is_leader() => {
-                let asked = Asked::one(
-                    Origin::Client { client, id },
-                    &principal,
-                    change,
-                    timeout_ms,
-                );
+                let origin = Origin::Client { client, id };
+                let asked = Asked::one(origin, &principal, change, timeout_ms);
                 self.members.take_request(asked, replica);
             }
             Request::RelayMemberChange { change, timeout_ms } => {
@@ -396,8 +267,15 @@ impl Driver {
                 replica.report_fit();
                 replica.answer(client, id, Response::Done);
             }
-            // Other parts of the node answer these, because they have the files and connections.
-            _ => replica.refuse(client, id, Refusal::Unsupported),
+            other => match Wanted::of(other) {
+                Some((wanted, consistency, timeout_ms)) => {
+                    let by = requester(principal);
+                    self.reads
+                        .take(by, consistency, wanted, timeout_ms, replica);
+                }
+                // Other parts of the node answer these, because they have the files and connections.
+                None => replica.refuse(client, id, Refusal::Unsupported),
+            },
         }
     }
 }

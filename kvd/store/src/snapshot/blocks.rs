@@ -259,21 +259,7 @@ fn may_follow(last: Option<BlockKind>, kind: BlockKind) -> bool {
         None => kind == BlockKind::Header,
         Some(BlockKind::Header) => kind.rank() > BlockKind::Header.rank(),
         Some(BlockKind::End) => false,
-        Some(
-            last @ (BlockKind::Members
-            | BlockKind::Sessions
-            | BlockKind::Machines
-            | BlockKind::Leases
-            | BlockKind::History
-            | BlockKind::Past
-            | BlockKind::Changes
-            | BlockKind::Etcd
-            | BlockKind::Clock
-            | BlockKind::Rights
-            | BlockKind::LeaseOwners
-            | BlockKind::Data
-            | BlockKind::LeasedData),
-        ) => kind.rank() >= last.rank(),
+        Some(last) => kind.rank() >= last.rank(),
     }
 }
 

@@ -113,6 +113,18 @@ impl SnapshotWriter {
         block.into()
     }
 
+    /// Continues with `more` after the last element of a block, or with `then` if it has none.
+    fn go_on<P>(
+        &mut self,
+        kind: BlockKind,
+        (content, last): (Vec<u8>, P),
+        more: fn(P) -> Next,
+        then: Next,
+    ) -> (BlockKind, Vec<u8>) {
+        self.next = if content.is_empty() { then } else { more(last) };
+        (kind, content)
+    }
+
     /// Encodes state machines and their keys until the block is full. Returns the block and the
     /// position.
     fn machines(&self, after: Option<MachinePlace>) -> (Vec<u8>, Option<MachinePlace>) {
@@ -241,16 +253,11 @@ impl SnapshotWriter {
     }
 
     fn end(&self) -> Vec<u8> {
-        let keys = self.store.data.len() as u64;
-        let sessions = self.store.sessions.len() as u64;
-        codec::extend(
-            Vec::new(),
-            &End {
-                keys,
-                sessions,
-                crc: self.crc.clone().finalize(),
-            },
-        )
+        single(Some(End {
+            keys: self.store.data.len() as u64,
+            sessions: self.store.sessions.len() as u64,
+            crc: self.crc.clone().finalize(),
+        }))
     }
 }
 
@@ -259,7 +266,7 @@ impl Iterator for SnapshotWriter {
 
     fn next(&mut self) -> Option<Bytes> {
         loop {
-            match std::mem::replace(&mut self.next, Next::Nothing) {
+            let (kind, content) = match std::mem::replace(&mut self.next, Next::Nothing) {
                 Next::Prelude => {
                     self.next = Next::Header;
                     let prelude = prelude(self.store.feature().snapshot);
@@ -268,126 +275,77 @@ impl Iterator for SnapshotWriter {
                 }
                 Next::Header => {
                     self.next = Next::Members(0);
-                    let content = codec::extend(Vec::new(), &self.header);
-                    return Some(self.block(BlockKind::Header, &content));
+                    (BlockKind::Header, single(Some(&self.header)))
                 }
                 Next::Members(after) => {
-                    let (content, last) = rows(self.store.members.iter_after(after));
-                    if content.is_empty() {
-                        self.next = Next::Sessions(0);
-                        continue;
-                    }
-                    self.next = Next::Members(last);
-                    return Some(self.block(BlockKind::Members, &content));
+                    let rows = rows(self.store.members.iter_after(after));
+                    self.go_on(BlockKind::Members, rows, Next::Members, Next::Sessions(0))
                 }
                 Next::Sessions(after) => {
-                    let (content, last) = rows(self.store.sessions.iter_after(after));
-                    if content.is_empty() {
-                        self.next = Next::Machines(None);
-                        continue;
-                    }
-                    self.next = Next::Sessions(last);
-                    return Some(self.block(BlockKind::Sessions, &content));
+                    let rows = rows(self.store.sessions.iter_after(after));
+                    let then = Next::Machines(None);
+                    self.go_on(BlockKind::Sessions, rows, Next::Sessions, then)
                 }
                 Next::Machines(after) => {
-                    let (content, place) = self.machines(after);
-                    if content.is_empty() {
-                        self.next = Next::Leases(0);
-                        continue;
-                    }
-                    self.next = Next::Machines(place);
-                    return Some(self.block(BlockKind::Machines, &content));
+                    let rows = self.machines(after);
+                    self.go_on(BlockKind::Machines, rows, Next::Machines, Next::Leases(0))
                 }
                 Next::Leases(after) => {
-                    let (content, last) = rows(self.store.leases.iter_after(after));
-                    if content.is_empty() {
-                        self.next = Next::History;
-                        continue;
-                    }
-                    self.next = Next::Leases(last);
-                    return Some(self.block(BlockKind::Leases, &content));
+                    let rows = rows(self.store.leases.iter_after(after));
+                    self.go_on(BlockKind::Leases, rows, Next::Leases, Next::History)
                 }
                 Next::History => {
-                    let Some(head) = self.history_head() else {
-                        self.next = Next::Clock;
-                        continue;
-                    };
-                    self.next = Next::Past(None);
-                    let content = codec::extend(Vec::new(), &head);
-                    return Some(self.block(BlockKind::History, &content));
+                    let head = single(self.history_head());
+                    self.go_on(BlockKind::History, (head, None), Next::Past, Next::Clock)
                 }
                 Next::Past(after) => {
-                    let (content, last) = self.past(after);
-                    if content.is_empty() {
-                        self.next = Next::Changes(None);
-                        continue;
-                    }
-                    self.next = Next::Past(last);
-                    return Some(self.block(BlockKind::Past, &content));
+                    let rows = self.past(after);
+                    self.go_on(BlockKind::Past, rows, Next::Past, Next::Changes(None))
                 }
                 Next::Changes(after) => {
-                    let (content, place) = self.changes(after);
-                    if content.is_empty() {
-                        self.next = Next::Etcd;
-                        continue;
-                    }
-                    self.next = Next::Changes(place);
-                    return Some(self.block(BlockKind::Changes, &content));
+                    let rows = self.changes(after);
+                    self.go_on(BlockKind::Changes, rows, Next::Changes, Next::Etcd)
                 }
                 Next::Etcd => {
                     self.next = Next::Clock;
-                    if let Some(table) = self.store.etcd() {
-                        let content = codec::extend(Vec::new(), table);
-                        return Some(self.block(BlockKind::Etcd, &content));
-                    }
+                    (BlockKind::Etcd, single(self.store.etcd()))
                 }
                 Next::Clock => {
                     self.next = Next::Rights;
-                    if let Some(offset_ms) = self.store.clock_offset_ms {
-                        let content = codec::extend(Vec::new(), &offset_ms);
-                        return Some(self.block(BlockKind::Clock, &content));
-                    }
+                    (BlockKind::Clock, single(self.store.clock_offset_ms))
                 }
                 Next::Rights => {
                     self.next = Next::LeaseOwners(0);
-                    let rights = self.store.rights();
-                    if rights.changed_at() > 0 {
-                        let content =
-                            codec::extend(Vec::new(), &(rights.changed_at(), rights.table()));
-                        return Some(self.block(BlockKind::Rights, &content));
-                    }
+                    let index = self.store.rights().changed_at();
+                    let table = (index > 0).then(|| (index, self.store.rights().table()));
+                    (BlockKind::Rights, single(table))
                 }
                 Next::LeaseOwners(after) => {
                     let owners = self.store.leases.owners.iter_from(Bound::Excluded(&after));
-                    let (content, last) = rows(owners.map(|(id, owner)| (*id, owner)));
-                    if content.is_empty() {
-                        self.next = Next::Data(None);
-                        continue;
-                    }
-                    self.next = Next::LeaseOwners(last);
-                    return Some(self.block(BlockKind::LeaseOwners, &content));
+                    let rows = rows(owners.map(|(id, owner)| (*id, owner)));
+                    let then = Next::Data(None);
+                    self.go_on(BlockKind::LeaseOwners, rows, Next::LeaseOwners, then)
                 }
                 Next::Data(after) => {
-                    let (content, last) = self.data(after.as_ref());
-                    if last.is_none() {
-                        self.next = Next::End;
-                        continue;
-                    }
-                    self.next = Next::Data(last);
                     let kind = match self.store.history {
                         Some(_) => BlockKind::LeasedData,
                         None => BlockKind::Data,
                     };
-                    return Some(self.block(kind, &content));
+                    self.go_on(kind, self.data(after.as_ref()), Next::Data, Next::End)
                 }
-                Next::End => {
-                    let content = self.end();
-                    return Some(self.block(BlockKind::End, &content));
-                }
+                Next::End => (BlockKind::End, self.end()),
                 Next::Nothing => return None,
+            };
+            if !content.is_empty() {
+                return Some(self.block(kind, &content));
             }
         }
     }
+}
+
+/// The content of a block with one element; empty without one.
+fn single(element: Option<impl Serialize>) -> Vec<u8> {
+    element.map_or_else(Vec::new, |element| codec::extend(Vec::new(), &element))
 }
 
 /// Encodes rows of a table until the block is full. Returns the block and the last id in it.

@@ -248,6 +248,10 @@ enum Head<'a> {
 }
 
 impl Head<'_> {
+    fn encode(&self) -> Bytes {
+        codec::encode(self.feature().peer, self).into()
+    }
+
     /// A message is encoded in the version of its feature, so that an older program does not
     /// mistake it for a malformed one.
     fn feature(&self) -> Feature {
@@ -276,11 +280,11 @@ impl Head<'_> {
 
 /// Encodes a message as one frame, in parts to be sent in order.
 pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
-    match message {
+    let head = match message {
         PeerMessage::Raft(envelope) => {
             let configuration = head::configuration_bytes(&envelope.message);
             let (head, entries) = RaftHead::of(envelope, &configuration);
-            encode_entries(cluster, &Head::Raft(head), entries)
+            return encode_entries(cluster, &Head::Raft(head), entries);
         }
         PeerMessage::Forward {
             request,
@@ -296,83 +300,37 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
                 crc: write.crc,
                 timeout_ms: write.timeout_ms,
             };
-            vec![
-                codec::encode(head.feature().peer, &head).into(),
-                write.command.clone(),
-            ]
+            return vec![head.encode(), write.command.clone()];
         }
-        PeerMessage::ForwardReply { request, response } => {
-            let head = Head::ForwardReply {
-                request: *request,
-                response: response.clone(),
-            };
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::StateHash(hash) => {
-            let head = Head::StateHash(*hash);
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::StateAsk { agreed, covering } => {
-            let head = Head::StateAsk {
-                agreed: *agreed,
-                covering: covering.0,
-            };
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Lineage(message) => {
-            let head = Head::Lineage(message.clone());
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
+        PeerMessage::ForwardReply { request, response } => Head::ForwardReply {
+            request: *request,
+            response: response.clone(),
+        },
+        PeerMessage::StateHash(hash) => Head::StateHash(*hash),
+        PeerMessage::StateAsk { agreed, covering } => Head::StateAsk {
+            agreed: *agreed,
+            covering: covering.0,
+        },
+        PeerMessage::Lineage(message) => Head::Lineage(message.clone()),
         PeerMessage::Addresses(found) => {
-            let head = Head::Addresses(found.iter().take(FOUND_CEILING).cloned().collect());
-            vec![codec::encode(head.feature().peer, &head).into()]
+            Head::Addresses(found.iter().take(FOUND_CEILING).cloned().collect())
         }
-        PeerMessage::ReportAsk => {
-            let head = Head::ReportAsk;
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::UseReserve => {
-            let head = Head::UseReserve;
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Memory(report) => {
-            let head = Head::Memory(*report);
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Vitals(vitals) => {
-            let head = Head::Vitals(vitals.clone());
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::RecordsAsk(ask) => {
-            let head = Head::RecordsAsk(*ask);
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Records(records) => {
-            let head = Head::Records(records.clone());
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Probe { sent_us } => {
-            let head = Head::Probe { sent_us: *sent_us };
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Echo { sent_us } => {
-            let head = Head::Echo { sent_us: *sent_us };
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Relay(relayed) => {
-            let head = Head::Relay(relayed.clone());
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::RelayReply { request, response } => {
-            let (request, response) = (*request, response.clone());
-            let head = Head::RelayReply { request, response };
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-        PeerMessage::Report(report) => {
-            let head = Head::Report(report.clone());
-            vec![codec::encode(head.feature().peer, &head).into()]
-        }
-    }
+        PeerMessage::ReportAsk => Head::ReportAsk,
+        PeerMessage::UseReserve => Head::UseReserve,
+        PeerMessage::Memory(report) => Head::Memory(*report),
+        PeerMessage::Vitals(vitals) => Head::Vitals(vitals.clone()),
+        PeerMessage::RecordsAsk(ask) => Head::RecordsAsk(*ask),
+        PeerMessage::Records(records) => Head::Records(records.clone()),
+        PeerMessage::Probe { sent_us } => Head::Probe { sent_us: *sent_us },
+        PeerMessage::Echo { sent_us } => Head::Echo { sent_us: *sent_us },
+        PeerMessage::Relay(relayed) => Head::Relay(relayed.clone()),
+        PeerMessage::RelayReply { request, response } => Head::RelayReply {
+            request: *request,
+            response: response.clone(),
+        },
+        PeerMessage::Report(report) => Head::Report(report.clone()),
+    };
+    vec![head.encode()]
 }
 
 /// The record headers and the short payloads share one allocation. Long payloads are not copied.
@@ -381,7 +339,7 @@ fn encode_entries(cluster: u32, head: &Head<'_>, entries: &[Entry]) -> Vec<Bytes
     let short = entries.iter().filter(is_short).map(|it| it.payload.len());
     let bytes = entries.len() * record::HEADER_BYTES + short.sum::<usize>();
     let mut records = BytesMut::with_capacity(bytes);
-    let mut parts = vec![codec::encode(head.feature().peer, head).into()];
+    let mut parts = vec![head.encode()];
     for entry in entries {
         records.extend_from_slice(&record::encode_header(cluster, &record_header(entry)));
         match is_short(&entry) {
@@ -416,10 +374,10 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
     if frame.first() != Some(&head.feature().peer) {
         return Err(DecodeError::Malformed.into());
     }
-    match head {
+    let message = match head {
         Head::Raft(head) => {
             let entries = decode_entries(cluster, &frame, tail, head.entry_count())?;
-            Ok(PeerMessage::Raft(head.into_envelope(entries)?))
+            return Ok(PeerMessage::Raft(head.into_envelope(entries)?));
         }
         Head::Forward {
             request,
@@ -440,78 +398,34 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
                 crc,
                 timeout_ms,
             };
-            Ok(PeerMessage::Forward {
+            return Ok(PeerMessage::Forward {
                 request,
                 principal,
                 write,
-            })
+            });
         }
-        Head::ForwardReply { request, response } => {
-            no_tail(tail)?;
-            Ok(PeerMessage::ForwardReply { request, response })
-        }
-        Head::StateHash(hash) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::StateHash(hash))
-        }
+        Head::ForwardReply { request, response } => PeerMessage::ForwardReply { request, response },
+        Head::StateHash(hash) => PeerMessage::StateHash(hash),
         Head::StateAsk { agreed, covering } => {
-            no_tail(tail)?;
             let covering = LogIndex(covering);
-            Ok(PeerMessage::StateAsk { agreed, covering })
+            PeerMessage::StateAsk { agreed, covering }
         }
-        Head::Lineage(message) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Lineage(message))
-        }
-        Head::Addresses(found) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Addresses(found))
-        }
-        Head::ReportAsk => {
-            no_tail(tail)?;
-            Ok(PeerMessage::ReportAsk)
-        }
-        Head::UseReserve => {
-            no_tail(tail)?;
-            Ok(PeerMessage::UseReserve)
-        }
-        Head::Memory(report) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Memory(report))
-        }
-        Head::Vitals(vitals) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Vitals(vitals))
-        }
-        Head::RecordsAsk(ask) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::RecordsAsk(ask))
-        }
-        Head::Probe { sent_us } => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Probe { sent_us })
-        }
-        Head::Echo { sent_us } => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Echo { sent_us })
-        }
-        Head::Relay(relayed) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Relay(relayed))
-        }
-        Head::RelayReply { request, response } => {
-            no_tail(tail)?;
-            Ok(PeerMessage::RelayReply { request, response })
-        }
-        Head::Records(records) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Records(records))
-        }
-        Head::Report(report) => {
-            no_tail(tail)?;
-            Ok(PeerMessage::Report(report))
-        }
-    }
+        Head::Lineage(message) => PeerMessage::Lineage(message),
+        Head::Addresses(found) => PeerMessage::Addresses(found),
+        Head::ReportAsk => PeerMessage::ReportAsk,
+        Head::UseReserve => PeerMessage::UseReserve,
+        Head::Memory(report) => PeerMessage::Memory(report),
+        Head::Vitals(vitals) => PeerMessage::Vitals(vitals),
+        Head::RecordsAsk(ask) => PeerMessage::RecordsAsk(ask),
+        Head::Probe { sent_us } => PeerMessage::Probe { sent_us },
+        Head::Echo { sent_us } => PeerMessage::Echo { sent_us },
+        Head::Relay(relayed) => PeerMessage::Relay(relayed),
+        Head::RelayReply { request, response } => PeerMessage::RelayReply { request, response },
+        Head::Records(records) => PeerMessage::Records(records),
+        Head::Report(report) => PeerMessage::Report(report),
+    };
+    no_tail(tail)?;
+    Ok(message)
 }
 
 fn no_tail(tail: &[u8]) -> Result<(), DecodeError> {

@@ -1,0 +1,125 @@
+//! The one form of all requests that read.
+
+use kvd_api::command::{Custom, KeyRange, RangeQuery};
+use kvd_api::limits::{self, CommandLimits};
+use kvd_api::protocol::{Consistency, Refusal, Request};
+
+/// The subject of a read.
+#[derive(Debug)]
+pub(crate) enum Wanted {
+    Range(RangeQuery),
+    /// The first of many pages.
+    FirstPage(RangeQuery),
+    /// One of the other pages.
+    NextPage(RangeQuery),
+    /// The reply of a state machine.
+    Reply(Custom),
+    /// How much history the cluster keeps.
+    HistoryLimits,
+    /// The table of users, roles and denied clients.
+    Rights,
+    /// What the caller may do.
+    OwnRights,
+    /// A backup.
+    Everything,
+    /// The whole state, for a part of the node.
+    View,
+    /// Keys as they were at a revision.
+    Past(u64, RangeQuery),
+    /// Leases with a higher id than `after`.
+    Leases {
+        after: u64,
+        limit: u32,
+    },
+}
+
+impl Wanted {
+    /// The subject, the consistency and the timeout of a request, if it is a read.
+    pub(crate) fn of(request: Request) -> Option<(Wanted, Consistency, u32)> {
+        use Consistency::{Linearizable, Local};
+        Some(match request {
+            Request::Read {
+                consistency,
+                query,
+                timeout_ms,
+            } => (Wanted::Range(query), consistency, timeout_ms),
+            Request::ReadAt {
+                revision,
+                consistency,
+                query,
+                timeout_ms,
+            } => (Wanted::Past(revision, query), consistency, timeout_ms),
+            Request::Scan {
+                consistency,
+                query,
+                timeout_ms,
+            } => (Wanted::FirstPage(query), consistency, timeout_ms),
+            Request::ScanOn { query } => (Wanted::NextPage(query), Local, 0),
+            Request::Ask {
+                consistency,
+                question,
+                timeout_ms,
+            } => (Wanted::Reply(question), consistency, timeout_ms),
+            Request::Backup {
+                consistency,
+                timeout_ms,
+            } => (Wanted::Everything, consistency, timeout_ms),
+            Request::Rights {
+                consistency,
+                timeout_ms,
+            } => (Wanted::Rights, consistency, timeout_ms),
+            Request::OwnRights {
+                consistency,
+                timeout_ms,
+            } => (Wanted::OwnRights, consistency, timeout_ms),
+            Request::Leases {
+                after,
+                limit,
+                timeout_ms,
+            } => (Wanted::Leases { after, limit }, Linearizable, timeout_ms),
+            Request::HistoryLimits { timeout_ms } => {
+                (Wanted::HistoryLimits, Linearizable, timeout_ms)
+            }
+            _ => return None,
+        })
+    }
+
+    /// The keys that the answer may contain.
+    pub(super) fn range(&self) -> Option<&KeyRange> {
+        match self {
+            Wanted::Range(query)
+            | Wanted::FirstPage(query)
+            | Wanted::NextPage(query)
+            | Wanted::Past(_, query) => Some(&query.range),
+            Wanted::Everything | Wanted::View | Wanted::Reply(_) => Some(&KeyRange::All),
+            Wanted::Rights | Wanted::OwnRights | Wanted::HistoryLimits | Wanted::Leases { .. } => {
+                None
+            }
+        }
+    }
+
+    pub(super) fn check(&self, limits: &CommandLimits) -> Result<(), Refusal> {
+        match self {
+            Wanted::Range(query) | Wanted::Past(_, query) => {
+                Ok(limits::check_query(limits, query)?)
+            }
+            Wanted::Reply(question) if question.command.len() > limits.value_bytes => {
+                Err(Refusal::TooLarge {
+                    what: "question".into(),
+                    bytes: question.command.len() as u64,
+                    limit: limits.value_bytes as u64,
+                })
+            }
+            // Each page is checked when it is read.
+            Wanted::FirstPage(_)
+            | Wanted::NextPage(_)
+            | Wanted::Reply(_)
+            | Wanted::HistoryLimits
+            | Wanted::Rights
+            | Wanted::OwnRights
+            | Wanted::Everything
+            | Wanted::View
+            | Wanted::Leases { .. } => Ok(()),
+        }
+    }
+}
