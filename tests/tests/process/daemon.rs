@@ -1,8 +1,14 @@
-//! Tests the command line of `kvd` as a newcomer meets it.
+//! Tests the program `kvd`: its command line, its settings, the demo, and its life as a service.
 
+mod bad_starts;
+mod control;
+mod demo;
 mod errors;
 mod help;
 mod node_dirs;
+mod notify;
+mod reference;
+pub(crate) mod service;
 
 use kvd_tests::Cluster;
 

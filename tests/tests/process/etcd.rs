@@ -3,6 +3,7 @@
 mod auth;
 mod calls;
 mod door;
+mod import;
 mod keys;
 mod operation;
 mod shared;

@@ -146,22 +146,21 @@ fn only_slow_tests_are_ignored() {
 
 /// Cargo does not look for further test programs of `kvd`, nor for modules anywhere.
 #[test]
-fn every_file_beside_the_main_of_a_test_program_is_compiled() {
+fn files_of_test_programs_are_compiled() {
     let sources = sources(&["rs"]);
     let mut found = Vec::new();
-    for (main, text) in sources.iter().filter(|(file, _)| file.contains("tests/")) {
-        let Some(dir) = main
-            .strip_suffix("main.rs")
-            .filter(|_| !main.contains("src/"))
-        else {
-            continue;
+    for (parent, text) in sources.iter().filter(|(file, _)| file.contains("tests/")) {
+        let dir = match parent.strip_suffix("main.rs") {
+            Some(dir) if !parent.contains("src/") => dir.to_owned(),
+            None if parent.starts_with("tests/tests/") => parent.replace(".rs", "/"),
+            _ => continue,
         };
         let names = sources
             .iter()
-            .filter_map(|(file, _)| file.strip_prefix(dir)?.strip_suffix(".rs"));
+            .filter_map(|(file, _)| file.strip_prefix(&dir)?.strip_suffix(".rs"));
         for name in names.filter(|name| *name != "main" && !name.contains('/')) {
             if !text.contains(&format!("mod {name};")) {
-                found.push(format!("{main} lacks mod {name}"));
+                found.push(format!("{parent} lacks mod {name}"));
             }
         }
     }

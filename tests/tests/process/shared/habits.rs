@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
 use super::cluster;
-use crate::service::terminal;
+use crate::daemon::service::terminal;
 
 /// `del` accepts options after the keys, and prints from which cluster it deletes.
 #[test]

@@ -6,7 +6,7 @@ use kvd::config::{Config, Sources};
 use kvd::node::Node;
 use kvd_tests::{Cluster, Load, PATIENCE, eventually, wait_for};
 
-use crate::rolling::finish;
+use crate::cluster::rolling::finish;
 
 /// Duration of a sync on a slow disk: several election timeouts.
 const SLOW: Duration = Duration::from_millis(1500);

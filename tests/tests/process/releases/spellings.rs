@@ -98,8 +98,8 @@ fn member_add_prints_a_token_and_keeps_it_off_the_command_line() {
 #[test]
 fn kvd_accepts_every_line_of_the_release() {
     let files = [
-        include_str!("../../testdata/released/b645346-kvd.txt"),
-        include_str!("../../testdata/released/349aa18-kvd.txt"),
+        include_str!("../../../testdata/released/b645346-kvd.txt"),
+        include_str!("../../../testdata/released/349aa18-kvd.txt"),
     ];
     let lines = files.into_iter().flat_map(str::lines);
     for line in lines.filter(|line| !line.starts_with('#')) {

@@ -9,8 +9,8 @@ use kvd_tests::{Background, Cluster, PATIENCE, Ran, binaries, eventually, run_co
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::metrics::value;
-use crate::slow_disk::{stop, three_nodes};
+use crate::monitoring::metrics::value;
+use crate::storage::slow_disk::{stop, three_nodes};
 
 /// Runs kvctl as on a server: over the admin socket, and without a context.
 fn on_server(cluster: &Cluster, node: usize, words: &[&str]) -> Ran {

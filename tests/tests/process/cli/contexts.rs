@@ -4,7 +4,7 @@ use std::path::Path;
 
 use kvd_tests::{Cluster, Ran, run_command};
 
-use super::rolling::replace_oldest;
+use crate::cluster::rolling::replace_oldest;
 
 /// Runs `kvctl` as another user, whose contexts are in this file.
 fn kvctl_of(cluster: &Cluster, contexts: &Path, words: &[&str]) -> Ran {

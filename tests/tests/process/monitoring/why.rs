@@ -5,8 +5,8 @@ use std::time::Duration;
 use kvd_tests::{Cluster, Flood, Load, NodeProcess, dump, eventually};
 use serde_json::Value;
 
-use crate::rolling::finish;
-use crate::slow_disk::{start_here, stop, three_nodes};
+use crate::cluster::rolling::finish;
+use crate::storage::slow_disk::{start_here, stop, three_nodes};
 
 fn name(node: usize) -> String {
     format!("n{}", node + 1)

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use kvd_tests::{Cluster, eventually, is_running};
 
 use super::scheduled::backups;
-use crate::metrics::value;
+use crate::monitoring::metrics::value;
 
 /// Fails while the file `broken` exists, and notes its runs.
 const UPLOAD: &str = r#"if test -e broken; then echo "$1" >>failed; exit 1; fi; echo "$1" >>sent"#;

@@ -9,7 +9,7 @@ use kvd_tests::{PATIENCE, Terminal, binaries, http_request, run_command, wait_fo
 use tempfile::TempDir;
 
 use super::{Running, assert_nothing_left, command, home};
-use crate::service::terminal;
+use crate::daemon::service::terminal;
 
 /// So large that no line is broken and nothing scrolls away.
 const SIZE: (u16, u16) = (250, 1_000);

@@ -7,7 +7,7 @@ use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, http_request, open_ru
 use serde_json::Value;
 use test_tier::long;
 
-use crate::metrics::value;
+use crate::monitoring::metrics::value;
 
 const MIB: u64 = 1 << 20;
 

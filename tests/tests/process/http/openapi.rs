@@ -7,7 +7,7 @@ use kvd_tests::{Cluster, HttpAnswer, http_request};
 use serde_json::{Map, Value};
 
 /// A router cannot list its routes, so they are read from its source.
-const ROUTER: &str = include_str!("../../../kvd/src/node/http.rs");
+const ROUTER: &str = include_str!("../../../../kvd/src/node/http.rs");
 
 /// The paths of the router, in the notation of OpenAPI.
 fn routes() -> BTreeSet<String> {

@@ -305,7 +305,7 @@ fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
 
 #[test]
 fn the_page_lists_the_name_of_every_error() {
-    let page = include_str!("../../../../docs/reference/kvctl.md");
+    let page = include_str!("../../../../../docs/reference/kvctl.md");
     let (_, table) = page.split_once("`error` in JSON").expect("a column");
     let cells = table.lines().filter_map(|row| row.split('|').nth(3));
     let listed = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));

@@ -223,7 +223,7 @@ fn two_survivors_that_were_both_recovered_raise_the_alarm() {
 #[test]
 fn two_recoveries_from_copies_of_one_directory_raise_the_alarm() {
     let mut cluster = Cluster::start();
-    let twin = crate::copies::snapshot(&cluster, N1, "twin");
+    let twin = crate::storage::copies::snapshot(&cluster, N1, "twin");
     cluster.nodes.iter_mut().for_each(NodeProcess::kill);
     cluster.nodes.truncate(1);
     cluster.nodes.push(twin);

@@ -1,0 +1,12 @@
+//! Tests the commands of `kvctl`: their arguments, output and signals.
+
+mod bench;
+mod commands;
+mod contexts;
+mod examples;
+mod first_steps;
+mod formats;
+mod pages;
+mod prompt;
+mod resume;
+mod signals;

@@ -1,0 +1,10 @@
+//! Tests what applications use: the Rust client, transactions, watches, leases and locks.
+
+mod coordination;
+mod coordination_pages;
+mod everyday;
+mod lock_storm;
+mod lock_terminal;
+mod locks;
+mod transactions;
+mod watch_clients;

@@ -1,0 +1,14 @@
+//! Tests elections, replication and changes of members, while nodes stop and die.
+
+mod catch_up;
+mod kill;
+mod learner_bundles;
+mod member;
+mod moves;
+mod quorum;
+pub(crate) mod rolling;
+mod scenarios;
+mod stopping;
+mod stress;
+mod token;
+mod transfer;

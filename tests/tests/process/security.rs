@@ -1,0 +1,10 @@
+//! Tests certificates, private keys, users and roles.
+
+mod authority;
+mod certificates;
+mod deny;
+mod group_access;
+mod hosts;
+mod key_files;
+mod renewal;
+mod rights;
