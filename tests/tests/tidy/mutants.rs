@@ -40,7 +40,8 @@ fn mutants_are_of_the_product_and_differ() {
     assert_eq!(numbers.len(), mutants.len(), "a number is used twice");
     for mutant in &mutants {
         for edit in &mutant.edits {
-            let is_product = !edit.file.starts_with("tests");
+            let is_example = edit.file.starts_with("tests/service/src");
+            let is_product = is_example || !edit.file.starts_with("tests");
             assert!(is_product, "{} changes a test", mutant.name);
             assert_ne!(edit.before, edit.after, "{} changes nothing", mutant.name);
         }
