@@ -13,6 +13,7 @@
 //! | `compare` | all of the above; the default |
 //! | `keys`, `nodes` | rate, memory and restart by the number of keys, or of nodes |
 //! | `scaling` | both of these |
+//! | `put-http` | the rate of 64 HTTP clients, without etcd |
 //!
 //! | option | meaning |
 //! |---|---|
@@ -21,6 +22,7 @@
 //! | `duration=3s`, `rounds=5` | the rounds of a rate; scaling has 3 by default |
 //! | `shrink=N` | divides all numbers of keys by N, for a quick trial |
 
+mod http;
 mod load;
 mod memory;
 mod options;
@@ -39,6 +41,7 @@ fn main() {
     print!("{}", machine_facts());
     println!("programs {}", options.programs.kvd.display());
     rates::run(&options);
+    http::run(&options);
     memory::beside_etcd(&options);
     memory::per_key(&options);
     scaling::run(&options);

@@ -1,6 +1,7 @@
 //! The command line.
 
 use std::path::{Path, PathBuf, absolute};
+use std::time::Duration;
 
 use kvd_tests::{Binaries, Cluster, ClusterBuilder, binaries};
 
@@ -19,8 +20,8 @@ pub(crate) struct Options {
     parts: Vec<&'static str>,
     pub(crate) programs: Binaries,
     pub(crate) plots: Option<PathBuf>,
-    /// Of a round, as `kvctl` reads it.
-    duration: String,
+    /// Of a round.
+    pub(crate) duration: Duration,
     rounds: Option<u64>,
     shrink: u64,
 }
@@ -28,13 +29,15 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn parse(words: &[String]) -> Result<Options, String> {
         let (mut parts, mut programs, mut plots) = (Vec::new(), None, None);
-        let (mut duration, mut rounds, mut shrink) = ("3s", None, 1);
+        let mut duration = Duration::from_secs(3);
+        let mut rounds = None;
+        let mut shrink = 1;
         for word in words {
             match word.split_once('=') {
                 None => parts.extend(parts_named(word)?),
                 Some(("programs", dir)) => programs = Some(Binaries::of_dir(&directory(dir)?)),
                 Some(("plots", dir)) => plots = Some(directory(dir)?),
-                Some(("duration", text)) => duration = text,
+                Some(("duration", text)) => duration = positive_duration(text)?,
                 Some(("rounds", text)) => rounds = Some(positive(text)?),
                 Some(("shrink", text)) => shrink = positive(text)?,
                 Some((name, _)) => return Err(format!("there is no option {name}")),
@@ -48,7 +51,7 @@ impl Options {
             },
             programs: programs.unwrap_or_else(|| binaries().clone()),
             plots,
-            duration: duration.to_owned(),
+            duration,
             rounds,
             shrink,
         })
@@ -63,10 +66,17 @@ impl Options {
         keys.div_ceil(self.shrink)
     }
 
+    pub(crate) fn round_count(&self, default: u64) -> u64 {
+        self.rounds.unwrap_or(default)
+    }
+
     /// The flags of `kvctl bench` for the rounds.
     pub(crate) fn rounds(&self, default: u64) -> String {
-        let rounds = self.rounds.unwrap_or(default);
-        format!("--duration {} --rounds {rounds}", self.duration)
+        let rounds = self.round_count(default);
+        format!(
+            "--duration {} --rounds {rounds}",
+            self.duration.as_secs_f64()
+        )
     }
 
     pub(crate) fn cluster(&self, nodes: usize) -> ClusterBuilder {
@@ -76,7 +86,7 @@ impl Options {
 }
 
 fn parts_named(name: &str) -> Result<Vec<&'static str>, String> {
-    let all = [&COMPARE[..], &SCALING].concat();
+    let all = [&COMPARE[..], &SCALING, &["put-http"]].concat();
     match (name, all.iter().find(|part| **part == name)) {
         ("compare", _) => Ok(COMPARE.into()),
         ("scaling", _) => Ok(SCALING.into()),
@@ -96,4 +106,10 @@ fn directory(text: &str) -> Result<PathBuf, String> {
 fn positive(text: &str) -> Result<u64, String> {
     let number = text.parse().ok().filter(|number| *number > 0);
     number.ok_or_else(|| format!("{text} is not a positive number"))
+}
+
+fn positive_duration(text: &str) -> Result<Duration, String> {
+    let duration = humantime::parse_duration(text).ok();
+    let duration = duration.filter(|duration| !duration.is_zero());
+    duration.ok_or_else(|| format!("{text} is not a positive duration like 500ms or 3s"))
 }
