@@ -296,18 +296,6 @@ impl NodeProcess {
         http_request(self.http, "GET", path, &[], b"").ok()
     }
 
-    /// How often it has synced its log since its start.
-    ///
-    /// # Panics
-    /// It does not serve its metrics.
-    #[must_use]
-    pub fn sync_count(&self) -> u64 {
-        let metrics = self.get("/metrics").expect("an answer").text();
-        let name = "kvd_wal_fsync_duration_seconds_count ";
-        let count = metrics.lines().find_map(|line| line.strip_prefix(name));
-        count.expect("the metric").parse().expect("a number")
-    }
-
     /// Its whole log since the cluster was created.
     #[must_use]
     pub fn log(&self) -> String {
