@@ -5,6 +5,7 @@
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
 //!   [`control`]: what an administrator tells one node.
+//! - [`cause`]: the causes of refusals and failures that travel as text.
 //! - [`table`]: the properties of each request. [`access`]: its operation and its keys.
 //! - [`health`]: whether a cluster is healthy, degraded or unavailable.
 //! - [`members`], [`names`], [`auth`]: the members of a cluster, valid names and addresses,
@@ -23,6 +24,7 @@
 pub mod access;
 pub mod auth;
 pub mod bounded;
+pub mod cause;
 pub mod codec;
 pub mod command;
 pub mod control;

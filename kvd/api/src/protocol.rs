@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::status::NodeStatus;
 use crate::bounded::vec_at_most;
+use crate::cause::{Cause, Limit, beyond_the_limit, overload, setting_of};
 use crate::command::{
     ANSWER_ITEMS_CEILING, CommandResult, Custom, KeyValue, RangeQuery, RangeResult,
 };
@@ -21,7 +22,7 @@ use crate::envelope::SessionRef;
 use crate::health::{Survey, Vitals};
 use crate::history::{Authorship, Changes, HistoryLimits, WatchQuery};
 use crate::lease::LeaseInfo;
-use crate::limits::{LimitError, SessionLimits, beyond_the_limit};
+use crate::limits::LimitError;
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
 use crate::rights::{OwnRights, RightsTable};
@@ -798,17 +799,17 @@ pub enum Refusal {
     /// A bounded queue is full, or the memory of a member: see [`Refusal::out_of_memory`].
     #[error("{}", overload(what, *.limit))]
     Overloaded {
-        /// The queue.
+        /// The name of the [`Limit`]. [`Refusal::cause`] returns it as a type.
         what: String,
-        /// Its limit.
+        /// The limit.
         limit: u64,
     },
     /// Something is larger than its limit.
     #[error("{}{}", beyond_the_limit(what, *.bytes, *.limit), setting_of(what))]
     TooLarge {
-        /// One of `key`, `value`, `request`, `transaction`, `command`, `reply` and `answer`.
+        /// The name of the [`Limit`]. [`Refusal::cause`] returns it as a type.
         what: String,
-        /// Its size in bytes; for a transaction, the number of its steps.
+        /// The size in bytes; for a transaction, the number of its steps.
         bytes: u64,
         /// The limit.
         limit: u64,
@@ -924,51 +925,6 @@ pub enum Refusal {
     },
 }
 
-const SESSIONS_IN_USE: &str = "sessions in use";
-
-const MEMORY: &str = "memory";
-
-fn overload(what: &str, limit: u64) -> String {
-    let (unit, setting) = (unit_of(what, limit), setting_of(what));
-    match what {
-        MEMORY => format!(
-            "no memory left for more data: a member has a budget of {} MiB{setting}",
-            limit >> 20
-        ),
-        _ => format!("overloaded: {what}, limit {limit}{unit}{setting}"),
-    }
-}
-
-/// The unit of the limit of a queue, unless that counts what the queue holds. Sessions have limits of
-/// both kinds under one name, which released clients compare.
-fn unit_of(what: &str, limit: u64) -> &'static str {
-    let sessions = SessionLimits::default();
-    match what {
-        "requests waiting" | "requests waiting in memory" => " bytes",
-        SESSIONS_IN_USE if limit == sessions.total_result_bytes as u64 => " bytes of results",
-        "results kept for the session" if limit == sessions.result_bytes as u64 => " bytes",
-        _ => "",
-    }
-}
-
-/// The setting of a node that limits something, as the end of a sentence.
-fn setting_of(what: &str) -> &'static str {
-    match what {
-        "key" => " (limits.key_bytes)",
-        "value" | "command" | "question" => " (limits.value_bytes)",
-        "request" => " (limits.request_bytes)",
-        "transaction" => " (limits.txn_ops)",
-        "requests waiting" => " (limits.uncommitted_bytes)",
-        "requests waiting in memory" => " (a share of limits.memory_bytes)",
-        "watchers" => " (limits.watchers)",
-        "HTTP connections" => " (limits.http_clients)",
-        "HTTP watchers" => " (limits.http_watchers)",
-        "leases" => " (limits.leases)",
-        MEMORY => " (limits.memory_bytes)",
-        _ => "",
-    }
-}
-
 impl From<LimitError> for Refusal {
     fn from(error: LimitError) -> Refusal {
         match error {
@@ -987,32 +943,28 @@ impl From<LimitError> for Refusal {
 impl Refusal {
     /// The refusal of a new session while the table of sessions is full.
     pub fn sessions_full(limit: u64) -> Refusal {
-        let what = SESSIONS_IN_USE.into();
-        Refusal::Overloaded { what, limit }
+        Limit::Sessions.overloaded(limit)
     }
 
     /// Whether this is [`Refusal::sessions_full`].
     pub fn is_sessions_full(&self) -> bool {
-        matches!(self, Refusal::Overloaded { what, .. } if what == SESSIONS_IN_USE)
+        self.cause() == Some(Cause::Overloaded(Limit::Sessions))
     }
 
     /// The refusal of a write that does not fit into a member's memory budget. Clients of all
     /// releases can read it. Trying again soon does not help.
     pub fn out_of_memory(budget_bytes: u64) -> Refusal {
-        let (what, limit) = (MEMORY.into(), budget_bytes);
-        Refusal::Overloaded { what, limit }
+        Limit::Memory.overloaded(budget_bytes)
     }
 
     /// Whether this is [`Refusal::out_of_memory`].
     pub fn is_out_of_memory(&self) -> bool {
-        matches!(self, Refusal::Overloaded { what, .. } if what == MEMORY)
+        self.cause() == Some(Cause::Overloaded(Limit::Memory))
     }
 
-    /// Whether a command was refused because a member does not know its version. An older node says
-    /// so with the text of [`DecodeError::NewerVersion`].
+    /// Whether a command was refused because a member does not know its version.
     pub fn is_for_version(&self) -> bool {
-        matches!(self, Refusal::OlderMembers { .. })
-            || matches!(self, Refusal::BadRequest { why } if why.starts_with("format version "))
+        matches!(self, Refusal::OlderMembers { .. }) || self.cause() == Some(Cause::NewerVersion)
     }
 
     /// Whether this attempt may have had an effect. An operation has failed only if all of its

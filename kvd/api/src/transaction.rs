@@ -12,6 +12,7 @@ use super::command::{
 };
 use super::protocol::Refusal;
 use super::wording::counted;
+use crate::cause::Limit;
 
 /// Changes of several keys that take effect together, as one revision: `then` if all conditions
 /// hold, else `otherwise`.
@@ -137,12 +138,7 @@ impl CommandResult {
 fn refusal_of(result: &OpResult) -> Option<Refusal> {
     let why = match result {
         OpResult::NoSuchLease { id } => return Some(Refusal::NoSuchLease { id: *id }),
-        OpResult::TooManyLeases { limit } => {
-            return Some(Refusal::Overloaded {
-                what: "leases".to_owned(),
-                limit: *limit,
-            });
-        }
+        OpResult::TooManyLeases { limit } => return Some(Limit::Leases.overloaded(*limit)),
         OpResult::LeaseExists { id } => format!("there is a lease {id} already"),
         OpResult::WrittenTwice { key } => {
             format!("the transaction writes {} twice", key.escape_ascii())
