@@ -5,6 +5,7 @@ mod rights;
 
 use std::fmt::{self, Write as _};
 
+use kvd_api::cause::{Cause, Limit};
 use kvd_api::protocol::Refusal;
 use kvd_api::wording::agreeing;
 use kvd_client::client::{ClientError, Evidence, Finding, Reachability};
@@ -32,7 +33,7 @@ pub(crate) struct Fault {
     facts: Box<Facts>,
 }
 
-/// What scripts are told besides the message.
+/// What scripts and callers are told besides the message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Facts {
     kind: ErrorKind,
@@ -41,6 +42,10 @@ struct Facts {
     has_result: bool,
     /// What cannot be reached is etcd or a single node, not the cluster.
     is_about_another: bool,
+    /// The name that the cluster has refused, because no member has it.
+    unknown_member: Option<String>,
+    /// The first line of `known` says that a refused request has written nothing.
+    says_nothing_written: bool,
 }
 
 impl Fault {
@@ -55,6 +60,8 @@ impl Fault {
                 circumstances: Circumstances::default(),
                 has_result: false,
                 is_about_another: false,
+                unknown_member: None,
+                says_nothing_written: false,
             }),
         }
     }
@@ -78,6 +85,18 @@ impl Fault {
 
     pub(crate) fn is_cluster_unreachable(&self) -> bool {
         self.code == ExitCode::Unreachable && !self.facts.is_about_another
+    }
+
+    pub(crate) fn unknown_member(&self) -> Option<&str> {
+        self.facts.unknown_member.as_deref()
+    }
+
+    /// For a command of many writes: the refusal of one does not mean that nothing was written.
+    pub(crate) fn among_other_writes(mut self) -> Fault {
+        if std::mem::take(&mut self.facts.says_nothing_written) {
+            self.known.remove(0);
+        }
+        self
     }
 
     /// An error with exit code 1: the answer is no.
@@ -279,14 +298,19 @@ fn no_quorum(code: ExitCode, detail: &str, evidence: &Evidence) -> Fault {
 }
 
 fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
-    let fault = Fault::new(code, format!("refused: {refusal}"))
+    let mut fault = Fault::new(code, format!("refused: {refusal}"))
         .with_kind(refusal.into())
         .with_known(NOTHING_WRITTEN);
+    fault.facts.says_nothing_written = true;
+    let cause = refusal.cause();
+    if let Some(Cause::NoSuchMember(name)) = cause {
+        fault.facts.unknown_member = Some(name.to_owned());
+    }
     match refusal {
-        Refusal::TooLarge { what, .. } if what == "answer" => {
+        _ if cause == Some(Cause::TooLarge(Limit::Answer)) => {
             fault.with_help("ask for less at once; a watch of large values cannot have --prev")
         }
-        Refusal::TooLarge { what, .. } if what == "time to live" => {
+        _ if cause == Some(Cause::TooLarge(Limit::TimeToLive)) => {
             fault.with_help("give a shorter --ttl")
         }
         Refusal::TooLarge { .. } => {
@@ -387,16 +411,18 @@ if a majority is lost for good: kvd recover plan DIR, on a machine that is left
 
     #[test]
     fn a_refusal_says_that_nothing_was_written() {
-        let refusal = Refusal::TooLarge {
-            what: "value".to_owned(),
-            bytes: 9,
-            limit: 8,
-        };
+        let refusal = Limit::Value.too_large(9, 8);
         let text = Fault::from(ClientError::Refused(refusal)).render(false);
         assert!(
             text.contains("refused: value of 9 bytes is beyond the limit of 8 bytes (limits.value_bytes)\n  nothing was written\n"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_refusal_among_other_writes_keeps_all_else_that_is_known() {
+        let fault = Fault::from(ClientError::Refused(Refusal::NoSpace)).with_known("x");
+        assert_eq!(fault.among_other_writes().among_other_writes().known, ["x"]);
     }
 
     #[test]

@@ -70,8 +70,10 @@ pub(super) fn reason(status: &Status) -> String {
 
 /// Whether etcd refuses the user, or the user lacks a right.
 pub(super) fn is_denial(status: &Status) -> bool {
-    let message = status.message();
-    let is_login = message.contains("authentication failed") || message.contains("user name is");
+    let is_login = matches!(
+        Error::of(status),
+        Some(Error::AuthFailed | Error::NoPasswordUser | Error::UserEmpty)
+    );
     is_login || status.code() == Code::PermissionDenied
 }
 

@@ -10,10 +10,9 @@ use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 
-/// Gives the name `no_such_node` to a leader's refusal of an unknown member. Only its sentence
-/// tells that refusal from others.
+/// Gives the name `no_such_node` to a leader's refusal of an unknown member.
 pub(super) async fn name_unknown(client: &Client, fault: Fault) -> Fault {
-    let Some((_, node)) = fault.what.split_once("no member is called ") else {
+    let Some(node) = fault.unknown_member() else {
         return fault;
     };
     // The refusal is the error to report, also if the members cannot be told.

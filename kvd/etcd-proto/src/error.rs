@@ -89,6 +89,7 @@ errors! {
     ElectionNotLeader Unknown "election: not leader",
     ElectionLeaderMissing Unknown "\"leader\" field must be provided",
     SessionExpired Unknown "mutex: session is expired",
+    NoPasswordUser Unknown "auth: authentication failed, password was given for no password user",
 }
 
 impl From<Error> for Status {

@@ -13,7 +13,7 @@ use crate::command::{Answer, argument};
 use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::document::keys::{Deleted, WouldDelete};
-use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::fault::Fault;
 use crate::output::Sentence;
 
 /// Keys or prefixes per write, each of which is atomic: the nodes' default limit of steps in a
@@ -130,12 +130,12 @@ async fn remove(
 }
 
 /// An error is about one write, and earlier ones may have removed keys.
-fn after_removals(mut fault: Fault, count: u64) -> Fault {
+fn after_removals(fault: Fault, count: u64) -> Fault {
     if count == 0 {
         return fault;
     }
-    fault.known.retain(|known| known != NOTHING_WRITTEN);
-    fault.with_known(format!("{} removed before", counted(count, "key")))
+    let removed = format!("{} removed before", counted(count, "key"));
+    fault.among_other_writes().with_known(removed)
 }
 
 fn removal(ranges: &[KeyRange], fence: Option<u64>) -> Command {

@@ -32,7 +32,7 @@ use crate::command::etcd::{self, Access};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
 use crate::document::from_etcd::ImportedFromEtcd;
-use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::fault::Fault;
 use crate::output::Printer;
 use crate::signals::Signals;
 
@@ -191,8 +191,8 @@ fn prefix(args: &EtcdArgs) -> Result<Bytes, Fault> {
 }
 
 /// Adds to an error what the import has done before it.
-fn explain(mut fault: Fault, mirror: &Mirror<'_>) -> Fault {
-    fault.known.retain(|known| known != NOTHING_WRITTEN);
+fn explain(fault: Fault, mirror: &Mirror<'_>) -> Fault {
+    let fault = fault.among_other_writes();
     match mirror.written() {
         None => fault.with_known("no key was written"),
         Some(written) => fault.with_written(written).with_known(

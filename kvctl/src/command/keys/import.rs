@@ -28,8 +28,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use kvd_api::cause::{Cause, Limit};
 use kvd_api::command::{CmpOp, Command, Compare, Op, Test, Txn};
-use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError, ClientOptions, PendingWrite};
 use serde_json::Value;
@@ -46,7 +46,7 @@ use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::files::{self, Imported, Reading, WouldImport};
 use crate::duration::rounded;
-use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::fault::Fault;
 use crate::output::{Sentence, View, record, write_stderr};
 
 /// Attempts to learn whether the longest key and value are within the limits.
@@ -151,10 +151,10 @@ async fn check_limits(client: &Client, report: &FileReport) -> Result<(), Fault>
         Err(ClientError::Refused(refusal)) => refusal,
         Err(error) => return Err(error.into()),
     };
-    let line = if let Refusal::TooLarge { what, .. } = &refusal {
-        Some(if what == "key" { key_line } else { value_line })
-    } else {
-        None
+    let line = match refusal.cause() {
+        Some(Cause::TooLarge(Limit::Key)) => Some(key_line),
+        Some(Cause::TooLarge(_)) => Some(value_line),
+        _ => None,
     };
     let mut fault = Fault::from(ClientError::Refused(refusal));
     if let Some(line) = line {
@@ -378,7 +378,7 @@ impl<'a> Import<'a> {
         }
         if self.keys_in_flight > 0 {
             let later = counted(self.keys_in_flight, "later key");
-            fault.known.retain(|known| known != NOTHING_WRITTEN);
+            fault = fault.among_other_writes();
             fault = fault.with_known(format!("{later} had been sent, and may be written too"));
         }
         fault
@@ -409,7 +409,7 @@ impl<'a> Import<'a> {
 /// Adds to an error how many keys were written before it: the error itself is about one write only.
 fn explain(mut fault: Fault, written: u64) -> Fault {
     if written > 0 {
-        fault.known.retain(|known| known != NOTHING_WRITTEN);
+        fault = fault.among_other_writes();
     }
     fault.with_written(written).with_known(format!(
         "keys certainly written before: {written}; the same import can be run again"

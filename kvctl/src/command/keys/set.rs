@@ -8,6 +8,7 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use bytes::Bytes;
+use kvd_api::cause::Limit;
 use kvd_api::command::{
     CmpOp, Command, CommandResult, Compare, KeyValue, Op, OpResult, RangeQuery, Test, Txn,
 };
@@ -302,11 +303,7 @@ fn read(input: impl Read, fault: impl Fn(io::Error) -> Fault) -> Result<Bytes, F
         .read_to_end(&mut bytes)
         .map_err(fault)?;
     if bytes.len() as u64 > limit {
-        let refusal = Refusal::TooLarge {
-            what: "value".to_owned(),
-            bytes: bytes.len() as u64,
-            limit,
-        };
+        let refusal = Limit::Value.too_large(bytes.len() as u64, limit);
         return Err(ClientError::Refused(refusal).into());
     }
     Ok(bytes.into())

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use kvd_api::cause::Phrase;
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::{Status, Streaming};
 use kvd_etcd_proto::{Method, WatchCreateRequest, WatchRequest, WatchResponse};
@@ -157,7 +158,7 @@ fn refusal(canceled: &WatchResponse) -> Fault {
     }
     let why = crate::command::shown(canceled.cancel_reason.as_bytes());
     let what = format!("etcd refuses the watch: {why}");
-    match why.contains("permission denied") {
+    match Phrase::WatchDenied.matches(&why) {
         true => Fault::new(ExitCode::NotAuthorised, what)
             .with_help("--follow needs the right to read all keys, also with --prefix"),
         false => Fault::new(ExitCode::Refused, what),
