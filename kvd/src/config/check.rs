@@ -13,7 +13,7 @@ use kvd_api::names::{bracketed, check_address, check_name};
 use raft_log::{OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use raft_net::{Access, ClusterId};
 
-use super::layer::{Setting, Settings, Value};
+use super::layer::{Settings, Value};
 use super::problem::{Origin, Problem};
 use super::unit::{format_bytes, format_duration, parse_bytes, parse_duration};
 use super::{
@@ -140,22 +140,12 @@ impl Reader<'_> {
         self.problem(path, format!("{path} cannot be used"), label.into(), None);
     }
 
-    fn is_reported(&self, path: &str) -> bool {
-        self.problems
-            .iter()
-            .any(|it| it.title.starts_with(&format!("{path} ")))
-    }
-
     /// The text of a setting. If it is missing, the problem says where it usually comes from.
     fn text(&mut self, path: &str) -> Option<String> {
-        match self.settings.get(path) {
-            Some(Setting {
-                value: Value::Text(text),
-                ..
-            }) => Some(text.clone()),
-            // The file has the key, with a value of another type.
-            Some(_) | None if self.is_reported(path) => None,
-            Some(_) | None => {
+        match self.settings.get(path).map(|setting| &setting.value) {
+            Some(Value::Text(text)) => Some(text.clone()),
+            Some(Value::WrongType) => None,
+            Some(Value::Table(_)) | None => {
                 let (section, name) = path.split_once('.').unwrap_or((path, path));
                 self.problem(
                     path,

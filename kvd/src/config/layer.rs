@@ -21,6 +21,8 @@ pub(crate) enum Value {
     Text(String),
     /// Names and addresses, each with its own origin.
     Table(Vec<(String, String, Origin)>),
+    /// A key without a default has a value of the wrong type in the file. That is reported already.
+    WrongType,
 }
 
 /// The settings of all layers by `section.name`; a later layer overwrites an earlier one.
@@ -101,12 +103,17 @@ fn add_section(
         let origin = in_file(text, value.span());
         match read_value(key, value.get_ref(), text) {
             Ok(value) => insert(settings, key, value, origin),
-            Err(label) => problems.push(Problem {
-                title: format!("{} cannot be used", key.path()),
-                label,
-                origin,
-                help: None,
-            }),
+            Err(label) => {
+                if key.default.is_none() {
+                    insert(settings, key, Value::WrongType, origin.clone());
+                }
+                problems.push(Problem {
+                    title: format!("{} cannot be used", key.path()),
+                    label,
+                    origin,
+                    help: None,
+                });
+            }
         }
     }
 }

@@ -78,6 +78,7 @@ fn lines(value_and_remark: impl Fn(&Key) -> Option<(String, String)>) -> String 
 pub(super) fn value_text(setting: &Setting) -> String {
     match &setting.value {
         Value::Text(text) => text.clone(),
+        Value::WrongType => String::new(),
         Value::Table(entries) => entries
             .iter()
             .map(|(name, address, _)| format!("{name}={address}"))
