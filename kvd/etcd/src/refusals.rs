@@ -3,6 +3,7 @@
 //! Libraries repeat a read at another node if the code is `Unavailable`, and nothing else. So every
 //! refusal that another node may lift has that code.
 
+use kvd_api::cause::{Cause, Limit};
 use kvd_api::command::OpResult;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_api::rights::RightsRefusal;
@@ -27,7 +28,7 @@ pub(crate) fn of_refusal(refusal: Refusal) -> Status {
         // The code of a full database, with a text that names the real cause.
         _ if refusal.is_out_of_memory() => return Status::resource_exhausted(own(&refusal)),
         Refusal::Overloaded { .. } => Error::TooManyRequests,
-        Refusal::TooLarge { what, .. } if what == "transaction" => Error::TooManyOps,
+        _ if refusal.cause() == Some(Cause::TooLarge(Limit::Transaction)) => Error::TooManyOps,
         Refusal::TooLarge { .. } => Error::RequestTooLarge,
         Refusal::NoSpace => Error::NoSpace,
         Refusal::NotAuthorised { .. } => Error::PermissionDenied,

@@ -6,8 +6,9 @@
 mod advice;
 mod task;
 
-use std::io::{self, ErrorKind};
 use std::path::Path;
+
+use kvd_api::cause::SystemError;
 
 use crate::exit::Failure;
 
@@ -25,21 +26,13 @@ pub(crate) struct Report {
     help: Option<String>,
 }
 
-/// The error of a system call at the end of a message.
-struct SystemError<'a> {
-    /// The message before it.
-    context: &'a str,
-    /// Its text, without the number.
-    reason: String,
-    kind: ErrorKind,
-}
-
 impl Report {
     pub(crate) fn of(failure: &Failure, task: &Task) -> Report {
+        // `Failure` is released with public fields only, so it cannot get one for its cause.
         let system = SystemError::at_end_of(&failure.what);
         let file = failure.file.as_deref();
         let what = match &system {
-            Some(system) => system.headline(file, task),
+            Some(system) => headline(system.context, file, task),
             None => failure.what.clone(),
         };
         let help = advice::next_step(failure, system.as_ref().map(|it| it.kind), task);
@@ -72,41 +65,23 @@ impl Report {
     }
 }
 
-impl SystemError<'_> {
-    /// A [`Failure`] keeps only the text of its cause, which ends with the number of the error.
-    fn at_end_of(message: &str) -> Option<SystemError<'_>> {
-        let (_, number) = message.strip_suffix(')')?.rsplit_once(" (os error ")?;
-        let error = io::Error::from_raw_os_error(number.parse().ok()?);
-        let text = error.to_string();
-        let context = message.strip_suffix(&text)?;
-        let (reason, _) = text.rsplit_once(" (")?;
-        let (first, rest) = reason.split_at_checked(1)?;
-        Some(SystemError {
-            context: context.trim_end_matches([':', ' ']),
-            reason: first.to_lowercase() + rest,
-            kind: error.kind(),
-        })
-    }
-
-    /// What could not be done. Some messages only name the file, or not even that.
-    fn headline(&self, file: Option<&Path>, task: &Task) -> String {
-        match file {
-            Some(file) if task.reads(file) => format!("cannot read {}", task.describe_input()),
-            Some(file) if self.context.is_empty() || Path::new(self.context) == file => {
-                format!("cannot use {}", file.display())
-            }
-            // The log names the call and the file: "sync log/segment-1".
-            Some(file)
-                if self
-                    .context
-                    .split_once(' ')
-                    .is_some_and(|(_, it)| Path::new(it) == file) =>
-            {
-                format!("{} failed", self.context)
-            }
-            None if self.context.is_empty() => "a call of the system failed".to_owned(),
-            Some(_) | None => self.context.to_owned(),
+/// What could not be done. Some messages only name the file, or not even that.
+fn headline(context: &str, file: Option<&Path>, task: &Task) -> String {
+    match file {
+        Some(file) if task.reads(file) => format!("cannot read {}", task.describe_input()),
+        Some(file) if context.is_empty() || Path::new(context) == file => {
+            format!("cannot use {}", file.display())
         }
+        // The log names the call and the file: "sync log/segment-1".
+        Some(file)
+            if context
+                .split_once(' ')
+                .is_some_and(|(_, it)| Path::new(it) == file) =>
+        {
+            format!("{context} failed")
+        }
+        None if context.is_empty() => "a call of the system failed".to_owned(),
+        Some(_) | None => context.to_owned(),
     }
 }
 

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use kvd_api::cause::Phrase;
 use kvd_store::machine::Machines;
 use raft_net::NetEvent;
 use tokio::sync::mpsc;
@@ -35,7 +36,7 @@ use super::links::Links;
 use super::links::knocks::Handshake;
 use super::logins::Logins;
 use super::memory::Memory;
-use super::observe::observer::{Observer, STOPPING};
+use super::observe::observer::Observer;
 use super::orders::Owner;
 use super::replies::Replies;
 use super::shared::Shared;
@@ -178,7 +179,7 @@ impl EventLoop {
             if let ((), (), Err(_)) = tokio::join!(clients, calls, watchers) {
                 tracing::debug!("HTTP watchers left without their last event");
             }
-            self.shared.endpoint.close(STOPPING).await;
+            self.shared.endpoint.close(Phrase::Stopping.text()).await;
         }
         let ended = self.disk.end(matches!(end, Ok(End::Stopped))).await;
         end?;

@@ -45,6 +45,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use kvd_api::auth::Principal;
+use kvd_api::cause::Phrase;
 use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
@@ -110,7 +111,7 @@ pub(super) async fn serve(
     connections_max: usize,
     site: Site,
 ) -> Result<SocketAddr, Failure> {
-    let what = format!("http listener {listen}");
+    let what = format!("{} {listen}", Phrase::HttpListener.text());
     let listener = tokio::net::TcpListener::bind(listen)
         .await
         .map_err(|error| Failure::start(&what, &error))?;

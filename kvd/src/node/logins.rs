@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvd_api::auth::{Principal, Role};
+use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use kvd_api::rights::PasswordHash;
 use kvd_api::rights::password::{PASSWORD_BYTES_MAX, PasswordError, Secret, Token};
@@ -225,9 +226,6 @@ fn check_length(password: &[u8]) -> Result<(), LoginError> {
     if password.len() <= PASSWORD_BYTES_MAX {
         return Ok(());
     }
-    Err(LoginError::Refused(Refusal::TooLarge {
-        what: "password".into(),
-        bytes: password.len() as u64,
-        limit: PASSWORD_BYTES_MAX as u64,
-    }))
+    let refusal = Limit::Password.too_large(password.len() as u64, PASSWORD_BYTES_MAX as u64);
+    Err(LoginError::Refused(refusal))
 }

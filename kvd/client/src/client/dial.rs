@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvd_api::cause::Phrase;
 use kvd_api::protocol::{CLIENT_VERSION, MemberAddress, Request, RequestFrame, Response};
 use raft_net::{
     ConnectError, Credentials, FrameReceiver, FrameSender, connect_client, is_port_closed,
@@ -14,7 +15,7 @@ use raft_net::{
 use tokio::net::UnixStream;
 
 use super::certificate_files::CertificateFiles;
-use super::error::{Reachability, TOO_MANY_CONNECTIONS};
+use super::error::Reachability;
 use super::link::Link;
 
 /// Prefix of endpoints that name an admin socket instead of a host.
@@ -200,7 +201,7 @@ fn reachability_of(error: ConnectError) -> Reachability {
         ConnectError::Rejected(reason)
             if reason.refusal == Some(raft_net::Refusal::TooManyConnections) =>
         {
-            Reachability::CertificateRejected(TOO_MANY_CONNECTIONS.to_owned())
+            Reachability::CertificateRejected(Phrase::TooManyConnections.text().to_owned())
         }
         ConnectError::Rejected(reason) => Reachability::CertificateRejected(reason.to_string()),
         _ => Reachability::Lost(said),

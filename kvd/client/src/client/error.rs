@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use kvd_api::cause::Phrase;
 use kvd_api::health::quorum_size;
 use kvd_api::protocol::Refusal;
 use kvd_api::status::NodeRole;
@@ -126,10 +127,6 @@ pub struct Finding {
     pub found: Reachability,
 }
 
-/// The reason of a node that rejects a valid certificate. It does not tell which limit is reached.
-pub(super) const TOO_MANY_CONNECTIONS: &str =
-    "too many connections (limits.clients or limits.clients_per_identity)";
-
 /// Whether an endpoint could be reached, and if not, why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -177,7 +174,9 @@ impl fmt::Display for Reachability {
             }
             Reachability::ConnectionRefused => f.write_str("connection refused"),
             Reachability::TimedOut => f.write_str("timed out"),
-            Reachability::CertificateRejected(reason) if reason == TOO_MANY_CONNECTIONS => {
+            Reachability::CertificateRejected(reason)
+                if Phrase::TooManyConnections.matches(reason) =>
+            {
                 write!(f, "has {reason}")
             }
             Reachability::CertificateRejected(reason) => {

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use kvd_api::cause::Limit;
 use kvd_api::command::{Command, Custom, KeyRange, RangeQuery, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::history::WatchQuery;
@@ -113,15 +114,11 @@ impl Call {
     /// Checks that the request fits into a frame. A node would close the connection at a larger
     /// frame, and the client would retry until its time ran out, with an unknown outcome.
     pub(crate) fn check_size(&self) -> Result<(), Refusal> {
-        let (bytes, limit) = (self.payload_bytes(), FRAME_PAYLOAD_BYTES_MAX);
-        if bytes <= limit {
+        let bytes = self.payload_bytes();
+        if bytes <= FRAME_PAYLOAD_BYTES_MAX {
             return Ok(());
         }
-        Err(Refusal::TooLarge {
-            what: "request".to_owned(),
-            bytes: bytes as u64,
-            limit: limit as u64,
-        })
+        Err(Limit::Request.too_large(bytes as u64, FRAME_PAYLOAD_BYTES_MAX as u64))
     }
 
     /// Replaces a strict transaction by the form that older members know. Returns whether it was one.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::{Body as _, Frame};
 use http_body_util::BodyExt;
+use kvd_api::cause::Phrase;
 use kvd_etcd_proto::{Error, json};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -113,12 +114,12 @@ impl Incoming {
             }
         };
         // Only transactions can be nested. Both decoders name their limit only in the text.
-        decoded.map_err(
-            |status| match status.message().contains("recursion limit") {
-                true => Error::TooManyOps.into(),
-                false => status,
-            },
-        )
+        match decoded {
+            Err(status) if Phrase::RecursionLimit.matches(status.message()) => {
+                Err(Error::TooManyOps.into())
+            }
+            other => other,
+        }
     }
 
     async fn next_bytes(&mut self) -> Result<Option<Bytes>, Status> {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
+use kvd_api::cause::Limit;
 use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_client::backup::BackupHeader;
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
@@ -64,8 +65,7 @@ impl BackupStreams {
             self.open
                 .retain(|_, stream| stream.thread.strong_count() > 0);
             if self.open.len() >= STREAMS_MAX {
-                let (what, limit) = ("backups".to_owned(), STREAMS_MAX as u64);
-                return refuse(Refusal::Overloaded { what, limit });
+                return refuse(Limit::Backups.overloaded(STREAMS_MAX as u64));
             }
             let stream = self.begin(client, *state);
             self.open.insert(client, stream);

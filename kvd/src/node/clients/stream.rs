@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use kvd_api::auth::Principal;
+use kvd_api::cause::Limit;
 use kvd_api::codec::DecodeError;
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::{FrameError, FrameReceiver, FrameSender};
@@ -155,8 +156,7 @@ fn queue<W: AsyncWrite + Unpin>(
     let Err(FrameError::TooLarge { bytes, limit }) = queued else {
         return queued;
     };
-    let what = "answer".into();
-    let mut refusal = Refusal::TooLarge { what, bytes, limit };
+    let mut refusal = Limit::Answer.too_large(bytes, limit);
     if let Response::Written { .. } = answer.body {
         let why = format!("the write was applied, but its {refusal}");
         refusal = Refusal::OutcomeUnknown { why };

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kvd_api::cause::Phrase;
 use raft_net::{Access, CredentialError, Foreign};
 use tokio::sync::watch;
 
@@ -122,7 +123,8 @@ fn file_of<'a>(own: &'a EtcdCertificate, error: &'a CredentialError) -> &'a Path
         CredentialError::Missing { path }
         | CredentialError::Unreadable { path, .. }
         | CredentialError::WidePermissions { path, .. } => path,
-        CredentialError::Malformed { what: "key", .. } | CredentialError::KeyMismatch => &own.key,
+        CredentialError::Malformed { what, .. } if Phrase::MalformedKey.matches(what) => &own.key,
+        CredentialError::KeyMismatch => &own.key,
         _ => &own.cert,
     }
 }

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use axum::serve::Listener;
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
+use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -163,8 +164,7 @@ impl Place {
         let Kind::Extra(limit) = self.taken().kind else {
             return None;
         };
-        let (what, limit) = ("HTTP connections".into(), limit as u64);
-        Some(Refusal::Overloaded { what, limit })
+        Some(Limit::HttpConnections.overloaded(limit as u64))
     }
 
     /// Changes to a place among the watchers. The connection must be closed after this request.
@@ -173,10 +173,7 @@ impl Place {
     /// All of these places are taken.
     pub(super) fn become_watcher(&self, watchers: &WatcherPlaces) -> Result<(), Refusal> {
         let permit = watchers.places.clone().try_acquire_owned();
-        let permit = permit.map_err(|_| Refusal::Overloaded {
-            what: "HTTP watchers".into(),
-            limit: watchers.count.into(),
-        })?;
+        let permit = permit.map_err(|_| Limit::HttpWatchers.overloaded(watchers.count.into()))?;
         self.free_seat();
         *self.taken() = Taken {
             permit: Some(permit),

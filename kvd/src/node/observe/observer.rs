@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvd_api::cause::Phrase;
 use kvd_api::health::SLOW_SYNC;
 use kvd_timeline::Event;
 use raft_core::{Event as CoreEvent, NodeId, Term};
@@ -23,9 +24,6 @@ use kvd_core::records::Witness;
 
 /// A write to the log that takes longer is worth a record.
 const SLOW_SYNC_US: u32 = SLOW_SYNC.as_micros() as u32;
-
-/// The reason with which a node closes its links when it stops in good order.
-pub(crate) const STOPPING: &str = "stopping";
 
 pub(crate) struct Observer {
     pub(crate) recorder: Recorder,
@@ -143,7 +141,7 @@ impl Observer {
 
     /// Records that a peer stops, if it closed its link with this reason.
     pub(crate) fn record_farewell(&mut self, shared: &Shared, peer: u64, reason: &str) {
-        if reason.contains(STOPPING) {
+        if Phrase::Stopping.matches(reason) {
             let peer = shared.driver.name_of(NodeId(peer));
             self.recorder.record(Event::PeerStopped { peer });
         }

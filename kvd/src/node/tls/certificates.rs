@@ -15,6 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
+use kvd_api::cause::Phrase;
 use kvd_api::control::{PreparedRenewal, SEEN_CLIENTS_MAX, SeenClient};
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name, is_same_client};
 use kvd_api::protocol::{Refusal, Request, Response};
@@ -541,13 +542,11 @@ fn file_of(error: &CredentialError) -> &'static str {
             .find(|name| has_name(path, name))
             .unwrap_or("node.pem");
     }
-    if let CredentialError::Malformed { what: "CA", .. } = error {
-        return "ca.pem";
-    }
-    let is_of_key = matches!(error, CredentialError::Malformed { what: "key", .. });
-    match is_of_key || *error == CredentialError::KeyMismatch {
-        true => "node.key",
-        false => "node.pem",
+    match error {
+        CredentialError::Malformed { what, .. } if Phrase::MalformedCa.matches(what) => "ca.pem",
+        CredentialError::Malformed { what, .. } if Phrase::MalformedKey.matches(what) => "node.key",
+        CredentialError::KeyMismatch => "node.key",
+        _ => "node.pem",
     }
 }
 

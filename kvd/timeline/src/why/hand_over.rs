@@ -1,5 +1,7 @@
 //! Explains reigns that the leader ended itself, by a hand-over or by stepping down.
 
+use kvd_api::cause::Phrase;
+
 use super::cause::{Cause, Finding};
 use crate::course::outage::MOMENT_US;
 use crate::course::tenure::{End, Tenure};
@@ -9,9 +11,6 @@ use crate::words::length;
 
 /// A leader that was told to stop closes its links within this time after its hand-over.
 const FAREWELL_US: i64 = 1_000_000;
-
-/// The start of the note in which older releases record an unfit leader.
-const UNFIT_NOTE: &str = "is not fit to lead";
 
 /// Why a leader may be unfit.
 const UNFIT: [Cause; 3] = [Cause::Drain, Cause::FullDisk, Cause::Diverged];
@@ -109,7 +108,7 @@ impl Facts<'_> {
             Finding::new(&[Cause::SlowDisk], text)
         } else if let Event::Unfit { why } = event {
             unfit(name, *why)
-        } else if matches!(event, Event::Note { text } if text.starts_with(UNFIT_NOTE)) {
+        } else if matches!(event, Event::Note { text } if Phrase::UnfitLeader.matches(text)) {
             unfit(name, Unfitness::Unknown)
         } else {
             return None;
