@@ -12,19 +12,15 @@ use super::requests::Call;
 use super::{Client, ClientError, unexpected};
 
 impl Client {
-    /// Returns a key with its value and versions, or `None` if it does not exist.
-    ///
-    /// # Errors
-    /// As for [`Client::read`].
+    /// See [`Kv::get`](super::Kv::get).
+    #[doc(hidden)]
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<KeyValue>, ClientError> {
         let found = self.read(RangeQuery::key(key), Consistency::Linearizable);
         Ok(found.await?.result.items.pop())
     }
 
-    /// Sets a key. Returns the revision of the write.
-    ///
-    /// # Errors
-    /// As for [`Client::write`].
+    /// See [`Kv::put`](super::Kv::put).
+    #[doc(hidden)]
     pub async fn put(
         &self,
         key: impl Into<Bytes>,
@@ -34,10 +30,8 @@ impl Client {
         Ok(result.revision)
     }
 
-    /// Deletes a key. Returns whether it existed.
-    ///
-    /// # Errors
-    /// As for [`Client::write`].
+    /// See [`Kv::delete`](super::Kv::delete).
+    #[doc(hidden)]
     pub async fn delete(&self, key: impl Into<Bytes>) -> Result<bool, ClientError> {
         let result = self.write(delete(KeyRange::Key(key.into())).into()).await?;
         Ok(matches!(
@@ -69,21 +63,8 @@ impl Client {
         Ok((items, after))
     }
 
-    /// Begins a transaction: changes of several keys that take effect together, or not at all.
-    ///
-    /// ```no_run
-    /// # async fn example(client: kvd_client::Client) -> Result<(), kvd_client::ClientError> {
-    /// let moved = client
-    ///     .txn()
-    ///     .if_value("stock/1", "free")
-    ///     .put("stock/1", "sold")
-    ///     .put("orders/7", "stock/1")
-    ///     .run()
-    ///     .await?;
-    /// println!("{}", if moved.succeeded { "sold" } else { "too late" });
-    /// # Ok(())
-    /// # }
-    /// ```
+    /// See [`Kv::txn`](super::Kv::txn).
+    #[doc(hidden)]
     pub fn txn(&self) -> TransactionBuilder {
         TransactionBuilder {
             client: self.clone(),
@@ -95,7 +76,8 @@ impl Client {
     /// Runs a transaction that was put together elsewhere.
     ///
     /// # Errors
-    /// As for [`TransactionBuilder::run`].
+    /// As for [`Client::write`]. A transaction that writes a key twice, or uses an unknown lease, is
+    /// refused as a whole.
     pub async fn run_transaction(
         &self,
         transaction: Transaction,
@@ -107,7 +89,7 @@ impl Client {
     /// [`Client::write_named`].
     ///
     /// # Errors
-    /// As for [`TransactionBuilder::run`].
+    /// As for [`Client::run_transaction`].
     pub async fn run_named_transaction(
         &self,
         transaction: Transaction,
@@ -175,6 +157,7 @@ fn delete(range: KeyRange) -> Op {
 ///
 /// The steps run if all conditions hold. Steps after [`otherwise`](TransactionBuilder::otherwise)
 /// run if one of them does not.
+#[doc(hidden)]
 #[derive(Debug)]
 #[must_use = "a transaction does nothing until `run` is called"]
 pub struct TransactionBuilder {
@@ -264,8 +247,7 @@ impl TransactionBuilder {
     /// Runs the transaction. [`CommandResult::succeeded`] says whether all conditions held.
     ///
     /// # Errors
-    /// As for [`Client::write`]. A transaction that writes a key twice, or uses an unknown lease, is
-    /// refused as a whole.
+    /// As for [`Client::run_transaction`].
     pub async fn run(self) -> Result<CommandResult, ClientError> {
         self.client.run_transaction(self.transaction).await
     }

@@ -4,7 +4,7 @@
 //! below the name are data. The participant that was created first holds the lock; the others wait
 //! until the one before them is gone. The revision at which the holder's key was created is the
 //! fencing number: it is higher for each holder, and a write can require that its lock is still held
-//! ([`if_held`](super::TransactionBuilder::if_held)).
+//! ([`if_held`](super::KvTransaction::if_held)).
 
 mod presence;
 
@@ -63,27 +63,8 @@ enum Place {
 }
 
 impl Client {
-    /// Waits until this client holds the lock, and renews it from then on.
-    ///
-    /// If this process ends or loses the cluster, the lock is free again after `ttl`. `value` is for
-    /// others to read, for example who holds the lock. To give up after some time, use
-    /// `tokio::time::timeout`.
-    ///
-    /// A client that waits keeps its place through outages. If its key or its lease is taken away,
-    /// it queues again.
-    ///
-    /// ```no_run
-    /// # async fn example(client: kvd_client::Client) -> Result<(), kvd_client::ClientError> {
-    /// let lock = client.lock("jobs/backup", "host7", std::time::Duration::from_secs(10)).await?;
-    /// // Has no effect if another client holds the lock by now.
-    /// client.txn().if_held(lock.fence()).put("backup/last", "today").run().await?;
-    /// lock.release().await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// See [`ClientError`]. The lock is not held then.
+    /// See [`Kv::lock`](super::Kv::lock).
+    #[doc(hidden)]
     pub async fn lock(
         &self,
         name: &str,
@@ -96,11 +77,11 @@ impl Client {
         lock.ok_or(ClientError::Closed)
     }
 
-    /// Like [`lock`](Client::lock), but returns `None` when `give_up` completes first. The client
-    /// has left the queue then, so those behind it need not wait for its lease to end.
+    /// Like [`Kv::lock`](super::Kv::lock), but returns `None` when `give_up` completes first. The
+    /// client has left the queue then, so those behind it need not wait for its lease to end.
     ///
     /// # Errors
-    /// As for [`Client::lock`].
+    /// See [`ClientError`]. The lock is not held then.
     pub async fn lock_unless(
         &self,
         name: &str,
@@ -111,10 +92,8 @@ impl Client {
         self.acquire(name, value.into(), ttl, true, give_up).await
     }
 
-    /// Like [`lock`](Client::lock), but returns `None` if another client holds the lock.
-    ///
-    /// # Errors
-    /// As for [`Client::lock`].
+    /// See [`Kv::try_lock`](super::Kv::try_lock).
+    #[doc(hidden)]
     pub async fn try_lock(
         &self,
         name: &str,
@@ -125,11 +104,10 @@ impl Client {
             .await
     }
 
-    /// Like [`try_lock`](Client::try_lock), but gives up as [`lock_unless`](Client::lock_unless)
-    /// does.
+    /// Like [`Kv::try_lock`](super::Kv::try_lock), but gives up as [`Client::lock_unless`] does.
     ///
     /// # Errors
-    /// As for [`Client::lock`].
+    /// See [`ClientError`]. The lock is not held then.
     pub async fn try_lock_unless(
         &self,
         name: &str,
@@ -198,7 +176,7 @@ impl Client {
         }
     }
 
-    /// The key that holds a lock, if anybody does. Its value is the one given to [`Client::lock`].
+    /// The key that holds a lock, if anybody does. Its value is the one that the holder gave.
     ///
     /// Only a write can tell the lease of a key. While the cluster has no space for one, a key
     /// counts if it is named after a lease that has keys.

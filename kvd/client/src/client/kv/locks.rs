@@ -12,7 +12,8 @@ impl Kv {
     ///
     /// If this program ends or loses the cluster, the lock is free again after `ttl`. `value` is
     /// for others to read, for example who holds the lock. The call fails if the cluster cannot be
-    /// reached at its beginning. Once the client is in the queue, it waits through outages.
+    /// reached at its beginning. Once the client is in the queue, it waits through outages. If its
+    /// key or its lease is taken away, it queues again.
     ///
     /// ```no_run
     /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {
