@@ -3,12 +3,12 @@
 use bytes::Bytes;
 
 use super::access::Keys;
+use super::cause::{Limit, beyond_the_limit};
 use super::command::parts::{Part, Parts};
 use super::command::{ANSWER_ITEMS_CEILING, Command, PutRef, RangeQuery, TXN_LIST_CEILING};
 use super::etcd::URL_BYTES_MAX;
 use super::lease::LEASE_TTL_MS_MAX;
 use super::nested;
-use super::wording::{counted, spelled_time};
 
 /// Longest name of a state machine, in bytes.
 pub const MACHINE_NAME_BYTES_MAX: usize = 64;
@@ -69,16 +69,6 @@ pub enum LimitError {
     },
 }
 
-/// The sentence for something that is too large, with the units.
-pub(crate) fn beyond_the_limit(what: &str, size: u64, limit: u64) -> String {
-    let [size, limit] = [size, limit].map(|amount| match what {
-        "transaction" => counted(amount, "step"),
-        "time to live" => spelled_time(amount),
-        _ => counted(amount, "byte"),
-    });
-    format!("{what} of {size} is beyond the limit of {limit}")
-}
-
 /// Checks a command. Higher limits than the ceilings have no effect, because the command would be
 /// refused when it is applied.
 ///
@@ -112,7 +102,11 @@ pub fn check_put(limits: &CommandLimits, put: PutRef<'_>) -> Result<(), LimitErr
 /// The first list that is too long.
 pub fn check_lists(limits: &CommandLimits, encoded: &[u8]) -> Result<(), LimitError> {
     let long = Command::peek_long_list(encoded);
-    at_most("transaction", long.unwrap_or(0), limits.capped().txn_ops)
+    at_most(
+        Limit::Transaction,
+        long.unwrap_or(0),
+        limits.capped().txn_ops,
+    )
 }
 
 /// Checks a query.
@@ -136,8 +130,8 @@ impl CommandLimits {
     #[inline]
     fn check_part(&self, part: Part<'_>) -> Result<(), LimitError> {
         match part {
-            Part::List(steps) => at_most("transaction", steps, self.txn_ops),
-            Part::AllLists(steps) => at_most("transaction", steps, nested::PARTS_MAX),
+            Part::List(steps) => at_most(Limit::Transaction, steps, self.txn_ops),
+            Part::AllLists(steps) => at_most(Limit::Transaction, steps, nested::PARTS_MAX),
             Part::Compare { keys, value } => self.check_keys(keys).and(self.check_value(value)),
             Part::Put { key, value, .. } => {
                 self.check_key(key)?;
@@ -152,15 +146,15 @@ impl CommandLimits {
             }
             Part::Machine(custom) => {
                 at_most(
-                    "name of a state machine",
+                    Limit::MachineName,
                     custom.machine.len(),
                     MACHINE_NAME_BYTES_MAX,
                 )?;
-                at_most("command", custom.command.len(), self.value_bytes)
+                at_most(Limit::Command, custom.command.len(), self.value_bytes)
             }
-            Part::Url(url) => at_most("URL", url.len(), URL_BYTES_MAX),
+            Part::Url(url) => at_most(Limit::Url, url.len(), URL_BYTES_MAX),
             Part::GrantLease { ttl_ms } if ttl_ms > LEASE_TTL_MS_MAX => Err(LimitError::TooLarge {
-                what: "time to live",
+                what: Limit::TimeToLive.what(),
                 size: ttl_ms,
                 limit: LEASE_TTL_MS_MAX,
             }),
@@ -199,20 +193,20 @@ impl CommandLimits {
 
     /// Unlike a key, the end of a range may be empty.
     fn check_bound(&self, bound: &[u8]) -> Result<(), LimitError> {
-        at_most("key", bound.len(), self.key_bytes)
+        at_most(Limit::Key, bound.len(), self.key_bytes)
     }
 
     fn check_value(&self, value: &[u8]) -> Result<(), LimitError> {
-        at_most("value", value.len(), self.value_bytes)
+        at_most(Limit::Value, value.len(), self.value_bytes)
     }
 }
 
-fn at_most(what: &'static str, size: usize, limit: usize) -> Result<(), LimitError> {
+fn at_most(exceeded: Limit, size: usize, limit: usize) -> Result<(), LimitError> {
     if size <= limit {
         return Ok(());
     }
     Err(LimitError::TooLarge {
-        what,
+        what: exceeded.what(),
         size: size as u64,
         limit: limit as u64,
     })

@@ -618,7 +618,7 @@ impl Store {
     /// was proposed, and snapshots are written in its version.
     #[doc(hidden)]
     pub fn feature(&self) -> Feature {
-        let latest_first = [
+        let parts = [
             (Feature::AUTHORS, self.clock_offset_ms.is_some()),
             (Feature::RIGHTS, self.rights.changed_at() > 0),
             (Feature::ETCD, self.etcd.is_some()),
@@ -626,8 +626,9 @@ impl Store {
             (Feature::MACHINES, !self.machines.is_empty()),
             (Feature::MEMBERS, !self.members.is_empty()),
         ];
-        let used = latest_first.into_iter().find(|(_, is_used)| *is_used);
-        used.map_or(Feature::BASE, |(feature, _)| feature)
+        let used = parts.iter().filter(|(_, is_used)| *is_used);
+        let latest = used.max_by_key(|(feature, _)| (feature.peer, feature.snapshot));
+        latest.map_or(Feature::BASE, |(feature, _)| *feature)
     }
 
     /// The released name for: the state has parts of command version 6 or later.

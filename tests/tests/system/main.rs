@@ -23,6 +23,7 @@ mod machines;
 mod model;
 mod namespaces;
 mod new_keys;
+mod next_command;
 mod openapi;
 mod outside;
 mod package_scripts;

@@ -11,11 +11,24 @@ fn mutants() -> Vec<Mutant> {
     Mutant::read_all(&dir).unwrap_or_else(|error| panic!("{error}"))
 }
 
+/// It has the form of a mutant. `tests/tests/system/next_command.rs` runs it.
+fn next_command() -> Mutant {
+    let patch = include_str!("../../testdata/next-command.patch");
+    Mutant::parse("next-command", patch).expect("a patch")
+}
+
+#[test]
+fn new_command_needs_at_most_four_files_of_the_product() {
+    let files = next_command().edits.into_iter().map(|edit| edit.file);
+    let files: BTreeSet<_> = files.filter(|it| !it.starts_with("kvd/tests")).collect();
+    assert!(files.len() <= 4, "{files:?}");
+}
+
 #[test]
 fn every_mutant_still_applies_to_the_tree() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = Vec::new();
-    for mutant in mutants() {
+    for mutant in mutants().into_iter().chain([next_command()]) {
         for edit in &mutant.edits {
             let applied = std::fs::read_to_string(root.join(&edit.file))
                 .map_err(|error| format!("{}: {error}", edit.file.display()))

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use kvd_api::access::{Access, Need};
 use kvd_api::auth::{Principal, PrincipalRef};
+use kvd_api::cause::Limit;
 use kvd_api::command::{ANSWER_ITEMS_CEILING, Command};
 use kvd_api::feature::Feature;
 use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
@@ -76,10 +77,7 @@ impl Leases {
         replica: &mut Replica,
     ) {
         if self.waiting.len() >= RENEWALS_MAX {
-            let refusal = Refusal::Overloaded {
-                what: "renewals waiting".into(),
-                limit: RENEWALS_MAX as u64,
-            };
+            let refusal = Limit::WaitingRenewals.overloaded(RENEWALS_MAX as u64);
             return origin.answer(Response::Refused(refusal), replica);
         }
         let deadline = replica.deadline(timeout_ms);

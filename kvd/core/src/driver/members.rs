@@ -24,6 +24,7 @@ pub(super) mod voters;
 use std::collections::{BTreeSet, VecDeque};
 
 use kvd_api::auth::Principal;
+use kvd_api::cause::Limit;
 use kvd_api::command::Command;
 use kvd_api::members::{MemberState, MemberUpdate};
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Quorum, Refusal, Response};
@@ -381,10 +382,7 @@ impl Members {
 }
 
 fn too_many_asked() -> Refusal {
-    Refusal::Overloaded {
-        what: "changes of members waiting".into(),
-        limit: ASKED_MAX as u64,
-    }
+    Limit::WaitingMemberChanges.overloaded(ASKED_MAX as u64)
 }
 
 impl Goal {

@@ -14,6 +14,7 @@ pub(super) mod wanted;
 
 use std::collections::BTreeMap;
 
+use kvd_api::cause::Limit;
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Refusal, Response};
 use kvd_store::history::{NotKept, PastPage};
@@ -168,13 +169,7 @@ impl Reads {
         }
         if self.count >= replica.options.waiting_count {
             let limit = replica.options.waiting_count as u64;
-            by.refuse(
-                Refusal::Overloaded {
-                    what: "reads waiting".into(),
-                    limit,
-                },
-                replica,
-            );
+            by.refuse(Limit::WaitingReads.overloaded(limit), replica);
             return;
         }
         let deadline = replica.deadline(timeout_ms);

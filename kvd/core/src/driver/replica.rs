@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvd_api::auth::{Principal, Role as ClientRole};
+use kvd_api::cause::no_such_member;
 use kvd_api::command::{Command, command_crc};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::lease::LEASES_MAX;
@@ -315,7 +316,7 @@ impl Replica {
         member
             .map(|member| NodeId(member.id))
             .ok_or_else(|| Refusal::BadRequest {
-                why: format!("no member is called {name}"),
+                why: no_such_member(name),
             })
     }
 

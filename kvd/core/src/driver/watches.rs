@@ -14,6 +14,7 @@ mod views;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvd_api::access::Access;
+use kvd_api::cause::Limit;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
@@ -168,10 +169,7 @@ impl Watches {
             Ok((changes, _)) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
             Ok(_) if self.waiting.len() >= replica.watchers_max => {
-                Response::Refused(Refusal::Overloaded {
-                    what: "watchers".into(),
-                    limit: replica.watchers_max as u64,
-                })
+                Response::Refused(Limit::Watchers.overloaded(replica.watchers_max as u64))
             }
             Ok((changes, _)) => {
                 request.query.from = changes.next;

@@ -1,5 +1,6 @@
 //! Translates the refusals of the store to those that clients get.
 
+use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 
 use super::{ApplyRefusal, MachineRefusal};
@@ -32,10 +33,7 @@ impl From<ApplyRefusal> for Refusal {
             ApplyRefusal::SequenceGap { .. } => Refusal::SequenceGap,
             ApplyRefusal::SequenceReused { .. } => Refusal::SequenceReused,
             ApplyRefusal::SequenceDone { .. } => Refusal::SequenceDone,
-            ApplyRefusal::SessionFull { limit } => Refusal::Overloaded {
-                what: "results kept for the session".into(),
-                limit,
-            },
+            ApplyRefusal::SessionFull { limit } => Limit::SessionResults.overloaded(limit),
             ApplyRefusal::SessionsFull { limit } => Refusal::sessions_full(limit),
             ApplyRefusal::Members(refusal) => Refusal::MembersRefused {
                 why: refusal.to_string(),
@@ -59,11 +57,7 @@ impl From<MachineRefusal> for Refusal {
             MachineRefusal::NoVersion | MachineRefusal::Malformed { .. } => Refusal::BadRequest {
                 why: refusal.to_string(),
             },
-            MachineRefusal::ReplyTooLarge { bytes, limit } => Refusal::TooLarge {
-                what: "reply".into(),
-                bytes,
-                limit,
-            },
+            MachineRefusal::ReplyTooLarge { bytes, limit } => Limit::Reply.too_large(bytes, limit),
         }
     }
 }

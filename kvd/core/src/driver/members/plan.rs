@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use kvd_api::cause::no_such_member;
 use kvd_api::members::{MemberEdit, MemberRecord, MemberRefusal, MemberState, MemberUpdate};
 use kvd_api::names::{check_address, check_name};
 use kvd_api::protocol::{MemberAddress, MemberRequest, Quorum, Refusal};
@@ -120,7 +121,7 @@ fn named(table: &MemberTable, name: &str) -> Result<u64, Refusal> {
     found.ok_or_else(|| Refusal::MembersRefused {
         why: match was_removed(table, name) {
             true => format!("{name} was removed"),
-            false => format!("no member is called {name}"),
+            false => no_such_member(name),
         },
     })
 }

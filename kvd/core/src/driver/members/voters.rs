@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use kvd_api::cause::Phrase;
 use kvd_api::protocol::Quorum;
 use raft_core::{Configuration, LogIndex, NodeId, PeerStatus, quorum_size};
 
@@ -38,7 +39,7 @@ impl fmt::Display for Hindrance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Hindrance::NoSpace => f.write_str("no space left for its log"),
-            Hindrance::HangingSync => f.write_str("its disk hangs: a sync does not end"),
+            Hindrance::HangingSync => f.write_str(Phrase::HangingSync.text()),
             Hindrance::Repairing => f.write_str("it repairs its log"),
             // A new leader does not know a member's match index until the member acknowledges
             // something.

@@ -1,7 +1,7 @@
 //! Backups: the driver hands out a view of the state, and the caller turns it into a file outside
 //! the loop.
 
-use kvd_api::protocol::Refusal;
+use kvd_api::cause::Limit;
 use kvd_store::snapshot::SnapshotContext;
 use kvd_store::store::Store;
 use raft_core::LogIndex;
@@ -29,8 +29,7 @@ impl Reads {
     pub(crate) fn begin_backup(&mut self, client: ClientId, id: u64, replica: &mut Replica) {
         let applied = LogIndex(replica.store.applied_index());
         let Some((since, configuration)) = replica.node.configuration_at(applied) else {
-            let what = "a change of the members".to_owned();
-            return replica.refuse(client, id, Refusal::Overloaded { what, limit: 1 });
+            return replica.refuse(client, id, Limit::MemberChange.overloaded(1));
         };
         let context = SnapshotContext {
             term: replica.applied_term.0,

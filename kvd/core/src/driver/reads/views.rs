@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use kvd_api::cause::Limit;
 use kvd_api::command::RangeQuery;
 use kvd_api::limits;
 use kvd_api::protocol::{Refusal, Response};
@@ -65,10 +66,7 @@ impl Views {
     ) -> Response {
         self.forget(client);
         if self.kept.len() >= VIEWS_MAX {
-            return Response::Refused(Refusal::Overloaded {
-                what: "readers of many pages".into(),
-                limit: VIEWS_MAX as u64,
-            });
+            return Response::Refused(Limit::Views.overloaded(VIEWS_MAX as u64));
         }
         let view = View {
             store: replica.store.clone(),

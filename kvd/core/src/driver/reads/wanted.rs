@@ -1,5 +1,6 @@
 //! The one form of all requests that read.
 
+use kvd_api::cause::Limit;
 use kvd_api::command::{Custom, KeyRange, RangeQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Consistency, Refusal, Request};
@@ -104,11 +105,8 @@ impl Wanted {
                 Ok(limits::check_query(limits, query)?)
             }
             Wanted::Reply(question) if question.command.len() > limits.value_bytes => {
-                Err(Refusal::TooLarge {
-                    what: "question".into(),
-                    bytes: question.command.len() as u64,
-                    limit: limits.value_bytes as u64,
-                })
+                Err(Limit::Question
+                    .too_large(question.command.len() as u64, limits.value_bytes as u64))
             }
             // Each page is checked when it is read.
             Wanted::FirstPage(_)

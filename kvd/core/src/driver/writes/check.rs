@@ -1,6 +1,7 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
 use kvd_api::auth::Principal;
+use kvd_api::cause::Limit;
 use kvd_api::command::parts::{Part, Parts};
 use kvd_api::command::{Command, OpResult, command_crc};
 use kvd_api::feature::Feature;
@@ -32,10 +33,10 @@ impl Writes {
         let limit = replica.options.waiting_bytes.min(share);
         if self.count >= replica.options.waiting_count || self.bytes >= limit {
             let what = match limit < replica.options.waiting_bytes {
-                true => "requests waiting in memory".into(),
-                false => "requests waiting".into(),
+                true => Limit::RequestMemory,
+                false => Limit::WaitingRequests,
             };
-            return Err(Refusal::Overloaded { what, limit });
+            return Err(what.overloaded(limit));
         }
         if command_crc(&write.command) != write.crc {
             return Err(Refusal::CommandCorrupt);
@@ -84,10 +85,7 @@ impl Writes {
         }
         let is_grant = row.parts.any(|it| matches!(it, Part::GrantLease { .. }));
         if is_grant && replica.store.leases().len() + self.grants >= replica.leases_max {
-            return Err(Refusal::Overloaded {
-                what: "leases".into(),
-                limit: replica.leases_max as u64,
-            });
+            return Err(Limit::Leases.overloaded(replica.leases_max as u64));
         }
         limits::check(&replica.options.limits, &command)?;
         check_size(write, replica)?;
@@ -146,8 +144,7 @@ fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
 fn check_size(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
     let (bytes, limit) = (write.command.len() as u64, replica.request_bytes_max);
     if bytes > limit {
-        let what = "request".into();
-        return Err(Refusal::TooLarge { what, bytes, limit });
+        return Err(Limit::Request.too_large(bytes, limit));
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Sends the waiting writes to the leader, and takes its answers.
 
+use kvd_api::cause::Limit;
 use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::NodeId;
@@ -76,10 +77,7 @@ impl Writes {
 
 /// The refusal of a write whose time was over before there was room to forward it.
 pub(super) fn no_room_to_forward() -> Refusal {
-    Refusal::Overloaded {
-        what: "bytes on their way to the leader".into(),
-        limit: FORWARDED_BYTES_MAX,
-    }
+    Limit::ForwardedBytes.overloaded(FORWARDED_BYTES_MAX)
 }
 
 /// The refusal of a write that is not to be forwarded.

@@ -2,6 +2,7 @@
 //! leave room for the sessions of other clients (design note 002).
 
 use kvd_api::auth::Principal;
+use kvd_api::cause::Limit;
 use kvd_api::envelope::SessionRef;
 use kvd_api::feature::Feature;
 use kvd_api::limits::SessionLimits;
@@ -86,10 +87,7 @@ impl Writes {
         match used_at_ms
             .is_some_and(|ms| replica.log_time() < LogTime(ms) + limits.kept_at_least_ms)
         {
-            true => Err(Refusal::Overloaded {
-                what: "idempotency keys and sessions in a minute".into(),
-                limit: share as u64,
-            }),
+            true => Err(Limit::IdempotencyKeys.overloaded(share as u64)),
             false => Ok(()),
         }
     }
