@@ -259,13 +259,10 @@ fn arithmetic(evidence: &Evidence) -> Option<String> {
 /// A node has either rejected the certificate, or accepted it and refused the request.
 fn not_authorised(why: &str, evidence: &Evidence) -> Fault {
     let is_rejected = |it: &Finding| matches!(it.found, Reachability::CertificateRejected(_));
-    let help = match evidence.findings.iter().any(is_rejected) {
-        true => {
-            "check which certificate is used (kvctl context show, --cert) and until when it is valid"
-        }
-        false => {
-            "kvctl whoami shows what this client may do; --context or --cert selects another certificate"
-        }
+    let help = if evidence.findings.iter().any(is_rejected) {
+        "check which certificate is used (kvctl context show, --cert) and until when it is valid"
+    } else {
+        "kvctl whoami shows what this client may do; --context or --cert selects another certificate"
     };
     let why = printable(why.as_bytes());
     Fault::new(ExitCode::NotAuthorised, format!("not authorised: {why}"))

@@ -173,9 +173,10 @@ fn password_variable() -> Result<String, Fault> {
 
 fn read_pem(file: &Path) -> Result<String, Fault> {
     let text = read(file)?;
-    match text.contains("-----BEGIN ") {
-        true => Ok(text),
-        false => Err(Fault::usage(format!("{} is not PEM", file.display()))),
+    if text.contains("-----BEGIN ") {
+        Ok(text)
+    } else {
+        Err(Fault::usage(format!("{} is not PEM", file.display())))
     }
 }
 

@@ -64,7 +64,7 @@ pub const CHANGES_MAX: usize = 512;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RightsTable {
-    /// Users and roles count.
+    /// Access control is on.
     pub is_enabled: bool,
     /// The number of changes of users and roles.
     pub revision: u64,
@@ -211,7 +211,7 @@ pub struct Stamp {
 pub struct OwnRights {
     /// The principal, without its credential.
     pub principal: Principal,
-    /// Users and roles count. Otherwise it may read and write all keys.
+    /// Access control is on. Otherwise the client may read and write all keys.
     pub is_enabled: bool,
     /// As [`RightsTable::revision`].
     pub revision: u64,

@@ -53,9 +53,10 @@ impl Report {
 
     /// The message as it is printed, without the end of its last line.
     pub(crate) fn render(&self, colour: bool) -> String {
-        let (red, cyan, off) = match colour {
-            true => ("\x1b[1;31m", "\x1b[1;36m", "\x1b[0m"),
-            false => ("", "", ""),
+        let (red, cyan, off) = if colour {
+            ("\x1b[1;31m", "\x1b[1;36m", "\x1b[0m")
+        } else {
+            ("", "", "")
         };
         let mut lines = vec![format!("{red}error:{off} {}", printable(&self.what))];
         lines.extend(self.known.iter().map(|it| format!("  {}", printable(it))));

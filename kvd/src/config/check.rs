@@ -601,9 +601,10 @@ impl Reader<'_> {
                 )),
             );
         }
-        let (path, other, other_bytes) = match limits.value_bytes >= limits.key_bytes {
-            true => ("limits.value_bytes", "key", limits.key_bytes),
-            false => ("limits.key_bytes", "value", limits.value_bytes),
+        let (path, other, other_bytes) = if limits.value_bytes >= limits.key_bytes {
+            ("limits.value_bytes", "key", limits.key_bytes)
+        } else {
+            ("limits.key_bytes", "value", limits.value_bytes)
         };
         let most = (REQUEST_BYTES_MAX - RECORD_OVERHEAD_BYTES).saturating_sub(other_bytes);
         self.problem(

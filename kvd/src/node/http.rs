@@ -299,7 +299,8 @@ async fn metrics_text(endpoint: Endpoint, headers: HeaderMap) -> HttpResponse {
     let peers = Peer::others(&overview.members, &site.node, &site.endpoint);
     let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let format = Format::accepted(accept.unwrap_or_default());
-    let (status, health) = (overview.own_status().clone(), assess(&overview.survey()));
+    let status = overview.own_status().clone();
+    let health = assess(&overview.survey());
     match site.metrics.render(format, status, health, peers, None) {
         Ok(text) => ([(header::CONTENT_TYPE, format.content_type())], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
@@ -309,9 +310,10 @@ async fn metrics_text(endpoint: Endpoint, headers: HeaderMap) -> HttpResponse {
 /// Alive as long as the loop answers. Other nodes do not matter, or an outage would make a
 /// supervisor restart healthy nodes.
 async fn alive(endpoint: Endpoint) -> HttpResponse {
-    match endpoint.site.asker.is_alive().await {
-        true => "ok\n".into_response(),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response(),
+    if endpoint.site.asker.is_alive().await {
+        "ok\n".into_response()
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response()
     }
 }
 

@@ -134,9 +134,10 @@ impl Logins {
         let Some(secret) = self.check(Source::new(from, user), &hash, password).await? else {
             // An unknown name may be a password that was typed into the wrong field.
             self.0.failures.note(entry.map(|_| user), from);
-            return Err(match has_no_password {
-                true => LoginError::NoPassword,
-                false => LoginError::WrongPassword,
+            return Err(if has_no_password {
+                LoginError::NoPassword
+            } else {
+                LoginError::WrongPassword
             });
         };
         admitted(&rights, user, &hash)?;
@@ -175,7 +176,8 @@ impl Logins {
         hash: &PasswordHash,
         password: &[u8],
     ) -> Result<Option<Secret>, LoginError> {
-        let (hash, password) = (hash.clone(), password.to_vec());
+        let hash = hash.clone();
+        let password = password.to_vec();
         let work = move || match hash.check(&password) {
             Some(secret) => (Some(secret), Outcome::Right),
             None => (None, Outcome::Wrong),
@@ -216,9 +218,10 @@ fn admitted(rights: &Rights, user: &str, hash: &PasswordHash) -> Result<Principa
 }
 
 fn no_owner(rights: &Rights) -> LoginError {
-    match rights.table().is_enabled {
-        true => LoginError::BadToken,
-        false => LoginError::AuthOff,
+    if rights.table().is_enabled {
+        LoginError::BadToken
+    } else {
+        LoginError::AuthOff
     }
 }
 

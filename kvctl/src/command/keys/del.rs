@@ -45,9 +45,10 @@ pub(crate) async fn run(
 fn ranges(mut keys: Vec<Bytes>, by_prefix: bool) -> Vec<KeyRange> {
     keys.sort();
     keys.dedup_by(|next, kept| next == kept || by_prefix && next.starts_with(kept));
-    let range = match by_prefix {
-        true => KeyRange::Prefix,
-        false => KeyRange::Key,
+    let range = if by_prefix {
+        KeyRange::Prefix
+    } else {
+        KeyRange::Key
     };
     keys.into_iter().map(range).collect()
 }

@@ -113,7 +113,8 @@ impl Import<'_> {
     async fn dry_run(&self) -> Result<Answer, Fault> {
         let revision = self.source.revision().await?;
         let mut listing = Listing::new(self.source, self.client, revision);
-        let (mut keys, mut others) = (0, Others::new(self.args.etcd.prune));
+        let mut keys = 0;
+        let mut others = Others::new(self.args.etcd.prune);
         while let Some(page) = listing.next().await? {
             keys += page.of_etcd.len() as u64;
             others.count(&page.others);

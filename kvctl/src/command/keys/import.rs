@@ -317,7 +317,9 @@ impl<'a> Import<'a> {
             self.wait_for_oldest().await?;
         }
         self.keep_to_rate().await?;
-        let (keys, bytes, file_bytes) = (batch.pairs.len(), batch.bytes, batch.file_bytes);
+        let keys = batch.pairs.len();
+        let bytes = batch.bytes;
+        let file_bytes = batch.file_bytes;
         let write = self.client.submit(command(batch.pairs)).await?;
         self.keys_in_flight += keys;
         self.bytes_in_flight += bytes;
@@ -453,7 +455,8 @@ impl View for Preview {
         if report.keys > report.first.len() as u64 {
             text.extend_from_slice(b"...\n");
         }
-        let (keys, understood) = (counted(report.keys, "key"), report.understood());
+        let keys = counted(report.keys, "key");
+        let understood = report.understood();
         text.extend(format!("{keys} would be written; {understood}\n").into_bytes());
         text
     }

@@ -31,7 +31,8 @@ use crate::output::{View, record};
 
 pub(crate) async fn run(args: SetArgs, session: &Session) -> Result<Answer, Fault> {
     let test = condition(&args);
-    let (prev, request_id) = (args.prev, args.request_id);
+    let prev = args.prev;
+    let request_id = args.request_id;
     let key = argument(args.key);
     let value = value(
         args.value.map(argument),
@@ -322,11 +323,10 @@ struct Written {
 
 impl View for Written {
     fn human(&self) -> Vec<u8> {
-        let mut text = match self.quiet {
-            true => Vec::new(),
-            false => {
-                format!("OK  version {}, revision {}\n", self.version, self.revision).into_bytes()
-            }
+        let mut text = if self.quiet {
+            Vec::new()
+        } else {
+            format!("OK  version {}, revision {}\n", self.version, self.revision).into_bytes()
         };
         match &self.previous {
             None => {}

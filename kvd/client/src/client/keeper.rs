@@ -26,7 +26,7 @@ pub(super) struct Keeper {
     held_until: watch::Receiver<Option<Instant>>,
     /// Renewals in each time to live. It is dropped with the keeper, which ends the task.
     renewals: watch::Sender<u32>,
-    /// The words of the cluster, if the client has lost its right to the key or the lease.
+    /// The refusal message, if the client has lost its right to the key or the lease.
     refusal: Arc<OnceLock<String>>,
     /// It moves to `revocations` when the keeper is dropped.
     task: Option<JoinHandle<()>>,

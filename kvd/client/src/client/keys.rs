@@ -200,9 +200,10 @@ impl TransactionBuilder {
 
     /// Adds a step.
     pub fn step(mut self, step: impl Into<Step>) -> TransactionBuilder {
-        let steps = match self.is_otherwise {
-            false => &mut self.transaction.then,
-            true => &mut self.transaction.otherwise,
+        let steps = if self.is_otherwise {
+            &mut self.transaction.otherwise
+        } else {
+            &mut self.transaction.then
         };
         steps.push(step.into());
         self

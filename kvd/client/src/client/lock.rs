@@ -258,7 +258,8 @@ impl Client {
     ) -> Result<(Vec<(Participant, KeyValue)>, u64), ClientError> {
         let range = KeyRange::Prefix(Bytes::copy_from_slice(prefix.as_bytes()));
         let mut pages = self.pages(RangeQuery::new(range), Consistency::Linearizable, None);
-        let (mut all, mut revision) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut revision = 0;
         while let Some(page) = pages.next().await? {
             revision = page.result.revision;
             for item in page.result.items {
@@ -430,9 +431,10 @@ impl Lock {
                 Ok(Place::First) => {
                     self.keeper.hold();
                     // After an outage, the lease is not certain before the next renewal.
-                    return Ok(match self.keeper.lasts_for(ttl / 2).await {
-                        true => Place::First,
-                        false => Place::Gone,
+                    return Ok(if self.keeper.lasts_for(ttl / 2).await {
+                        Place::First
+                    } else {
+                        Place::Gone
                     });
                 }
                 Ok(Place::Gone) => return Ok(Place::Gone),

@@ -438,10 +438,13 @@ impl Requests {
                 query,
                 with_authors,
                 ..
-            } => match with_authors {
-                true => Request::WatchAuthors { query, timeout_ms },
-                false => Request::Watch { query, timeout_ms },
-            },
+            } => {
+                if with_authors {
+                    Request::WatchAuthors { query, timeout_ms }
+                } else {
+                    Request::Watch { query, timeout_ms }
+                }
+            }
             Call::KeepLease { id } => Request::KeepLease { id, timeout_ms },
             Call::Leases { after, limit } => Request::Leases {
                 after,

@@ -229,7 +229,8 @@ fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
     let Some(mut prefix) = buffer.get(..PREFIX_BYTES) else {
         return Ok(None);
     };
-    let (is_compressed, bytes) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+    let is_compressed = prefix.get_u8() != 0;
+    let bytes = prefix.get_u32() as usize;
     if is_compressed {
         return Err(Status::unimplemented("grpc: compression is not supported"));
     }
@@ -242,11 +243,12 @@ fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
 }
 
 fn check_size(bytes: usize) -> Result<(), Status> {
-    match bytes <= MESSAGE_BYTES_MAX {
-        true => Ok(()),
-        false => Err(Status::resource_exhausted(format!(
+    if bytes <= MESSAGE_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(Status::resource_exhausted(format!(
             "grpc: received message larger than max ({bytes} vs. {MESSAGE_BYTES_MAX})"
-        ))),
+        )))
     }
 }
 

@@ -89,7 +89,8 @@ fn for_cause(failure: &Failure, cause: ErrorKind, task: &Task) -> Option<&'stati
 
 /// The file that the user named is missing, or is not what the command needs.
 fn for_input(file: &Path, code: ExitCode, cause: Option<ErrorKind>, task: &Task) -> Option<String> {
-    let (name, ending) = (file.display(), file.extension().and_then(|it| it.to_str()));
+    let name = file.display();
+    let ending = file.extension().and_then(|it| it.to_str());
     let advice = match (task, ending) {
         _ if code == ExitCode::FormatNewer => return None,
         (Task::Join { .. }, _) if code == ExitCode::Permissions => {

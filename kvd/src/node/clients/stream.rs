@@ -161,7 +161,8 @@ fn queue<W: AsyncWrite + Unpin>(
         let why = format!("the write was applied, but its {refusal}");
         refusal = Refusal::OutcomeUnknown { why };
     }
-    let (id, body) = (answer.id, Response::Refused(refusal));
+    let id = answer.id;
+    let body = Response::Refused(refusal);
     sender.queue(|buffer| ResponseFrame { id, body }.encode_into(buffer))
 }
 
@@ -200,7 +201,8 @@ mod tests {
         let frames: Vec<Bytes> = (0..=IN_FLIGHT_MAX as u64).map(frame).collect();
         let mut theirs = FrameSender::new(theirs, FRAME_BYTES);
         theirs.send_all(&frames).await.unwrap();
-        let (mut last, mut taken) = (None, 0);
+        let mut last = None;
+        let mut taken = 0;
         while taken < IN_FLIGHT_MAX {
             let queued = events.recv().await.unwrap();
             let Input::Request { client, .. } = queued.event else {

@@ -79,7 +79,8 @@ impl ForeignFiles {
                 tracing::info!("certificates of the etcd listener reloaded");
             }
             Err((file, error)) => {
-                let (file, reason) = (file.display(), error.to_string());
+                let file = file.display();
+                let reason = error.to_string();
                 if problems.is_new("files", &reason) {
                     tracing::error!(%file, reason, "the etcd listener keeps its certificates");
                 }

@@ -150,7 +150,8 @@ impl Place {
         };
         self.free_seat();
         let mut taken = self.taken();
-        (taken.permit, taken.kind) = (Some(permit), Kind::Usual);
+        taken.permit = Some(permit);
+        taken.kind = Kind::Usual;
     }
 
     fn free_seat(&self) {

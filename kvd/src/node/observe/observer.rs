@@ -48,7 +48,8 @@ impl Observer {
         metrics: Arc<Metrics>,
         recent: Arc<Recent>,
     ) -> io::Result<Observer> {
-        let (data, bytes) = (&config.node.data, config.recorder_bytes);
+        let data = &config.node.data;
+        let bytes = config.recorder_bytes;
         Ok(Observer {
             recorder: Recorder::start(data, bytes, &config.node.name, boot_counter, recent)?,
             metrics,
@@ -149,9 +150,10 @@ impl Observer {
 
     pub(crate) fn record_link(&mut self, shared: &Shared, peer: u64, is_up: bool) {
         let peer = shared.driver.name_of(NodeId(peer));
-        self.recorder.record(match is_up {
-            true => Event::LinkUp { peer },
-            false => Event::LinkDown { peer },
+        self.recorder.record(if is_up {
+            Event::LinkUp { peer }
+        } else {
+            Event::LinkDown { peer }
         });
     }
 

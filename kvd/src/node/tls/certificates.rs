@@ -157,7 +157,8 @@ impl Certificates {
 
     /// Answers a request about certificates.
     pub(crate) fn handle(&self, principal: &Principal, request: &Request, reply: Reply) {
-        let (by, request) = (principal.user().to_owned(), Box::new(request.clone()));
+        let by = principal.user().to_owned();
+        let request = Box::new(request.clone());
         self.order(Order::Answer { by, request, reply });
     }
 
@@ -367,7 +368,8 @@ impl Keeper {
 
     /// The key that waits, if this is its certificate.
     fn new_key_of(&self, certificate: &str) -> Option<NewKey> {
-        let (key, certificate) = (self.new_key.as_ref()?, read_certificate(certificate).ok()?);
+        let key = self.new_key.as_ref()?;
+        let certificate = read_certificate(certificate).ok()?;
         is_key_of(key.pem(), &certificate).then(|| key.clone())
     }
 
@@ -407,9 +409,10 @@ impl Keeper {
                 "{who} stands for an authority; kvctl cert renew --authority replaces it"
             ));
         }
-        match is_certificate_file_name(who) && !self.endpoint.has_seen_client(who) {
-            true => Err(format!("{who} is the name of a file, not of a client")),
-            false => Ok(()),
+        if is_certificate_file_name(who) && !self.endpoint.has_seen_client(who) {
+            Err(format!("{who} is the name of a file, not of a client"))
+        } else {
+            Ok(())
         }
     }
 
@@ -485,12 +488,11 @@ fn read_or_empty(file: &Path) -> Result<Vec<u8>, String> {
 /// Why a file in the directory of the certificates could not be read or written.
 fn failed(file: &Path, error: &io::Error) -> String {
     let is_closed = [ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied];
-    let help = match is_closed.contains(&error.kind()) {
-        true => {
-            "; a systemd unit needs ReadWritePaths= with this directory, and the service must own \
-             it"
-        }
-        false => "",
+    let help = if is_closed.contains(&error.kind()) {
+        "; a systemd unit needs ReadWritePaths= with this directory, and the service must own \
+         it"
+    } else {
+        ""
     };
     format!("{}: {error}{help}", file.display())
 }

@@ -58,7 +58,8 @@ impl Facts<'_> {
 
     /// The reason for a transfer. The target may receive the order after the leader has aborted it.
     fn completed_transfer(&self, old: &Tenure<'_>, transfer: usize, takeover: usize) -> Finding {
-        let (index, lane) = (&self.index, self.index.lane(takeover));
+        let index = &self.index;
+        let lane = self.index.lane(takeover);
         let mut finding = self.motive(old, transfer).shown_by([transfer]);
         let mut later = old.deeds.iter().copied().filter(|place| *place > transfer);
         let abort = later.find(|it| matches!(index.event(*it), Event::TransferAborted { .. }));
@@ -69,7 +70,9 @@ impl Facts<'_> {
         let pause = absence.filter(|it| it.trouble == Trouble::Pause);
         let paused =
             pause.map(|it| format!("was paused for {} and ", length(it.to_us - it.from_us)));
-        let (target, paused, name) = (index.name(lane), paused.unwrap_or_default(), old.name);
+        let target = index.name(lane);
+        let paused = paused.unwrap_or_default();
+        let name = old.name;
         finding.text +=
             &format!(", but {target} {paused}took over after {name} had given up the transfer");
         finding
@@ -101,7 +104,8 @@ impl Facts<'_> {
 
     /// The reason for which a leader looked for a successor, if this record is one.
     fn own_reason(&self, old: &Tenure<'_>, place: usize) -> Option<Finding> {
-        let (name, event) = (old.name, self.index.event(place));
+        let name = old.name;
+        let event = self.index.event(place);
         let finding = if let Event::SlowDisk { .. } = event {
             let hung = length(self.index.lasted(place));
             let text = format!("the disk of {name} was too slow (a sync hung for {hung})");
@@ -119,7 +123,8 @@ impl Facts<'_> {
     /// The reason for a hand-over according to the other nodes, if the leader's records are
     /// missing.
     fn motive_by_others(&self, old: &Tenure<'_>, takeover: usize) -> Finding {
-        let (index, name) = (&self.index, old.name);
+        let index = &self.index;
+        let name = old.name;
         if let Some(removal) = self.removal(old, takeover) {
             return removed(name).shown_by([removal]);
         }
@@ -171,12 +176,15 @@ impl Facts<'_> {
             Reason::SlowDisk | Reason::Unfit => {
                 let mut deeds = old.deeds.iter().rev();
                 let reason = deeds.find_map(|place| self.own_reason(old, *place));
-                reason.unwrap_or_else(|| match why == Reason::SlowDisk {
-                    true => Finding::new(
-                        &[Cause::SlowDisk],
-                        format!("the disk of {name} was too slow"),
-                    ),
-                    false => unfit(name, Unfitness::Unknown),
+                reason.unwrap_or_else(|| {
+                    if why == Reason::SlowDisk {
+                        Finding::new(
+                            &[Cause::SlowDisk],
+                            format!("the disk of {name} was too slow"),
+                        )
+                    } else {
+                        unfit(name, Unfitness::Unknown)
+                    }
                 })
             }
             Reason::Unknown => Finding::new(

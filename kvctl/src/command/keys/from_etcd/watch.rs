@@ -94,7 +94,8 @@ impl<'a> Watch<'a> {
         if message.canceled {
             return Err(refusal(&message));
         }
-        (self.silence, open.earlier_silence) = (Duration::ZERO, Duration::ZERO);
+        self.silence = Duration::ZERO;
+        open.earlier_silence = Duration::ZERO;
         self.open = Some(open);
         Ok(self.revisions.take(message.events, message.fragment)?)
     }
@@ -106,7 +107,8 @@ impl<'a> Watch<'a> {
         if self.silence < self.source.patience {
             return Ok(());
         }
-        let (revision, silence) = (self.revision(), rounded(self.silence));
+        let revision = self.revision();
+        let silence = rounded(self.silence);
         let what = format!("etcd has sent no change for {silence}");
         let known = format!("it is at revision {newest}, and its watch is at {revision}");
         Err(Fault::etcd_unreachable(what).with_known(known))
@@ -158,9 +160,10 @@ fn refusal(canceled: &WatchResponse) -> Fault {
     }
     let why = crate::command::shown(canceled.cancel_reason.as_bytes());
     let what = format!("etcd refuses the watch: {why}");
-    match Phrase::WatchDenied.matches(&why) {
-        true => Fault::new(ExitCode::NotAuthorised, what)
-            .with_help("--follow needs the right to read all keys, also with --prefix"),
-        false => Fault::new(ExitCode::Refused, what),
+    if Phrase::WatchDenied.matches(&why) {
+        Fault::new(ExitCode::NotAuthorised, what)
+            .with_help("--follow needs the right to read all keys, also with --prefix")
+    } else {
+        Fault::new(ExitCode::Refused, what)
     }
 }
