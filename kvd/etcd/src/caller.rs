@@ -3,19 +3,20 @@
 //! A token counts before a certificate, but only while auth is on.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kvd_api::access::Access;
 use kvd_api::auth::{Operation, Principal};
 use kvd_etcd_proto::Error;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
 use crate::call::User;
 use crate::node::LoginFailure;
 use crate::refusals;
-use crate::shared::{Shared, lock};
+use crate::shared::Shared;
 
 /// The calls on one connection that may wait for the check of a password, or of the first token.
 const UNPROVEN_CALLS_MAX: usize = 256;
@@ -183,7 +184,8 @@ impl Peer {
         if !matches!(self.proof, Proof::Missing(_)) {
             return std::future::pending().await;
         }
-        let (mut passed_at, mut failures) = (None, 0);
+        let mut passed_at = None;
+        let mut failures = 0;
         while failures < 2 {
             tokio::time::sleep(RECHECK_EVERY).await;
             let rights = Some(self.shared.node.rights().changed_at());
@@ -200,7 +202,7 @@ impl Peer {
     }
 
     async fn has_password(&self) -> bool {
-        let Some(owner) = lock(&self.last_owner).clone() else {
+        let Some(owner) = self.last_owner.lock().clone() else {
             return false;
         };
         let (who, status) = (
@@ -229,7 +231,7 @@ impl Peer {
             let take = || waiting.take_place().map_err(|why| no_room(&why));
             self.place.get_or_init(take).clone()?;
         }
-        let mut last = lock(&self.last_owner);
+        let mut last = self.last_owner.lock();
         let same = last.take().filter(|last| last.principal == principal);
         let user = same.unwrap_or_else(|| User::new(&self.shared, principal, !self.is_known()));
         Ok(last.insert(user).clone())

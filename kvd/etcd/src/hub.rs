@@ -8,7 +8,7 @@
 //! reads.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvd_api::command::KeyRange;
@@ -18,13 +18,13 @@ use kvd_etcd_proto::Error;
 use kvd_store::history::WatchIndex;
 use kvd_store::store::Store;
 use kvd_store::view::{Freshness, View};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tonic::Status;
 
 use crate::node::Node;
 use crate::pace::Pace;
 use crate::refusals;
-use crate::shared::lock;
 
 /// A view is replaced after this time even without a new revision, so that it does not keep what a
 /// compaction has dropped.
@@ -96,7 +96,7 @@ impl Hub {
     }
 
     pub(crate) async fn subscribe(self: &Arc<Hub>) -> Result<Subscription, Status> {
-        lock(&self.state).subscriptions += 1;
+        self.state.lock().subscriptions += 1;
         self.wanted.notify_one();
         let subscription = Subscription {
             hub: self.clone(),
@@ -109,18 +109,18 @@ impl Hub {
 
     /// Whether there are subscriptions, and the node has got no changes for them for this long.
     pub(crate) fn is_stalled_for(&self, time: Duration) -> bool {
-        let since = lock(&self.state).stalled_since;
+        let since = self.state.lock().stalled_since;
         since.is_some_and(|since| since.elapsed() > time)
     }
 
     pub(crate) fn watcher_count(&self) -> usize {
-        lock(&self.state).watchers.len()
+        self.state.lock().watchers.len()
     }
 
     /// Follows the store while there are subscriptions. It never returns.
     pub(crate) async fn run(&self) {
         loop {
-            let next = lock(&self.state).next_change();
+            let next = self.state.lock().next_change();
             match next {
                 Some(next) => self.follow(next).await,
                 None => self.wanted.notified().await,
@@ -131,19 +131,20 @@ impl Hub {
     async fn follow(&self, next: Freshness) {
         let asked = self.node.view(next, VIEW_MS_MAX);
         if let Ok(view) = asked.await {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             state.stalled_since = None;
             return state.advance(view);
         }
-        lock(&self.state)
+        self.state
+            .lock()
             .stalled_since
             .get_or_insert_with(Instant::now);
         // A node that is only cut off still serves the history that it has.
         match self.node.view(Freshness::Local, VIEW_MS_MAX).await {
-            Ok(view) => lock(&self.state).advance(view),
+            Ok(view) => self.state.lock().advance(view),
             // The server is about to end all streams, with the right reason.
             Err(Refusal::Stopping) => {}
-            Err(_) => lock(&self.state).lose_view(),
+            Err(_) => self.state.lock().lose_view(),
         }
         tokio::time::sleep(CUT_OFF_PAUSE).await;
     }
@@ -207,7 +208,7 @@ impl State {
             let parked = self.watchers.get_mut(&id).filter(|it| it.is_parked);
             let Some(watcher) = parked else { continue };
             watcher.is_parked = false;
-            lock(&watcher.mailbox.woken).push(Woken { id, from });
+            watcher.mailbox.woken.lock().push(Woken { id, from });
             watcher.mailbox.news.notify_one();
         }
     }
@@ -229,7 +230,7 @@ fn changed_keys(store: &Store, from: u64) -> Option<Vec<&[u8]>> {
 impl Subscription {
     /// The hub's latest view. It may be a moment behind the node.
     pub(crate) fn latest(&self) -> Result<Arc<View>, Status> {
-        lock(&self.hub.state).latest()
+        self.hub.state.lock().latest()
     }
 
     /// As [`Subscription::latest`], with all that the node has applied.
@@ -240,18 +241,22 @@ impl Subscription {
             return Ok(view);
         }
         let view = self.hub.node.view(Freshness::Local, VIEW_MS_MAX).await;
-        lock(&self.hub.state).advance(view.map_err(refusals::of_refusal)?);
+        self.hub
+            .state
+            .lock()
+            .advance(view.map_err(refusals::of_refusal)?);
         self.latest()
     }
 
     /// Adds a watcher that is due.
     pub(crate) fn add(&mut self, span: &Span) -> Result<WatcherId, Status> {
-        let mut state = lock(&self.hub.state);
+        let mut state = self.hub.state.lock();
         if state.watchers.len() >= self.hub.node.standing().watchers_max {
             return Err(Error::TooManyRequests.into());
         }
         state.last_id += 1;
-        let (id, range) = (state.last_id, span.covering());
+        let id = state.last_id;
+        let range = span.covering();
         state.index.add(&range, id);
         let watcher = Watcher {
             range,
@@ -265,13 +270,13 @@ impl Subscription {
 
     pub(crate) fn remove(&mut self, id: WatcherId) {
         self.ids.remove(&id);
-        lock(&self.hub.state).remove(id);
+        self.hub.state.lock().remove(id);
     }
 
     /// Parks a watcher that has had all changes before `next`, and was checked against the rights of
     /// this log index. Returns `false` if it stays due, because the hub has more already.
     pub(crate) fn park(&self, id: WatcherId, next: u64, rights_changed_at: u64) -> bool {
-        let mut state = lock(&self.hub.state);
+        let mut state = self.hub.state.lock();
         let latest = state.latest.as_ref();
         let has_caught_up = latest.is_some_and(|view| {
             view.store.revision() < next && view.store.rights().changed_at() == rights_changed_at
@@ -284,8 +289,8 @@ impl Subscription {
 
     /// The hub's latest revision, and the watchers that have become due up to it.
     pub(crate) fn take_woken(&self) -> Result<(u64, Vec<Woken>), Status> {
-        let state = lock(&self.hub.state);
-        let woken = std::mem::take(&mut *lock(&self.mailbox.woken));
+        let state = self.hub.state.lock();
+        let woken = std::mem::take(&mut *self.mailbox.woken.lock());
         Ok((state.latest()?.store.revision(), woken))
     }
 
@@ -337,7 +342,8 @@ impl Subscription {
 }
 
 async fn first_change(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
-    let (mut pace, mut first) = (Pace::new(), None);
+    let mut pace = Pace::new();
+    let mut first = None;
     for span in spans {
         let Ok(visits) = store.visit_events(span, from) else {
             return Some(store.revision());
@@ -355,7 +361,7 @@ async fn first_change(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let mut state = lock(&self.hub.state);
+        let mut state = self.hub.state.lock();
         state.subscriptions -= 1;
         self.ids.iter().for_each(|id| state.remove(*id));
     }

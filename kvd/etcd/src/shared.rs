@@ -1,11 +1,12 @@
 //! What all connections of a server share.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvd_api::auth::{Principal, Role};
 use kvd_etcd_proto::ResponseHeader;
 use kvd_store::view::Freshness;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use crate::hub::Hub;
@@ -74,7 +75,7 @@ impl Shared {
     /// The writer of a principal. It outlives connections, because some clients make one for each
     /// request.
     pub(crate) fn writer(&self, principal: &Principal) -> Arc<Writer> {
-        let mut writers = lock(&self.writers);
+        let mut writers = self.writers.lock();
         let create = || Arc::new(Writer::new(&*self.node, principal));
         let writer = writers.entry(principal.clone()).or_insert_with(create);
         writer.clone()
@@ -84,11 +85,6 @@ impl Shared {
     pub(crate) fn forget_idle_writers(&self) {
         let is_used =
             |writer: &Arc<Writer>| writer.forget_old_sessions() || Arc::strong_count(writer) > 1;
-        lock(&self.writers).retain(|_, writer| is_used(writer));
+        self.writers.lock().retain(|_, writer| is_used(writer));
     }
-}
-
-/// A panic in one call must not end the others.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

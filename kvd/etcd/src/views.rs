@@ -1,13 +1,13 @@
 //! Gets views from the node, and shares each among all calls that waited for it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use kvd_api::protocol::Refusal;
 use kvd_store::view::{Freshness, View};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::Node;
-use crate::shared::lock;
 
 /// How long the node may take for one round. Calls that have more time ask again.
 const ROUND_MS: u32 = 1_000;
@@ -37,7 +37,7 @@ impl Views {
     /// Waits for the outcome of the next round.
     pub(crate) async fn next(&self) -> Viewed {
         let (reply, answer) = oneshot::channel();
-        lock(&self.waiting).push(reply);
+        self.waiting.lock().push(reply);
         self.wanted.notify_one();
         answer.await.unwrap_or(Err(Refusal::Stopping))
     }
@@ -46,7 +46,7 @@ impl Views {
     pub(crate) async fn run(&self, node: &dyn Node) {
         loop {
             self.wanted.notified().await;
-            let round = std::mem::take(&mut *lock(&self.waiting));
+            let round = std::mem::take(&mut *self.waiting.lock());
             if round.is_empty() {
                 continue;
             }

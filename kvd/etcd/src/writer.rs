@@ -3,7 +3,7 @@
 //! etcd's clients have no sessions. Each write borrows one from a pool, and is the only write in
 //! flight in it: the sequence of a session allows no gap.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -11,11 +11,11 @@ use kvd_api::auth::Principal;
 use kvd_api::command::{Command, CommandResult, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::{Request, Response};
+use parking_lot::Mutex;
 use tonic::Status;
 
 use crate::node::{Connection, Node};
 use crate::refusals;
-use crate::shared::lock;
 use crate::to_the_end::ToTheEnd;
 
 /// A session that was idle for longer is not used again. The cluster keeps every session for a
@@ -56,7 +56,8 @@ impl Writer {
         command: &Command,
         timeout_ms: u32,
     ) -> Result<CommandResult, Status> {
-        let (writer, command) = (self.clone(), command.encode());
+        let writer = self.clone();
+        let command = command.encode();
         let result = ToTheEnd::new(async move { writer.run(command, timeout_ms).await }).await?;
         match result.results.iter().find(|result| result.is_undone()) {
             Some(undone) => Err(refusals::of_result(undone)),
@@ -85,12 +86,13 @@ impl Writer {
         };
         session.reference = SessionRef::Id(id);
         session.done += 1;
-        lock(&self.idle).push(session);
+        self.idle.lock().push(session);
         Ok(result)
     }
 
     fn borrow_session(&self) -> Session {
-        let (idle, used_at) = (lock(&self.idle).pop(), Instant::now());
+        let idle = self.idle.lock().pop();
+        let used_at = Instant::now();
         match idle.filter(|session| used_at - session.used_at < IDLE_MAX) {
             Some(session) => Session { used_at, ..session },
             None => Session {
@@ -103,7 +105,7 @@ impl Writer {
 
     /// Drops the sessions that were idle for too long. Returns whether any are left.
     pub(crate) fn forget_old_sessions(&self) -> bool {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         idle.retain(|session| session.used_at.elapsed() < IDLE_MAX);
         !idle.is_empty()
     }

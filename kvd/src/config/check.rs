@@ -354,7 +354,10 @@ impl Reader<'_> {
         let every = self.duration("backup.every");
         let keep = self.count("backup.keep");
         let hook = self.path_or_none("backup.hook");
-        let (dir, every, keep, hook) = (dir?, every?, keep?, hook?);
+        let dir = dir?;
+        let every = every?;
+        let keep = keep?;
+        let hook = hook?;
         if every < BACKUP_EVERY_MIN {
             self.wrong("backup.every", "is less than a second");
         }
@@ -589,7 +592,8 @@ impl Reader<'_> {
         }
         let around = format_bytes(RECORD_OVERHEAD_BYTES);
         if !self.is_default("limits.request_bytes") {
-            let (pair, needed) = (format_bytes(pair), format_bytes(needed));
+            let pair = format_bytes(pair);
+            let needed = format_bytes(needed);
             return self.problem(
                 "limits.request_bytes",
                 "limits.request_bytes cannot be used".to_owned(),

@@ -2,8 +2,10 @@
 //! same problem are not.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// A lasting problem is logged again after this time: the earlier line may have been rotated away.
 const REMIND_AFTER: Duration = Duration::from_secs(3600);
@@ -29,7 +31,7 @@ impl KnownProblems {
 
     fn is_new_at(&self, now: Instant, problem: &str, reason: &str) -> bool {
         let reason = words(reason);
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         let last = logged.get(problem);
         if last.is_some_and(|it| it.reason == reason && now < it.at + REMIND_AFTER) {
             return false;
@@ -43,7 +45,7 @@ impl KnownProblems {
 
     /// Ends a problem, so that its next occurrence is new. Returns whether it was known.
     pub(super) fn end(&self, problem: &str) -> bool {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         logged.remove(problem).is_some()
     }
 }
@@ -90,6 +92,6 @@ mod tests {
         for peer in 0..3 * PROBLEMS_MAX {
             assert!(problems.is_new(&peer.to_string(), "unknown"));
         }
-        assert!(problems.0.lock().unwrap().len() <= PROBLEMS_MAX);
+        assert!(problems.0.lock().len() <= PROBLEMS_MAX);
     }
 }

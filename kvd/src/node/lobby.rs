@@ -9,10 +9,11 @@ mod guests;
 use std::future::{Future as _, poll_fn};
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
 
@@ -55,7 +56,7 @@ impl Lobby {
     pub(super) async fn enter(&self, from: IpAddr) -> Seat {
         let permit = self.free_seat().await;
         let (sender, displaced) = oneshot::channel();
-        let number = lock(&self.guests).add(from, Instant::now(), sender);
+        let number = self.guests.lock().add(from, Instant::now(), sender);
         Seat {
             _permit: permit,
             guests: self.guests.clone(),
@@ -74,7 +75,7 @@ impl Lobby {
             return permit;
         }
         loop {
-            let again = lock(&self.guests).displace(Instant::now());
+            let again = self.guests.lock().displace(Instant::now());
             if let Ok(permit) = timeout_at(again, self.seats.clone().acquire_owned()).await {
                 return permit.expect("nobody closes the semaphore");
             }
@@ -95,9 +96,12 @@ impl Seat {
 
     /// Waits until the connection must end.
     pub(super) async fn lost(&mut self) {
-        poll_fn(|context| match self.is_lost(context) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
+        poll_fn(|context| {
+            if self.is_lost(context) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
         })
         .await;
     }
@@ -113,11 +117,6 @@ impl Seat {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        lock(&self.guests).remove(self.number, self.is_client);
+        self.guests.lock().remove(self.number, self.is_client);
     }
-}
-
-fn lock<T>(guests: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No change of the guests can panic halfway.
-    guests.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,8 +2,9 @@
 //! the demo stops cleanly.
 
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
-use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
+use std::sync::{LazyLock, OnceLock};
 
+use parking_lot::Mutex;
 use rustyline::ExternalPrinter;
 
 use super::text::{Medium, Text, Tone, wrap};
@@ -19,10 +20,12 @@ static ABOVE: Mutex<Option<Box<dyn ExternalPrinter + Send>>> = Mutex::new(None);
 static MEDIUM: LazyLock<Medium> = LazyLock::new(|| {
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     let is_unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    match io::stdout().is_terminal() {
-        false => Medium::File,
-        true if is_dumb || is_unwanted => Medium::Terminal,
-        true => Medium::ColourTerminal,
+    if !io::stdout().is_terminal() {
+        Medium::File
+    } else if is_dumb || is_unwanted {
+        Medium::Terminal
+    } else {
+        Medium::ColourTerminal
     }
 });
 
@@ -86,13 +89,13 @@ pub(super) fn redraw_prompt() {
 
 /// From this call on, the line editor prints what [`print_above`] is given.
 pub(super) fn print_above_with(printer: impl ExternalPrinter + Send + 'static) {
-    *ABOVE.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(printer));
+    *ABOVE.lock() = Some(Box::new(printer));
 }
 
 /// The line editor has ended.
 pub(super) fn stop_printing_above() {
     // Locked: a line still waits for the editor, and nobody will print it.
-    if let Ok(mut above) = ABOVE.try_lock() {
+    if let Some(mut above) = ABOVE.try_lock() {
         *above = None;
     }
 }
@@ -100,7 +103,7 @@ pub(super) fn stop_printing_above() {
 /// Prints a line above the one that is being typed in the shell of this process. Returns `false` if
 /// there is no line editor.
 pub fn print_above(line: &str) -> bool {
-    let mut above = ABOVE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut above = ABOVE.lock();
     let Some(printer) = above.as_mut() else {
         return false;
     };

@@ -1,6 +1,8 @@
 //! The prompt, which names the leader and follows it while a line is being typed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::text::{Text, Tone};
 
@@ -30,7 +32,7 @@ struct State {
 impl Prompt {
     /// Sets the leader. Returns whether it is another one than before.
     pub(super) fn set(&self, leader: Option<Leading>) -> bool {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let is_new = state.leader != leader;
         state.term = leader.as_ref().map_or(state.term, |leader| leader.term);
         state.leader = leader;
@@ -40,14 +42,14 @@ impl Prompt {
     /// Columns that are enough for each of these nodes as the next leader. The line editor measures
     /// the prompt once for each line, so its width must not change with its text.
     pub(super) fn width(&self, nodes: &[String]) -> usize {
-        let term = self.state().term + TERMS_AHEAD;
+        let term = self.0.lock().term + TERMS_AHEAD;
         let widths = nodes.iter().map(|name| with_leader(name, term).len());
         widths.fold(NO_LEADER.len(), usize::max)
     }
 
     /// The prompt, exactly `width` columns wide.
     pub(super) fn text(&self, width: usize) -> Text {
-        let (tone, words) = match &self.state().leader {
+        let (tone, words) = match &self.0.lock().leader {
             None => (Tone::Bad, NO_LEADER.to_owned()),
             Some(Leading { name, term }) => match with_leader(name, *term) {
                 whole if whole.len() <= width => (Tone::Good, whole),
@@ -55,10 +57,6 @@ impl Prompt {
             },
         };
         Text::new(tone, format!("{words:width$.width$}"))
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,8 +1,9 @@
 //! Follows the entries that `corrupt` has damaged, until their nodes have repaired them.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use raft_log::{Depth, OsFs, ReadError, inspect};
 
 /// The damaged entries of a cluster, shared by the shell and the watching thread.
@@ -26,7 +27,7 @@ enum Repair {
 impl Repairs {
     /// Follows an entry of the log in the directory `log`.
     pub(super) fn follow(&self, node: &str, log: PathBuf, index: u64) {
-        let mut all = self.all();
+        let mut all = self.0.lock();
         all.retain(|it| it.node != node || it.index != index);
         all.push(Followed {
             node: node.to_owned(),
@@ -39,9 +40,10 @@ impl Repairs {
     /// Looks at the logs, and returns a line for each repair that was not reported yet.
     pub(super) fn news(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for entry in self.all().iter_mut().filter(|it| it.repair.is_none()) {
+        for entry in self.0.lock().iter_mut().filter(|it| it.repair.is_none()) {
             entry.repair = entry.look();
-            let (node, index) = (&entry.node, entry.index);
+            let node = &entry.node;
+            let index = entry.index;
             lines.extend(entry.repair.map(|repair| {
                 let how = repair.how();
                 format!("{node} has found the damage in entry {index}, and repaired it {how}")
@@ -52,10 +54,11 @@ impl Repairs {
 
     /// Forgets the entries of a node whose repair was reported, and returns a line for each.
     pub(super) fn take_reported(&self, node: &str) -> Vec<String> {
-        let mut all = self.all();
+        let mut all = self.0.lock();
         let reported = all.extract_if(.., |it| it.node == node && it.repair.is_some());
         let line = |entry: Followed| {
-            let (index, how) = (entry.index, entry.repair?.how());
+            let index = entry.index;
+            let how = entry.repair?.how();
             Some(format!(
                 "entry {index} was damaged, and {node} has already repaired it {how}"
             ))
@@ -65,11 +68,7 @@ impl Repairs {
 
     /// Stops following the entries of a node that is gone.
     pub(super) fn forget(&self, node: &str) {
-        self.all().retain(|it| it.node != node);
-    }
-
-    fn all(&self) -> MutexGuard<'_, Vec<Followed>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().retain(|it| it.node != node);
     }
 }
 

@@ -1,11 +1,12 @@
 //! Reports changes of leadership and repairs while the user types.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeRole;
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use super::changes::{Changes, Seen};
@@ -72,34 +73,32 @@ impl Board {
 
     /// Forgets all nodes, because a new cluster is started.
     pub(super) fn reset(&self) {
-        self.change(|state| {
-            state.began = Instant::now();
-            state.nodes.clear();
-        });
+        let mut state = self.0.lock();
+        state.began = Instant::now();
+        state.nodes.clear();
     }
 
     /// Updates the nodes.
     pub(super) fn publish(&self, mut nodes: Vec<Watched>) {
-        self.change(|state| {
-            for node in &mut nodes {
-                let mut old = state.nodes.iter().filter(|old| old.name == node.name);
-                if let Some(old) = old.find(|old| old.is_able() == node.is_able()) {
-                    node.since = old.since;
-                }
+        let mut state = self.0.lock();
+        for node in &mut nodes {
+            let mut old = state.nodes.iter().filter(|old| old.name == node.name);
+            if let Some(old) = old.find(|old| old.is_able() == node.is_able()) {
+                node.since = old.since;
             }
-            state.nodes = nodes;
-        });
+        }
+        state.nodes = nodes;
     }
 
     /// Reports nothing until the next call with `false`: a story reports the changes itself.
     pub(super) fn mute(&self, is_muted: bool) {
-        self.change(|state| state.is_muted = is_muted);
+        self.0.lock().is_muted = is_muted;
     }
 
     /// Starts the thread that prints changes from now on, and keeps the prompt current. It ends when
     /// the last board is dropped.
     pub(super) fn watch(&self, runtime: Runtime, prompt: Prompt, repairs: Repairs) {
-        let began = self.change(|state| state.began);
+        let began = self.0.lock().began;
         let mut watcher = Watcher {
             runtime,
             prompt,
@@ -110,10 +109,6 @@ impl Board {
         watcher.observe(self);
         let state = Arc::downgrade(&self.0);
         std::thread::spawn(move || watcher.run(&state, &repairs));
-    }
-
-    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -139,15 +134,20 @@ impl Watcher {
 
     /// Looks at the nodes and sets the prompt. Returns the news, and whether the prompt has changed.
     fn observe(&mut self, board: &Board) -> (Option<Text>, bool) {
-        let (began, nodes) = board.change(|state| (state.began, state.nodes.clone()));
+        let state = board.0.lock();
+        let began = state.began;
+        let nodes = state.nodes.clone();
+        drop(state);
         if std::mem::replace(&mut self.began, began) != began {
             self.changes = Changes::new(began);
         }
         let seen: Vec<Seen> = nodes.iter().map(|node| look(node, &self.runtime)).collect();
         let news = self.changes.observe(Instant::now(), &seen);
-        if board.change(|state| state.began != began || state.is_muted) {
+        let state = board.0.lock();
+        if state.began != began || state.is_muted {
             return (None, false);
         }
+        drop(state);
         let leading = self.changes.leading(&seen);
         let tone = if leading.is_some() {
             Tone::Good

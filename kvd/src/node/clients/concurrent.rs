@@ -4,9 +4,9 @@
 //! reach the loop together, and wake it once.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
@@ -83,7 +83,7 @@ async fn send_all(
         if !is_sent {
             // The send fails if the asker has given up.
             let _ = reply.send(Response::Refused(Refusal::Stopping));
-        } else if let Some(waiting) = &mut *lock(waiting) {
+        } else if let Some(waiting) = &mut *waiting.lock() {
             waiting.insert(id, reply);
         }
     }
@@ -91,7 +91,7 @@ async fn send_all(
 
 async fn hand_out(mut responses: ResponseReceiver, waiting: &Waiting) {
     while let Some(answers) = responses.recv().await {
-        let mut waiting = lock(waiting);
+        let mut waiting = waiting.lock();
         for answer in answers {
             if let Some(reply) = waiting.as_mut().and_then(|it| it.remove(&answer.id)) {
                 // The send fails if the asker has given up.
@@ -99,9 +99,5 @@ async fn hand_out(mut responses: ResponseReceiver, waiting: &Waiting) {
             }
         }
     }
-    *lock(waiting) = None;
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    *waiting.lock() = None;
 }

@@ -1,8 +1,10 @@
 //! Delays writes to the log on purpose, so that tests and demos can show how a cluster copes with a
 //! slow disk.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
 
 /// How long the log thread waits before it writes and syncs. The loop sets the delay; the log
 /// thread waits.
@@ -35,11 +37,7 @@ impl DiskDelay {
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
-        let mut state = self
-            .shared
-            .state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.shared.state.lock();
         change(&mut state);
         self.shared.changed.notify_all();
     }
@@ -47,18 +45,13 @@ impl DiskDelay {
     /// Waits for the delay. Returns false after [`DiskDelay::end`]: nothing may be written then.
     pub(crate) fn wait(&self) -> bool {
         let begun = Instant::now();
-        let mut state = self
-            .shared
-            .state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.shared.state.lock();
         loop {
             let left = state.delay.saturating_sub(begun.elapsed());
             if state.is_over || left.is_zero() {
                 return !state.is_over;
             }
-            let woken = self.shared.changed.wait_timeout(state, left);
-            (state, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            self.shared.changed.wait_for(&mut state, left);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The node, as the etcd API uses it.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_api::auth::Principal;
@@ -12,6 +12,7 @@ use kvd_api::rights::PasswordHash;
 use kvd_etcd::{BoxFuture, LoginFailure, Standing};
 use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
+use parking_lot::Mutex;
 use raft_net::Endpoint;
 
 use crate::config::Budget;
@@ -44,7 +45,7 @@ impl Board {
                 .etcd()
                 .is_some_and(|it| it.alarms().any(|(_, alarm)| alarm == kind))
         };
-        let mut standing = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut standing = self.0.lock();
         // Clients take 0 for "not set".
         standing.cluster = u64::from(cluster).max(1);
         standing.member = driver.node().id().0;
@@ -67,7 +68,7 @@ impl Board {
 
 impl kvd_etcd::Node for Backend {
     fn standing(&self) -> Standing {
-        *self.board.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.board.0.lock()
     }
 
     fn receiving_bytes_max(&self) -> usize {
@@ -97,7 +98,8 @@ impl kvd_etcd::Node for Backend {
             let overview = self.asker.survey().await?;
             let view = self.view(Freshness::Local, 0).await.ok();
             let facts = EtcdFacts::of(view.as_ref().map(|view| &view.store));
-            let (status, health) = (overview.own_status().clone(), assess(&overview.survey()));
+            let status = overview.own_status().clone();
+            let health = assess(&overview.survey());
             let peers = Peer::others(&overview.members, &status.name, &self.endpoint);
             let rendered =
                 self.metrics

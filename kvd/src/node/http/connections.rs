@@ -15,7 +15,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use axum::serve::Listener;
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -126,12 +127,12 @@ impl Place {
     /// Keeps the connection from counting as idle until it answers. The connection cannot tell by
     /// itself if it has read the request together with the handshake, or with an earlier request.
     pub(super) fn note_request(&self) {
-        self.taken().is_asked = true;
+        self.0.lock().is_asked = true;
     }
 
     /// Lets a connection in the lobby stay this long, unless it is displaced.
     pub(super) fn stay_in_lobby(&self, time: Duration) {
-        if let Some(guest) = &mut self.taken().guest {
+        if let Some(guest) = &mut self.0.lock().guest {
             guest.seat.prolong(time);
         }
     }
@@ -139,30 +140,30 @@ impl Place {
     /// Changes from the lobby to a usual place. If none becomes free, the connection keeps its seat
     /// and is beyond the limit.
     pub(super) async fn leave_lobby(&self) {
-        let Some(places) = self.taken().guest.as_ref().map(|it| it.places.clone()) else {
+        let Some(places) = self.0.lock().guest.as_ref().map(|it| it.places.clone()) else {
             return;
         };
         self.note_request();
         let permit = timeout(WAIT_MAX, places.permits.acquire_owned()).await;
         let Ok(Ok(permit)) = permit else {
-            self.taken().kind = Kind::Extra(places.count);
+            self.0.lock().kind = Kind::Extra(places.count);
             return;
         };
         self.free_seat();
-        let mut taken = self.taken();
+        let mut taken = self.0.lock();
         taken.permit = Some(permit);
         taken.kind = Kind::Usual;
     }
 
     fn free_seat(&self) {
-        if let Some(guest) = self.taken().guest.take() {
+        if let Some(guest) = self.0.lock().guest.take() {
             guest.seat.leave_as_client();
         }
     }
 
     /// The refusal of requests on a connection beyond the limit.
     pub(super) fn refusal(&self) -> Option<Refusal> {
-        let Kind::Extra(limit) = self.taken().kind else {
+        let Kind::Extra(limit) = self.0.lock().kind else {
             return None;
         };
         Some(Limit::HttpConnections.overloaded(limit as u64))
@@ -176,18 +177,13 @@ impl Place {
         let permit = watchers.places.clone().try_acquire_owned();
         let permit = permit.map_err(|_| Limit::HttpWatchers.overloaded(watchers.count.into()))?;
         self.free_seat();
-        *self.taken() = Taken {
+        *self.0.lock() = Taken {
             permit: Some(permit),
             kind: Kind::Watcher,
             is_asked: true,
             guest: None,
         };
         Ok(())
-    }
-
-    fn taken(&self) -> MutexGuard<'_, Taken> {
-        // Each change is one assignment, so a panic cannot leave half of it.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -286,7 +282,7 @@ impl Connection {
     /// A connection whose reads and writes fail when it loses this seat.
     pub(super) fn in_lobby(stream: TcpStream, seat: Seat, places: UsualPlaces) -> Connection {
         let place = Place::new(None, Kind::Lobby);
-        place.taken().guest = Some(Guest { seat, places });
+        place.0.lock().guest = Some(Guest { seat, places });
         Connection::new(stream, place)
     }
 
@@ -316,7 +312,7 @@ impl Connection {
     }
 
     fn check_welcome(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        let guest = &mut self.place.taken().guest;
+        let guest = &mut self.place.0.lock().guest;
         if guest.as_mut().is_some_and(|it| it.seat.is_lost(context)) {
             let why = "the client did not show a certificate in time";
             return Err(io::Error::new(io::ErrorKind::TimedOut, why));
@@ -331,12 +327,12 @@ impl Connection {
     }
 
     fn note(&mut self, is_asked: bool) {
-        self.place.taken().is_asked = is_asked;
+        self.place.0.lock().is_asked = is_asked;
         self.active = Instant::now();
     }
 
     fn has_idled(&self) -> bool {
-        let taken = self.place.taken();
+        let taken = self.place.0.lock();
         let places = taken.permit.as_ref().map(OwnedSemaphorePermit::semaphore);
         let is_crowded = places.is_some_and(|it| it.available_permits() == 0) && !taken.is_asked;
         let limit = match taken.kind {

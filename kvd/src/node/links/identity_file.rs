@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvd_api::protocol::MemberAddress;
 use raft_log::fs::OsFs;
@@ -21,10 +21,10 @@ use kvd_core::storage::identity::{IdentityError, NodeIdentity};
 pub(crate) struct IdentityFile {
     identity: Arc<Mutex<NodeIdentity<OsFs>>>,
     /// Former members. Updated at once, while the write to the file may still wait for a disk.
-    removed: std::sync::Mutex<BTreeSet<u64>>,
+    removed: parking_lot::Mutex<BTreeSet<u64>>,
     /// Former members that a forced recovery has left behind. They are told that they must never
     /// start again.
-    left_behind: std::sync::Mutex<BTreeSet<u64>>,
+    left_behind: parking_lot::Mutex<BTreeSet<u64>>,
     /// Receives what is durable. A failure ends the process, because the state of the disk is
     /// unknown then.
     reports: mpsc::UnboundedSender<FromLog>,
@@ -38,21 +38,17 @@ impl IdentityFile {
         knocker: Knocker,
     ) -> IdentityFile {
         IdentityFile {
-            removed: std::sync::Mutex::new(identity.removed_members()),
-            left_behind: std::sync::Mutex::new(identity.lineage().known.left_behind()),
+            removed: parking_lot::Mutex::new(identity.removed_members()),
+            left_behind: parking_lot::Mutex::new(identity.lineage().known.left_behind()),
             identity: Arc::new(Mutex::new(identity)),
             reports,
             knocker,
         }
     }
 
-    fn removed(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        lock(&self.removed)
-    }
-
     /// Stores the present members and the former ones.
     pub(crate) fn record_members(&self, members: Vec<MemberAddress>, removed: BTreeSet<u64>) {
-        self.removed().extend(&removed);
+        self.removed.lock().extend(&removed);
         self.write(None, move |identity| {
             identity.record_members(members, removed)
         });
@@ -60,7 +56,7 @@ impl IdentityFile {
 
     /// Stores what is known of starts; `number` is reported when it is durable.
     pub(crate) fn record_lineage(&self, number: u64, lineage: Lineage) {
-        *lock(&self.left_behind) = lineage.known.left_behind();
+        *self.left_behind.lock() = lineage.known.left_behind();
         self.write(Some(number), move |identity| {
             identity.record_lineage(lineage)
         });
@@ -69,9 +65,12 @@ impl IdentityFile {
     /// Stores the lineage before an orderly stop.
     pub(crate) async fn close(&self, lineage: Lineage) -> Result<(), Failure> {
         let mut identity = self.identity.clone().lock_owned().await;
-        let recorded = tokio::task::spawn_blocking(move || match *identity.lineage() == lineage {
-            true => Ok(()),
-            false => identity.record_lineage(lineage),
+        let recorded = tokio::task::spawn_blocking(move || {
+            if *identity.lineage() == lineage {
+                Ok(())
+            } else {
+                identity.record_lineage(lineage)
+            }
         });
         Ok(recorded.await.expect("recording starts does not panic")?)
     }
@@ -81,7 +80,8 @@ impl IdentityFile {
         number: Option<u64>,
         change: impl FnOnce(&mut NodeIdentity<OsFs>) -> Result<(), IdentityError> + Send + 'static,
     ) {
-        let (identity, reports) = (self.identity.clone(), self.reports.clone());
+        let identity = self.identity.clone();
+        let reports = self.reports.clone();
         tokio::spawn(async move {
             let mut identity = identity.lock_owned().await;
             let written = tokio::task::spawn_blocking(move || change(&mut identity));
@@ -97,11 +97,6 @@ impl IdentityFile {
     }
 }
 
-fn lock(set: &std::sync::Mutex<BTreeSet<u64>>) -> MutexGuard<'_, BTreeSet<u64>> {
-    // A panic elsewhere leaves the set whole: each change is a single step.
-    set.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A member is accepted by its certificate, unless it runs with another directory already. Whether
 /// it takes part is decided afterwards, by messages on the new link.
 impl raft_net::Admission for IdentityFile {
@@ -110,16 +105,17 @@ impl raft_net::Admission for IdentityFile {
     }
 
     fn refuse_stranger(&self, node: u64) -> Refusal {
-        if lock(&self.left_behind).contains(&node) {
+        if self.left_behind.lock().contains(&node) {
             let Incarnation { counter, id } = Incarnation::LEFT_BEHIND;
             // Every release knows this refusal.
             return Refusal::StaleIncarnation {
                 seen: (counter, id),
             };
         }
-        match self.removed().contains(&node) {
-            true => Refusal::Removed,
-            false => Refusal::UnknownMember,
+        if self.removed.lock().contains(&node) {
+            Refusal::Removed
+        } else {
+            Refusal::UnknownMember
         }
     }
 
@@ -127,7 +123,7 @@ impl raft_net::Admission for IdentityFile {
         &'a self,
         hello: &'a Hello,
     ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
-        let removed = self.removed().contains(&hello.node);
+        let removed = self.removed.lock().contains(&hello.node);
         let admitted = if removed {
             Err(Refusal::Removed)
         } else {
@@ -143,11 +139,12 @@ impl raft_net::Admission for IdentityFile {
     ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
         Box::pin(async move {
             self.admit(hello).await?;
-            match self.knocker.passes(hello, remote).await {
-                true => Ok(()),
+            if self.knocker.passes(hello, remote).await {
+                Ok(())
+            } else {
                 // No release ends for this refusal. This node may be a copy that refuses an
                 // original, so the other side must find out by asking.
-                false => Err(Refusal::TooManyConnections),
+                Err(Refusal::TooManyConnections)
             }
         })
     }

@@ -1,8 +1,9 @@
 //! Logs failed logins, without letting a guesser fill the log.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// The shortest time between two lines.
 const QUIET: Duration = Duration::from_secs(10);
@@ -20,7 +21,7 @@ struct State {
 impl FailureLog {
     /// `user` is `None` if there is no such user.
     pub(super) fn note(&self, user: Option<&str>, from: IpAddr) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if state.logged_at.is_some_and(|at| at.elapsed() < QUIET) {
             state.not_logged += 1;
             return;

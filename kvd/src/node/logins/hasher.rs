@@ -1,8 +1,9 @@
 //! The thread that hashes passwords, one at a time. It runs only while a login waits.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
 use super::LoginError;
@@ -52,7 +53,7 @@ impl Hasher {
     }
 
     fn join(&self, source: Source, job: Job) -> Result<(), LoginError> {
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         if !state.has_thread {
             let shared = self.0.clone();
             let thread = std::thread::Builder::new().name("kvd-passwords".to_owned());
@@ -70,26 +71,25 @@ impl Hasher {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The lock is released after each step, because the threads of the listeners need it.
     fn work(&self) {
         loop {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             match state.line.step(Instant::now()) {
                 Step::Check(next) => {
                     drop(state);
                     if let Some(outcome) = (next.job)(Ok(())) {
-                        self.lock().line.note(&next.source, outcome, Instant::now());
+                        self.state
+                            .lock()
+                            .line
+                            .note(&next.source, outcome, Instant::now());
                     }
                 }
                 Step::Refuse(job, wait) => {
                     drop(state);
                     job(Err(wait));
                 }
-                Step::Sleep(time) => drop(self.joined.wait_timeout(state, time)),
+                Step::Sleep(time) => _ = self.joined.wait_for(&mut state, time),
                 Step::End => {
                     state.has_thread = false;
                     return;

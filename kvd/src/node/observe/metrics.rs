@@ -7,12 +7,12 @@ mod etcd;
 mod format;
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_api::health::{Health, State};
 use kvd_api::protocol::MemberAddress;
 use kvd_api::status::{NodeRole, NodeStatus};
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -74,42 +74,37 @@ impl Metrics {
     /// The node knows the leader of this term. The first leader after a start is no change, and
     /// neither is one that is heard again.
     pub(crate) fn note_leader(&self, term: u64) {
-        self.change(|counted| {
-            let before = counted.leader_term.replace(term);
-            counted.leader_changes += u64::from(before.is_some_and(|before| before < term));
-        });
+        let mut counted = self.0.lock();
+        let before = counted.leader_term.replace(term);
+        counted.leader_changes += u64::from(before.is_some_and(|before| before < term));
     }
 
     pub(crate) fn note_sync(&self, us: u32) {
-        self.change(|counted| counted.syncs.add(us.into(), 1));
+        self.0.lock().syncs.add(us.into(), 1);
     }
 
     pub(crate) fn note_writes(&self, times: &WriteTimes) {
-        self.change(|counted| counted.writes.merge(times));
+        self.0.lock().writes.merge(times);
     }
 
     pub(crate) fn note_snapshot(&self, ms: u64) {
         let units = ms * 1_000 / SNAPSHOT_UNIT_US;
-        self.change(|counted| counted.snapshots.add(units, 1));
+        self.0.lock().snapshots.add(units, 1);
     }
 
     pub(crate) fn note_counts(&self, sums: &Sums, proposals: u64, segments: u64) {
-        self.change(|counted| {
-            counted.sums.merge(sums);
-            (counted.proposals, counted.segments) = (proposals, segments);
-        });
+        let mut counted = self.0.lock();
+        counted.sums.merge(sums);
+        counted.proposals = proposals;
+        counted.segments = segments;
     }
 
     pub(crate) fn note_memory(&self, memory: MemoryUse) {
-        self.change(|counted| counted.memory = memory);
+        self.0.lock().memory = memory;
     }
 
     pub(crate) fn note_backups(&self, state: BackupState) {
-        self.change(|counted| counted.backups = state);
-    }
-
-    fn change(&self, change: impl FnOnce(&mut Counted)) {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        self.0.lock().backups = state;
     }
 
     /// The metrics as text.
@@ -124,11 +119,7 @@ impl Metrics {
         peers: Vec<Peer>,
         etcd: Option<EtcdFacts>,
     ) -> Result<String, fmt::Error> {
-        let counted = self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let counted = self.0.lock().clone();
         let mut registry = Registry::default();
         registry.register_collector(Box::new(Scrape {
             counted,
@@ -278,7 +269,8 @@ impl Scrape {
             MetricType::Histogram,
         )?;
         histogram(&mut syncs, &self.counted.syncs, 1)?;
-        let (bytes, written) = (Some(&Unit::Bytes), self.counted.sums.log_bytes);
+        let bytes = Some(&Unit::Bytes);
+        let written = self.counted.sums.log_bytes;
         let help = "Entries that were written to the log, with their headers";
         counter(encoder, "kvd_wal_append", help, bytes, written)?;
         let help = "Files of the log that hold entries";
@@ -362,7 +354,8 @@ impl Scrape {
             peers.filter_map(|peer| Some((&peer.name[..], peer.link.as_ref()?)))
         };
         let help = "Round trip to the other member";
-        let (seconds, bytes) = (Some(&Unit::Seconds), Some(&Unit::Bytes));
+        let seconds = Some(&Unit::Seconds);
+        let bytes = Some(&Unit::Bytes);
         let mut family =
             encoder.encode_descriptor("kvd_peer_rtt", help, seconds, MetricType::Gauge)?;
         for (name, link) in linked() {
@@ -434,7 +427,8 @@ fn encode_backups(backups: &BackupState, encoder: &mut DescriptorEncoder<'_>) ->
 }
 
 fn encode_process(process: &ProcessFacts, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let (seconds, bytes) = (Some(&Unit::Seconds), Some(&Unit::Bytes));
+    let seconds = Some(&Unit::Seconds);
+    let bytes = Some(&Unit::Bytes);
     let help = "Processor time of the process";
     counter(encoder, "process_cpu", help, seconds, process.cpu_seconds)?;
     let help = "Memory of the process";
@@ -507,6 +501,7 @@ fn histogram(encoder: &mut MetricEncoder<'_>, durations: &Durations, unit_us: u6
     let seconds = |units: u64| (units * unit_us) as f64 / 1e6;
     let bound = |(us, count): (Option<u64>, u64)| (us.map_or(f64::INFINITY, seconds), count);
     let buckets: Vec<(f64, u64)> = durations.buckets().map(bound).collect();
-    let (sum, count) = (seconds(durations.sum_us()), durations.count());
+    let sum = seconds(durations.sum_us());
+    let count = durations.count();
     encoder.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
 }

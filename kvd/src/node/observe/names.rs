@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::{PoisonError, RwLock};
 
 use kvd_api::protocol::MemberAddress;
+use parking_lot::RwLock;
 
 /// Minimum length of a decimal id. One in a thousand random ids is shorter, and stays a number.
 const DIGITS_MIN: usize = 17;
@@ -20,7 +20,7 @@ enum Syntax {
 
 /// Remembers the names of members.
 pub(crate) fn remember(members: &[MemberAddress]) {
-    let mut names = NAMES.write().unwrap_or_else(PoisonError::into_inner);
+    let mut names = NAMES.write();
     let names = names.get_or_insert_default();
     for member in members {
         names.insert(member.id, member.name.clone());
@@ -42,7 +42,7 @@ pub(crate) fn name_ids_in_json(line: &[u8]) -> Cow<'_, [u8]> {
 }
 
 fn replace_known(line: &[u8], syntax: Syntax) -> Cow<'_, [u8]> {
-    let names = NAMES.read().unwrap_or_else(PoisonError::into_inner);
+    let names = NAMES.read();
     match &*names {
         Some(names) => replace(line, names, syntax),
         None => Cow::Borrowed(line),

@@ -4,10 +4,10 @@ mod digest;
 mod peer;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvd_api::protocol::MemberAddress;
 use kvd_timeline::Record;
+use parking_lot::Mutex;
 
 use self::digest::Digest;
 pub(crate) use self::digest::{WINDOW_US, repeats};
@@ -44,13 +44,9 @@ pub(crate) struct Gathered {
 }
 
 impl Recent {
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a record of this node.
     pub(crate) fn note(&self, record: &Record) {
-        let mut kept = self.lock();
+        let mut kept = self.0.lock();
         kept.own.note(record);
         if record.event.is_routine() {
             return;
@@ -63,7 +59,7 @@ impl Recent {
 
     /// The latest events of this node with a number above `after`.
     pub(crate) fn since(&self, after: u64) -> Vec<Record> {
-        let kept = self.lock();
+        let kept = self.0.lock();
         let newer = kept.events.iter().filter(|record| record.n > after);
         newer.cloned().collect()
     }
@@ -71,7 +67,7 @@ impl Recent {
     /// The records of this node that a peer lacks, as lines, and whether more did not fit.
     pub(crate) fn own_lines(&self, after: RecordPlace) -> (Vec<u8>, bool) {
         let mut lines = Vec::new();
-        for record in self.lock().own.after(after) {
+        for record in self.0.lock().own.after(after) {
             if lines.len() >= ANSWER_BYTES {
                 return (lines, true);
             }
@@ -83,24 +79,24 @@ impl Recent {
 
     /// The last record that was fetched from a peer.
     pub(crate) fn last_of(&self, peer: u64) -> RecordPlace {
-        let last = self.lock().peers.get(&peer).map(|it| it.digest.last());
+        let last = self.0.lock().peers.get(&peer).map(|it| it.digest.last());
         last.unwrap_or_default()
     }
 
     /// Takes the answer of a peer, which arrived at `now_us`.
     pub(crate) fn take(&self, peer: u64, answer: &RecentRecords, now_us: u64) {
-        let mut kept = self.lock();
+        let mut kept = self.0.lock();
         kept.peers.entry(peer).or_default().take(answer, now_us);
     }
 
     /// Forgets former members.
     pub(crate) fn keep_only(&self, members: &[MemberAddress]) {
         let is_member = |id: u64| members.iter().any(|member| member.id == id);
-        self.lock().peers.retain(|id, _| is_member(*id));
+        self.0.lock().peers.retain(|id, _| is_member(*id));
     }
 
     pub(crate) fn of_this_node(&self) -> Gathered {
-        let kept = self.lock();
+        let kept = self.0.lock();
         Gathered {
             records: kept.own.after(RecordPlace::default()).cloned().collect(),
             ..Gathered::default()
@@ -109,7 +105,7 @@ impl Recent {
 
     /// `None` if the peer has never sent records.
     pub(crate) fn of_peer(&self, peer: u64) -> Option<Gathered> {
-        let kept = self.lock();
+        let kept = self.0.lock();
         let peer = kept.peers.get(&peer)?;
         Some(Gathered {
             records: peer.digest.after(RecordPlace::default()).cloned().collect(),

@@ -9,7 +9,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use kvd_client::events::{DIR, file_name, files, read};
 use kvd_timeline::{Event, Record};
@@ -174,10 +174,7 @@ impl Recorder {
 
 /// Microseconds since 1970.
 pub(crate) fn now_us() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| {
-        u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
-    })
+    kvd_timeline::micros(SystemTime::now()).cast_unsigned()
 }
 
 /// The number of the last record in a folder.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_store::store::Store;
@@ -34,7 +34,8 @@ pub(super) fn apply(examined: Examined, term: Term) -> Result<PathBuf, Failure> 
         ..refused(refusal.to_string())
             .with_help("call kvd::lost_quorum::recover in the program that has the state machine")
     })?;
-    let store = store.into_recovered(owner.node, owner.founders.clone(), now_us());
+    let now_us = kvd_timeline::micros(SystemTime::now()).cast_unsigned();
+    let store = store.into_recovered(owner.node, owner.founders.clone(), now_us);
     let store = store.map_err(|refusal| refused(refusal.to_string()))?;
     let own = store.members().get(owner.node).map(|record| MemberAddress {
         name: record.name.clone(),
@@ -97,9 +98,4 @@ fn write_snapshot(
     let written = SnapshotDir::open(&OsFs, &snapshot_dir(draft), options)
         .and_then(|snapshots| snapshots.write(store, &meta));
     written.map(drop).map_err(|error| Failure::from(&error))
-}
-
-fn now_us() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(0))
 }

@@ -1,6 +1,9 @@
 //! Decodes a file to UTF-8: converts UTF-16 and Windows-1252, and removes the byte order mark.
 
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::collections::VecDeque;
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Read};
+
+use encoding_rs::{DecoderResult, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::cli::TextEncoding;
 
@@ -49,92 +52,52 @@ pub(super) fn decode(
     };
     let is_big_endian = start.first() == Some(&0xfe);
     let rest = io::Cursor::new(start.split_off(mark_bytes)).chain(input);
-    let decoded: Input = match encoding {
-        Encoding::Utf16 | Encoding::Windows1252 => Box::new(Decoder {
-            input: BufReader::new(rest),
-            encoding,
-            is_big_endian,
-            ready: Vec::new(),
-            taken: 0,
-        }),
-        Encoding::Unmarked | Encoding::Utf8 => Box::new(rest),
+    let source = match encoding {
+        Encoding::Unmarked | Encoding::Utf8 => return Ok((Box::new(rest), encoding)),
+        Encoding::Utf16 if is_big_endian => UTF_16BE,
+        Encoding::Utf16 => UTF_16LE,
+        Encoding::Windows1252 => WINDOWS_1252,
     };
-    Ok((decoded, encoding))
+    let decoded = Decoded {
+        input: BufReader::new(rest),
+        decoder: Some(source.new_decoder_without_bom_handling()),
+        ready: VecDeque::new(),
+    };
+    Ok((Box::new(decoded), encoding))
 }
 
 /// Bytes decoded at a time.
 const DECODED_BYTES: usize = 8 << 10;
 
-/// The characters of the bytes 0x80 to 0x9f in Windows-1252. Every other byte is its code point.
-const WINDOWS_1252: [char; 32] = [
-    '\u{20ac}', '\u{81}', '\u{201a}', '\u{192}', '\u{201e}', '\u{2026}', '\u{2020}', '\u{2021}',
-    '\u{2c6}', '\u{2030}', '\u{160}', '\u{2039}', '\u{152}', '\u{8d}', '\u{17d}', '\u{8f}',
-    '\u{90}', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}', '\u{2022}', '\u{2013}', '\u{2014}',
-    '\u{2dc}', '\u{2122}', '\u{161}', '\u{203a}', '\u{153}', '\u{9d}', '\u{17e}', '\u{178}',
-];
-
-struct Decoder<R> {
+struct Decoded<R> {
     input: BufReader<R>,
-    encoding: Encoding,
-    is_big_endian: bool,
-    ready: Vec<u8>,
-    taken: usize,
+    /// `None` after the end of the input.
+    decoder: Option<encoding_rs::Decoder>,
+    ready: VecDeque<u8>,
 }
 
-impl<R: Read> Decoder<R> {
-    fn next_char(&mut self) -> io::Result<Option<char>> {
-        if self.encoding == Encoding::Utf16 {
-            return self.next_utf16();
-        }
-        let byte = self.input.by_ref().bytes().next().transpose()?;
-        Ok(byte.map(|byte| match byte {
-            0x80..0xa0 => WINDOWS_1252[usize::from(byte - 0x80)],
-            _ => char::from(byte),
-        }))
-    }
-
-    fn next_unit(&mut self) -> io::Result<Option<u16>> {
-        let mut pair = [0; 2];
-        if self.input.read(&mut pair[..1])? == 0 {
-            return Ok(None);
-        }
-        self.input.read_exact(&mut pair[1..])?;
-        if self.is_big_endian {
-            pair.reverse();
-        }
-        Ok(Some(u16::from_le_bytes(pair)))
-    }
-
-    fn next_utf16(&mut self) -> io::Result<Option<char>> {
-        let Some(unit) = self.next_unit()? else {
-            return Ok(None);
-        };
-        let second = match unit {
-            0xd800..0xdc00 => self.next_unit()?,
-            _ => None,
-        };
-        let mut decoded = char::decode_utf16(std::iter::once(unit).chain(second));
-        let broken = || io::Error::new(ErrorKind::InvalidData, "is not valid UTF-16");
-        let c = decoded.next().and_then(Result::ok).ok_or_else(broken)?;
-        Ok(Some(c))
-    }
-}
-
-impl<R: Read> Read for Decoder<R> {
+impl<R: Read> Read for Decoded<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.taken == self.ready.len() {
-            let mut text = String::new();
-            while text.len() < DECODED_BYTES
-                && let Some(c) = self.next_char()?
-            {
-                text.push(c);
+        while self.ready.is_empty()
+            && let Some(decoder) = &mut self.decoder
+        {
+            let bytes = self.input.fill_buf()?;
+            let is_last = bytes.is_empty();
+            let mut text = String::with_capacity(DECODED_BYTES);
+            let (result, taken) =
+                decoder.decode_to_string_without_replacement(bytes, &mut text, is_last);
+            self.input.consume(taken);
+            self.decoder.take_if(|_| is_last);
+            // Every byte is valid in Windows-1252.
+            if let DecoderResult::Malformed(..) = result {
+                return Err(io::Error::new(
+                    ErrorKind::InvalidData,
+                    "is not valid UTF-16",
+                ));
             }
-            self.ready = text.into_bytes();
-            self.taken = 0;
+            self.ready = text.into_bytes().into();
         }
-        let read = (&self.ready[self.taken..]).read(into)?;
-        self.taken += read;
-        Ok(read)
+        self.ready.read(into)
     }
 }
 
@@ -172,11 +135,13 @@ mod tests {
 
     #[test]
     fn unsupported_and_invalid_encodings_are_named() {
-        let cases: [(&[u8], &str); 4] = [
+        let cases: [(&[u8], &str); 6] = [
             (b"c\0o\0l\0", "looks like UTF-16"),
             (b"\0c\0o\0l", "looks like UTF-16"),
             (b"\xff\xfe\0\0c\0\0\0", "UTF-32"),
             (b"\xff\xfe\x00\xdcab", "not valid UTF-16"),
+            (b"\xff\xfea\0b", "not valid UTF-16"),
+            (b"\xff\xfea\0\0\xd8", "not valid UTF-16"),
         ];
         for (bytes, why) in cases {
             let error = decoded(bytes).unwrap_err().to_string();

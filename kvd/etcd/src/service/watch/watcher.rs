@@ -102,7 +102,7 @@ impl Watcher {
         self.start <= revision && self.next <= revision + 1
     }
 
-    /// Whether the watcher is to hear of this revision. Called once in each interval.
+    /// Whether a progress notification is due. Called once in each interval.
     pub(super) fn is_to_notify(&mut self, revision: u64) -> bool {
         let was_quiet = std::mem::replace(&mut self.is_quiet, true);
         self.wants_progress && was_quiet && self.has_begun(revision)
