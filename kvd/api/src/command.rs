@@ -336,9 +336,10 @@ impl Command {
     /// [`Command::StrictTransaction`] only if it reads, because older members do not know that.
     pub fn strict(transaction: Transaction) -> Command {
         let mut steps = transaction.then.iter().chain(&transaction.otherwise);
-        match steps.any(|step| matches!(step, Step::Op(Op::Range(_)))) {
-            true => Command::StrictTransaction(transaction),
-            false => Command::Transaction(transaction),
+        if steps.any(|step| matches!(step, Step::Op(Op::Range(_)))) {
+            Command::StrictTransaction(transaction)
+        } else {
+            Command::Transaction(transaction)
         }
     }
 
@@ -380,9 +381,10 @@ impl Command {
         // All programs must decode the same bytes alike. A newer kind of command with an older
         // version number is therefore malformed, and so is an older kind with a newer number, which
         // older programs would refuse.
-        match bytes.first() == Some(&command.row().feature.command) {
-            true => Ok(command),
-            false => Err(DecodeError::Malformed),
+        if bytes.first() == Some(&command.row().feature.command) {
+            Ok(command)
+        } else {
+            Err(DecodeError::Malformed)
         }
     }
 }
@@ -560,47 +562,28 @@ impl OpResult {
     /// versions must agree.
     #[doc(hidden)]
     pub fn items(&self) -> &[KeyValue] {
-        match self {
-            OpResult::Put { previous, .. } => previous.as_slice(),
-            OpResult::Deleted { previous, .. } => previous,
-            OpResult::Range(range) => &range.items,
-            OpResult::Incremented { .. }
-            | OpResult::NotANumber
-            | OpResult::Overflow
-            | OpResult::AnswerTooLarge { .. }
-            | OpResult::Answered { .. }
-            | OpResult::Rejected { .. }
-            | OpResult::WriteRefused { .. }
-            | OpResult::LeaseGranted { .. }
-            | OpResult::NoSuchLease { .. }
-            | OpResult::LeaseExists { .. }
-            | OpResult::TooManyLeases { .. }
-            | OpResult::WrittenTwice { .. }
-            | OpResult::NoSuchKey
-            | OpResult::Compacted
-            | OpResult::FutureRevision
-            | OpResult::TooManyCompared { .. }
-            | OpResult::RightsRefused(_)
-            | OpResult::Ran { .. }
-            | OpResult::NoSuchRevision { .. } => &[],
-        }
+        self.contents().0
     }
 
     /// The bytes that this result holds beside its items. All versions must agree on them too.
     #[doc(hidden)]
     pub fn text_bytes(&self) -> u64 {
+        self.contents().1 as u64
+    }
+
+    fn contents(&self) -> (&[KeyValue], usize) {
         match self {
-            OpResult::Answered { answer } => answer.len() as u64,
-            OpResult::Rejected { rejection } => rejection.len() as u64,
-            OpResult::WriteRefused { why } => why.len() as u64,
-            OpResult::WrittenTwice { key } => key.len() as u64,
+            OpResult::Put { previous, .. } => (previous.as_slice(), 0),
+            OpResult::Deleted { previous, .. } => (previous, 0),
+            OpResult::Range(range) => (&range.items, 0),
+            OpResult::Answered { answer } => (&[], answer.len()),
+            OpResult::Rejected { rejection } => (&[], rejection.len()),
+            OpResult::WriteRefused { why } => (&[], why.len()),
+            OpResult::WrittenTwice { key } => (&[], key.len()),
             OpResult::Ran {
                 branches, deleted, ..
-            } => (branches.len() + 8 * deleted.len()) as u64,
-            OpResult::Put { .. }
-            | OpResult::Deleted { .. }
-            | OpResult::Range(_)
-            | OpResult::Incremented { .. }
+            } => (&[], branches.len() + 8 * deleted.len()),
+            OpResult::Incremented { .. }
             | OpResult::NotANumber
             | OpResult::Overflow
             | OpResult::LeaseGranted { .. }
@@ -613,7 +596,7 @@ impl OpResult {
             | OpResult::FutureRevision
             | OpResult::TooManyCompared { .. }
             | OpResult::RightsRefused(_)
-            | OpResult::AnswerTooLarge { .. } => 0,
+            | OpResult::AnswerTooLarge { .. } => (&[], 0),
         }
     }
 

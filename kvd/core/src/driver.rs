@@ -528,25 +528,7 @@ impl Driver {
                 request,
                 principal,
                 write,
-            } => match self
-                .quarantine
-                .text(replica)
-                .or(replica.second_history.clone())
-            {
-                None if self.leases.take_forwarded(
-                    (from, request),
-                    &principal,
-                    &write,
-                    replica,
-                ) => {}
-                None => self
-                    .writes
-                    .take_forwarded(from, request, principal, write, replica),
-                Some(text) => {
-                    let refusal = replica.elsewhere(text);
-                    writes::Writes::refuse_forwarded(from, request, refusal, replica);
-                }
-            },
+            } => self.handle_forwarded(from, request, principal.into(), write),
             PeerMessage::ForwardReply { request, response } => {
                 self.writes.handle_reply(from, request, response, replica);
             }

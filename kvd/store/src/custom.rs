@@ -201,9 +201,8 @@ pub(super) fn query(
     let nothing = MachineState::default();
     let state = states.get(&asked.machine[..]).unwrap_or(&nothing);
     let machine = machine_of(machines, asked, state.version)?;
-    let tree = StateReader(&state.data);
     let reply = machine
-        .query(&View::new(&tree, context), &asked.command)
+        .query(&View::new(&state.data, context), &asked.command)
         .map_err(|error| malformed(&asked.machine, "query", &error))?;
     if reply.len() > limits.answer_bytes {
         return Err(MachineRefusal::ReplyTooLarge {
@@ -231,23 +230,20 @@ fn value_of(record: &Record) -> &Bytes {
     value.expect("the records of state machines are made by Record::sharing")
 }
 
-/// Read-only access for a query.
-struct StateReader<'a>(&'a Data);
-
-impl Read for StateReader<'_> {
+impl Read for Data {
     fn get(&self, key: &[u8]) -> Option<&Bytes> {
-        self.0.get(key).map(value_of)
+        Data::get(self, key).map(value_of)
     }
 
     fn range(&self, range: &KeyRange) -> Items<'_> {
         Box::new(
-            transaction::elements(self.0, range, None)
+            transaction::elements(self, range, None)
                 .map(|(key, record)| (key.borrow(), value_of(record))),
         )
     }
 
     fn count(&self, range: &KeyRange) -> u64 {
-        transaction::count(self.0, range.into(), None)
+        transaction::count(self, range.into(), None)
     }
 }
 
@@ -264,14 +260,11 @@ impl Read for StateWriter<'_> {
     }
 
     fn range(&self, range: &KeyRange) -> Items<'_> {
-        Box::new(
-            transaction::elements(self.changes.data, range, None)
-                .map(|(key, record)| (key.borrow(), value_of(record))),
-        )
+        self.changes.data.range(range)
     }
 
     fn count(&self, range: &KeyRange) -> u64 {
-        transaction::count(self.changes.data, range.into(), None)
+        Read::count(self.changes.data, range)
     }
 }
 

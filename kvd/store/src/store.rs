@@ -395,9 +395,10 @@ impl Store {
         access: Access<'_>,
     ) -> Result<(), ApplyRefusal> {
         self.decide(who, access).map_err(|why| {
-            match self.rights.table().is_enabled || auth::may(who, access.operation) {
-                true => ApplyRefusal::Forbidden { why },
-                false => ApplyRefusal::NotAuthorised,
+            if self.rights.table().is_enabled || auth::may(who, access.operation) {
+                ApplyRefusal::Forbidden { why }
+            } else {
+                ApplyRefusal::NotAuthorised
             }
         })
     }
@@ -421,7 +422,8 @@ impl Store {
         content: u64,
         run: impl FnOnce(&mut Store) -> Result<Outcome, ApplyRefusal>,
     ) -> Ran {
-        let (now_ms, limits) = (self.log_time_ms, &self.limits.sessions);
+        let now_ms = self.log_time_ms;
+        let limits = &self.limits.sessions;
         match self
             .sessions
             .decide(id, now_ms, sequence, content, limits)?

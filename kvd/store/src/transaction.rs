@@ -54,17 +54,19 @@ impl Room {
 
 /// The size of a record in the answer to a query.
 pub(crate) fn answer_bytes(record: &Record, query: &RangeQuery) -> usize {
-    match query.keys_only {
-        true => record.key().len(),
-        false => record.bytes(),
+    if query.keys_only {
+        record.key().len()
+    } else {
+        record.bytes()
     }
 }
 
 /// A record as a query returns it.
 pub(crate) fn answer_item(record: &Record, query: &RangeQuery) -> KeyValue {
-    match query.keys_only {
-        true => record.to_item_without_value(),
-        false => record.to_item(),
+    if query.keys_only {
+        record.to_item_without_value()
+    } else {
+        record.to_item()
     }
 }
 
@@ -249,9 +251,10 @@ impl<'a> Changes<'a> {
     /// Undoes all changes.
     pub(super) fn roll_back(self) {
         for Changed { key, existed } in self.undo.into_iter().rev() {
-            match existed {
-                true => self.data.insert(key.record()),
-                false => drop(self.data.remove(key.as_slice())),
+            if existed {
+                self.data.insert(key.record())
+            } else {
+                drop(self.data.remove(key.as_slice()))
             }
         }
     }
@@ -333,9 +336,10 @@ impl Execution<'_> {
             Condition::Held { fence } => self.leases.is_held(*fence),
             _ => crate::unknown_variant(),
         });
-        let steps = match succeeded {
-            true => transaction.then,
-            false => transaction.otherwise,
+        let steps = if succeeded {
+            transaction.then
+        } else {
+            transaction.otherwise
         };
         self.run(steps, succeeded)
     }
@@ -395,10 +399,13 @@ impl Execution<'_> {
                 value,
                 lease,
                 want_previous,
-            } => match self.leases.contains(lease) {
-                true => self.put(&key, &value, lease, want_previous),
-                false => OpResult::NoSuchLease { id: lease },
-            },
+            } => {
+                if self.leases.contains(lease) {
+                    self.put(&key, &value, lease, want_previous)
+                } else {
+                    OpResult::NoSuchLease { id: lease }
+                }
+            }
             _ => crate::unknown_variant(),
         }
     }
@@ -423,9 +430,10 @@ impl Execution<'_> {
         let revision = self.changes.revision_after();
         let result = read(self.changes.data, query, revision, &mut self.room);
         let has_own_limit = query.limit != 0 && result.items.len() == query.limit as usize;
-        match self.reads == Reads::Strict && result.more && !has_own_limit {
-            true => self.answer_too_large(),
-            false => OpResult::Range(result),
+        if self.reads == Reads::Strict && result.more && !has_own_limit {
+            self.answer_too_large()
+        } else {
+            OpResult::Range(result)
         }
     }
 

@@ -106,13 +106,15 @@ impl Driver {
             Place::ThisTurn => {
                 let store = &mut self.replica.store;
                 let agreed = store.agreed();
-                let (index, payload) = (entry.index.0, &entry.payload);
-                let applied = match self.writes.awaits(entry.index) {
-                    true => Some(store.apply(index, payload)),
-                    false => store
+                let index = entry.index.0;
+                let payload = &entry.payload;
+                let applied = if self.writes.awaits(entry.index) {
+                    Some(store.apply(index, payload))
+                } else {
+                    store
                         .apply_unanswered(index, payload)
                         .err()
-                        .map(Applied::Refused),
+                        .map(Applied::Refused)
                 };
                 self.follow_command(entry, applied, agreed);
                 true
@@ -138,9 +140,10 @@ impl Driver {
             return Place::Helper;
         }
         self.applying.turn_keys += keys;
-        match self.applying.turn_keys > keys_max {
-            true => Place::LaterTurn,
-            false => Place::ThisTurn,
+        if self.applying.turn_keys > keys_max {
+            Place::LaterTurn
+        } else {
+            Place::ThisTurn
         }
     }
 

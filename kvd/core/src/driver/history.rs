@@ -128,9 +128,10 @@ pub(super) fn note_compaction(command: &Command, replica: &mut Replica) {
 }
 
 fn has_room_to_compact(replica: &mut Replica) -> bool {
-    match replica.node.quorum_has_room() {
-        true => replica.space.has_room_for_internal(),
-        false => reserve::room_to_free(INTERNAL_ENTRY_BYTES, replica) > 0,
+    if replica.node.quorum_has_room() {
+        replica.space.has_room_for_internal()
+    } else {
+        reserve::room_to_free(INTERNAL_ENTRY_BYTES, replica) > 0
     }
 }
 

@@ -15,13 +15,12 @@ use kvd_api::command::{ANSWER_ITEMS_CEILING, Command};
 use kvd_api::feature::Feature;
 use kvd_api::lease::{LEASES_PER_COMMAND, LeaseChange, LeaseInfo};
 use kvd_api::protocol::{Refusal, Response};
-use raft_core::{EntryId, LogIndex, NodeId, Term};
+use raft_core::{EntryId, LogIndex, Term};
 
 use super::ClientId;
 use super::replica::Replica;
 use super::time::Uptime;
 use super::writes::Origin;
-use crate::peers::wire::peer::ForwardedWrite;
 use crate::tick::TICK_MS;
 
 /// Time between two entries with renewals.
@@ -89,30 +88,15 @@ impl Leases {
         });
     }
 
-    /// Takes a write that another node forwards, if it renews a lease and this node leads. Returns
-    /// whether it did.
-    pub(super) fn take_forwarded(
-        &mut self,
-        (node, request): (NodeId, u64),
-        principal: &Principal,
-        write: &ForwardedWrite,
-        replica: &mut Replica,
-    ) -> bool {
-        if !replica.is_leader() || write.command.first() != Some(&Feature::HISTORY.command) {
-            return false;
+    /// The lease, if an encoded command renews exactly one.
+    pub(super) fn renewed_by(command: &[u8]) -> Option<u64> {
+        if command.first() != Some(&Feature::HISTORY.command) {
+            return None;
         }
-        let Ok(Command::Lease(LeaseChange::Renew { ids })) = Command::decode(&write.command) else {
-            return false;
-        };
-        let [lease] = ids[..] else { return false };
-        self.renew(
-            Origin::Peer { node, request },
-            Arc::new(principal.clone()),
-            lease,
-            write.timeout_ms,
-            replica,
-        );
-        true
+        match Command::decode(command) {
+            Ok(Command::Lease(LeaseChange::Renew { ids })) if ids.len() == 1 => Some(ids[0]),
+            _ => None,
+        }
     }
 
     /// Proposes the entries that are due, if this node leads. Returns whether it proposed any.
@@ -234,9 +218,10 @@ impl Leases {
         let is_hopeless = is_due && !replica.node.quorum_has_room();
         let is_late = |it: &mut Renewal| is_hopeless || it.deadline <= now;
         for renewal in self.waiting.extract_if(.., is_late) {
-            let refusal = match replica.can_renew() {
-                true => replica.no_leader(),
-                false => no_room(replica),
+            let refusal = if replica.can_renew() {
+                replica.no_leader()
+            } else {
+                no_room(replica)
             };
             renewal.origin.answer(Response::Refused(refusal), replica);
         }

@@ -249,9 +249,10 @@ impl Members {
     }
 
     fn propose_job(&mut self, changes: &[raft_core::MemberChange], replica: &mut Replica) -> bool {
-        let proposed = match changes.is_empty() {
-            true => Ok(()),
-            false => propose_change(changes, replica),
+        let proposed = if changes.is_empty() {
+            Ok(())
+        } else {
+            propose_change(changes, replica)
         };
         match proposed {
             Ok(()) => {
@@ -264,13 +265,14 @@ impl Members {
             Err(Refusal::MembersBusy { .. }) => false,
             Err(refusal) => {
                 let announced = self.job.as_ref().is_some_and(|job| job.announces);
-                let refusal = match announced {
-                    true => Refusal::OutcomeUnknown {
+                let refusal = if announced {
+                    Refusal::OutcomeUnknown {
                         why: format!(
                             "the table of members has changed, the rest was refused: {refusal}"
                         ),
-                    },
-                    false => refusal,
+                    }
+                } else {
+                    refusal
                 };
                 self.conclude_job(Some(refusal), replica);
                 false

@@ -149,52 +149,41 @@ impl Reads {
         if let Err(refusal) = wanted.check(&replica.options.limits) {
             return by.refuse(refusal, replica);
         }
-        match consistency {
-            Consistency::Local => self.answer_or_queue(by, wanted, true, replica),
-            Consistency::Linearizable => self.take_linearizable(by, wanted, timeout_ms, replica),
+        if consistency == Consistency::Local {
+            return self.answer_or_queue(by, wanted, true, replica);
         }
-    }
-
-    /// Takes a read that must see every write acknowledged before it began.
-    fn take_linearizable(
-        &mut self,
-        by: Requester,
-        wanted: Wanted,
-        timeout_ms: u32,
-        replica: &mut Replica,
-    ) {
         if replica.stopping.is_some() && !replica.is_leader() {
-            by.refuse(Refusal::Stopping, replica);
-            return;
+            return by.refuse(Refusal::Stopping, replica);
         }
-        if self.count >= replica.options.waiting_count {
-            let limit = replica.options.waiting_count as u64;
-            by.refuse(Limit::WaitingReads.overloaded(limit), replica);
-            return;
-        }
-        let deadline = replica.deadline(timeout_ms);
-        self.count += 1;
-        self.waiting.push(Read {
+        let read = Read {
             by,
             wanted,
-            deadline,
+            deadline: replica.deadline(timeout_ms),
             may_be_local: false,
-        });
+        };
+        self.wait_for_quorum(read, replica);
     }
 
     /// Takes a local backup, but catches up first if a quorum answers. Otherwise a revoked
     /// administrator could copy all data from a node that lags behind.
     pub(super) fn take_fresh_backup(&mut self, by: Requester, replica: &mut Replica) {
-        if self.count >= replica.options.waiting_count {
-            return self.take_linearizable(by, Wanted::Everything, CATCH_UP_MS, replica);
-        }
-        self.count += 1;
-        self.waiting.push(Read {
+        let read = Read {
             by,
             wanted: Wanted::Everything,
             deadline: replica.deadline(CATCH_UP_MS),
             may_be_local: true,
-        });
+        };
+        self.wait_for_quorum(read, replica);
+    }
+
+    /// Queues a read that must see every write acknowledged before it began.
+    fn wait_for_quorum(&mut self, read: Read, replica: &mut Replica) {
+        if self.count >= replica.options.waiting_count {
+            let refusal = Limit::WaitingReads.overloaded(replica.options.waiting_count as u64);
+            return read.by.refuse(refusal, replica);
+        }
+        self.count += 1;
+        self.waiting.push(read);
     }
 
     fn answer_or_queue(
@@ -219,8 +208,10 @@ impl Reads {
         if let Err(refusal) = read.by.authorize(read.wanted.range(), replica) {
             return read.by.refuse(refusal, replica);
         }
-        let (client, id, local) = (read.by.client, read.by.id, read.is_local);
-        let (applied, who) = (replica.store.applied_index(), read.by.principal.borrowed());
+        let Requester { client, id, .. } = read.by;
+        let local = read.is_local;
+        let applied = replica.store.applied_index();
+        let who = read.by.principal.borrowed();
         let response = match &read.wanted {
             Wanted::Range(query) => Response::Range {
                 result: replica.store.query(query),
@@ -362,9 +353,10 @@ impl Reads {
         self.confirmed.values_mut().for_each(expire);
         for read in late {
             self.count -= 1;
-            match read.may_be_local {
-                true => self.answer_or_queue(read.by, read.wanted, true, replica),
-                false => read.by.refuse(replica.no_leader(), replica),
+            if read.may_be_local {
+                self.answer_or_queue(read.by, read.wanted, true, replica)
+            } else {
+                read.by.refuse(replica.no_leader(), replica)
             }
         }
     }

@@ -218,9 +218,10 @@ impl Replica {
         let awaited = &self.outsiders.awaited;
         let name = |(id, is_older): &(u64, bool)| {
             let name = self.name_of(NodeId(*id));
-            match is_older {
-                true => format!("{name} (upgrade it)"),
-                false => name,
+            if *is_older {
+                format!("{name} (upgrade it)")
+            } else {
+                name
             }
         };
         let mut names: Vec<String> = awaited.iter().map(name).collect();

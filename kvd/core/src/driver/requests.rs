@@ -15,6 +15,7 @@ use kvd_api::table::{Needs, Row};
 use kvd_store::view::Freshness;
 use raft_core::NodeId;
 
+use super::leases::Leases;
 use super::members::{Asked, member_table};
 use super::reads::requester::Requester;
 use super::reads::wanted::Wanted;
@@ -56,6 +57,31 @@ impl Driver {
             && replica.stopping.is_none()
             && !replica.is_outside()
             && self.lack(Needs::ClusterState).is_none()
+    }
+
+    /// Takes a write that another node forwards, with the principal that it has authenticated.
+    pub(super) fn handle_forwarded(
+        &mut self,
+        node: NodeId,
+        request: u64,
+        who: Arc<Principal>,
+        write: ForwardedWrite,
+    ) {
+        let origin = Origin::Peer { node, request };
+        let replica = &mut self.replica;
+        let diverged = self.quarantine.text(replica);
+        if let Some(why) = diverged.or(replica.second_history.clone()) {
+            origin.answer(Response::Refused(replica.elsewhere(why)), replica);
+        } else if !replica.is_leader() {
+            // Two nodes that each consider the other the leader would forward it for ever.
+            let leader = replica.leader.and_then(|id| replica.member(id));
+            origin.answer(Response::Refused(Refusal::NotLeader { leader }), replica);
+        } else if let Some(lease) = Leases::renewed_by(&write.command) {
+            self.leases
+                .renew(origin, who, lease, write.timeout_ms, replica);
+        } else {
+            self.writes.take(origin, who, write, replica);
+        }
     }
 
     /// Takes a change of the members that another node has passed on.
@@ -130,6 +156,7 @@ impl Driver {
             principal,
             operation,
         };
+        let origin = Origin::Client { client, id };
         let catches_up = operation == Operation::BackUp && self.should_catch_up_for(&principal);
         let replica = &mut self.replica;
         match body {
@@ -138,8 +165,8 @@ impl Driver {
                 replica.answer(client, id, response);
             }
             Request::OpenSession { name } => {
-                self.writes
-                    .open_session(client, id, principal, name, replica);
+                let origin = Origin::Opening { client, id };
+                self.writes.open_session(origin, principal, name, replica);
             }
             Request::Write {
                 session,
@@ -157,7 +184,7 @@ impl Driver {
                     crc,
                     timeout_ms,
                 };
-                self.writes.take(client, id, principal, write, replica);
+                self.writes.take(origin, principal, write, replica);
             }
             Request::Backup {
                 consistency: Consistency::Local,
@@ -178,7 +205,6 @@ impl Driver {
                 id: lease,
                 timeout_ms,
             } if replica.is_leader() => {
-                let origin = Origin::Client { client, id };
                 self.leases
                     .renew(origin, principal, lease, timeout_ms, replica);
             }
@@ -194,10 +220,7 @@ impl Driver {
                 let status = Box::new(self.status());
                 self.replica.answer(client, id, Response::Status(status));
             }
-            Request::Health => {
-                let response = self.health();
-                self.replica.answer(client, id, response);
-            }
+            Request::Health => self.replica.answer(client, id, self.health()),
             Request::Line => {
                 let name = replica.line.as_ref().map(ToString::to_string);
                 replica.answer(client, id, Response::Line { name });
@@ -208,16 +231,14 @@ impl Driver {
                 let response = Response::Concerns { concerns, notes };
                 self.replica.answer(client, id, response);
             }
-            Request::Members => {
-                let response = replica.list_members();
-                replica.answer(client, id, response);
-            }
+            Request::Members => replica.answer(client, id, replica.list_members()),
             Request::MemberTable => {
                 // A removed node may never have applied the entry that removed it, and would list
                 // itself.
-                let response = match replica.is_outside() {
-                    true => Response::Refused(Refusal::NotLeader { leader: None }),
-                    false => member_table(replica),
+                let response = if replica.is_outside() {
+                    Response::Refused(Refusal::NotLeader { leader: None })
+                } else {
+                    member_table(replica)
                 };
                 replica.answer(client, id, response);
             }
@@ -227,7 +248,7 @@ impl Driver {
                 timeout_ms,
             } => {
                 let asked = Asked {
-                    origin: Origin::Client { client, id },
+                    origin,
                     by: principal.user().to_owned(),
                     changes,
                     dry_run,
@@ -236,7 +257,6 @@ impl Driver {
                 self.members.take_request(asked, replica);
             }
             Request::RelayMemberChange { change, timeout_ms } if replica.is_leader() => {
-                let origin = Origin::Client { client, id };
                 let asked = Asked::one(origin, &principal, change, timeout_ms);
                 self.members.take_request(asked, replica);
             }

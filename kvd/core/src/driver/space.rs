@@ -188,10 +188,7 @@ impl LogSpace {
     /// The bytes that may still be proposed. The rest of a full log is kept for entries that free
     /// space.
     pub(super) fn left(&self) -> u64 {
-        match self.full {
-            true => 0,
-            false => self.unspent(),
-        }
+        if self.full { 0 } else { self.unspent() }
     }
 
     /// The bytes of space-freeing entries that may still be proposed. Some room is kept for an
@@ -213,9 +210,10 @@ impl LogSpace {
     /// The refusal of a write that timed out while it waited for room. Clients treat *no space* as
     /// final, so it is not used while a snapshot may still make room.
     pub(super) fn no_room(&self) -> Refusal {
-        match self.lacks_room(0) {
-            true => Refusal::NoSpace,
-            false => making_room(),
+        if self.lacks_room(0) {
+            Refusal::NoSpace
+        } else {
+            making_room()
         }
     }
 }

@@ -6,6 +6,7 @@ pub(super) mod standstill;
 
 use std::collections::BTreeMap;
 
+use kvd_api::cause::Phrase;
 use kvd_api::feature::Feature;
 use kvd_api::health::Vitals;
 use kvd_api::protocol::{Concern, Response};
@@ -13,7 +14,6 @@ use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStat
 use raft_core::{NodeId, Role};
 
 use super::Driver;
-use super::members::voters::Hindrance;
 use super::memory::Budgets;
 use super::replica::hex;
 use crate::peers::wire::report::MemberReport;
@@ -40,9 +40,8 @@ impl MemberReport {
     /// The concerns that the member also reports to clients. The other concerns say why it does not
     /// serve, such as the lack of a leader; only nodes of release `b645346` use them.
     pub fn concerns_for_clients(&self) -> impl Iterator<Item = &Concern> {
-        let hangs = Hindrance::HangingSync.to_string();
         let concerns = self.concerns.iter();
-        concerns.filter(move |it| it.member != self.status.name || it.text == hangs)
+        concerns.filter(|it| it.member != self.status.name || Phrase::HangingSync.matches(&it.text))
     }
 }
 
@@ -174,9 +173,10 @@ impl Driver {
     pub fn vitals(&self) -> Vitals {
         let replica = &self.replica;
         // An entry that waits for space says nothing about the speed of the disk.
-        let open_ms = match replica.space.is_short() {
-            true => 0,
-            false => u64::from(replica.space.syncs.age_ticks(replica.now)) * TICK_MS,
+        let open_ms = if replica.space.is_short() {
+            0
+        } else {
+            u64::from(replica.space.syncs.age_ticks(replica.now)) * TICK_MS
         };
         let outgoing = replica.node.configuration().voters_outgoing.iter();
         let mut vitals = Vitals::default();

@@ -90,7 +90,8 @@ impl Replica {
 
     /// Notes a message of the present term.
     pub(super) fn note_heard(&mut self, peer: NodeId) {
-        let (awake_ms, tick) = (self.time.awake_ms, self.now);
+        let awake_ms = self.time.awake_ms;
+        let tick = self.now;
         self.time.heard.insert(peer, Heard { awake_ms, tick });
     }
 

@@ -242,10 +242,11 @@ impl Watches {
         let is_kept = replica.store.oldest_change() <= seen + 1;
         let keys = replica.store.changed_keys(seen + 1);
         let keys: Vec<&[u8]> = keys.take(LOOKUPS_MAX + 1).collect();
-        let woken = match seen < newest && is_kept && keys.len() <= LOOKUPS_MAX {
-            true => self.index.concerned(keys),
+        let woken = if seen < newest && is_kept && keys.len() <= LOOKUPS_MAX {
+            self.index.concerned(keys)
+        } else {
             // The store was replaced, or has advanced a lot.
-            false => self.waiting.keys().copied().collect(),
+            self.waiting.keys().copied().collect()
         };
         self.queue(woken, seen);
     }

@@ -40,12 +40,11 @@ use ticket::{Ticket, Traits, unknown};
 use times::Stopwatch;
 pub use times::WriteTimes;
 
-use super::ClientId;
 use super::memory::admission::Pending;
 use super::replica::Replica;
 use super::space::making_room;
 use super::time::{Micros, Tick, Uptime};
-use crate::peers::wire::peer::{ForwardedWrite, PeerMessage};
+use crate::peers::wire::peer::ForwardedWrite;
 
 /// The timeout for opening a session. The request carries none.
 const OPEN_SESSION_TIMEOUT_MS: u32 = 5_000;
@@ -106,72 +105,17 @@ impl Writes {
         self.count == 0
     }
 
-    /// Takes a client's write, or refuses it before anything is sent.
-    pub(super) fn take(
-        &mut self,
-        client: ClientId,
-        id: u64,
-        principal: Arc<Principal>,
-        write: ForwardedWrite,
-        replica: &mut Replica,
-    ) {
-        self.take_or_refuse(Origin::Client { client, id }, principal, write, replica);
-    }
-
-    /// Takes a write that another node forwards. The principal is the one that the other node
-    /// authenticated.
-    pub(super) fn take_forwarded(
-        &mut self,
-        from: NodeId,
-        request: u64,
-        principal: Principal,
-        write: ForwardedWrite,
-        replica: &mut Replica,
-    ) {
-        let origin = Origin::Peer {
-            node: from,
-            request,
-        };
-        if replica.is_leader() {
-            self.take_or_refuse(origin, Arc::new(principal), write, replica);
-        } else {
-            // Two nodes that each consider the other the leader would forward it for ever.
-            let leader = replica.leader.and_then(|id| replica.member(id));
-            origin.answer(Response::Refused(Refusal::NotLeader { leader }), replica);
-        }
-    }
-
-    /// Refuses a write that another node forwards.
-    pub(super) fn refuse_forwarded(
-        from: NodeId,
-        request: u64,
-        refusal: Refusal,
-        replica: &mut Replica,
-    ) {
-        let response = Response::Refused(refusal);
-        replica.send(from, PeerMessage::ForwardReply { request, response });
-    }
-
     /// Opens a session, or finds the one with this name. This is a write that changes nothing else.
     pub(super) fn open_session(
         &mut self,
-        client: ClientId,
-        id: u64,
+        origin: Origin,
         principal: Arc<Principal>,
         name: u128,
         replica: &mut Replica,
     ) {
-        let command = Command::KeepAlive.encode();
-        let origin = Origin::Opening { client, id };
-        let write = ForwardedWrite {
-            session: SessionRef::Named(name),
-            sequence: 0,
-            done_below: 0,
-            crc: command_crc(&command),
-            command,
-            timeout_ms: OPEN_SESSION_TIMEOUT_MS,
-        };
-        self.take_or_refuse(origin, principal, write, replica);
+        let session = SessionRef::Named(name);
+        let write = unnumbered(session, &Command::KeepAlive, OPEN_SESSION_TIMEOUT_MS);
+        self.take(origin, principal, write, replica);
     }
 
     /// Sends the renewal of a lease to the leader, as a write that may be repeated. If this node
@@ -184,19 +128,13 @@ impl Writes {
         timeout_ms: u32,
         replica: &mut Replica,
     ) {
-        let command = Command::Lease(LeaseChange::Renew { ids: vec![lease] }).encode();
-        let write = ForwardedWrite {
-            session: SessionRef::None,
-            sequence: 0,
-            done_below: 0,
-            crc: command_crc(&command),
-            command,
-            timeout_ms,
-        };
-        self.take_or_refuse(origin, principal, write, replica);
+        let command = Command::Lease(LeaseChange::Renew { ids: vec![lease] });
+        let write = unnumbered(SessionRef::None, &command, timeout_ms);
+        self.take(origin, principal, write, replica);
     }
 
-    fn take_or_refuse(
+    /// Takes a write, or refuses it before anything is sent.
+    pub(super) fn take(
         &mut self,
         origin: Origin,
         principal: Arc<Principal>,
@@ -347,10 +285,12 @@ impl Writes {
         }
         let was_full = self.is_forwarding_full();
         for ticket in self.take_if(|ticket| ticket.deadline <= now) {
-            let response = match ticket.in_doubt {
-                true => unknown("no quorum has confirmed it in time; it may still take effect"),
-                false if was_full => Response::Refused(forwarding::no_room_to_forward()),
-                false => Response::Refused(never_sent(&ticket, replica)),
+            let response = if ticket.in_doubt {
+                unknown("no quorum has confirmed it in time; it may still take effect")
+            } else if was_full {
+                Response::Refused(forwarding::no_room_to_forward())
+            } else {
+                Response::Refused(never_sent(&ticket, replica))
             };
             self.finish(ticket, response, replica);
         }
@@ -365,9 +305,10 @@ impl Writes {
     /// had an effect.
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         for ticket in self.take_if(|_| true) {
-            let response = match ticket.in_doubt {
-                true => unknown("the state of the node that was asked is suspect"),
-                false => Response::Refused(replica.elsewhere(why.to_owned())),
+            let response = if ticket.in_doubt {
+                unknown("the state of the node that was asked is suspect")
+            } else {
+                Response::Refused(replica.elsewhere(why.to_owned()))
             };
             self.finish(ticket, response, replica);
         }
@@ -382,6 +323,19 @@ impl Writes {
         tickets.extend(self.waiting.take_if(&matches));
         tickets.sort_by_key(|ticket| ticket.id);
         tickets
+    }
+}
+
+/// A write without a sequence number.
+fn unnumbered(session: SessionRef, command: &Command, timeout_ms: u32) -> ForwardedWrite {
+    let command = command.encode();
+    ForwardedWrite {
+        session,
+        sequence: 0,
+        done_below: 0,
+        crc: command_crc(&command),
+        command,
+        timeout_ms,
     }
 }
 

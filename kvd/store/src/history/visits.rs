@@ -163,8 +163,10 @@ impl Store {
         name: &'a [u8],
         from: u64,
     ) -> Visits<'a, (u64, Option<Event<'a>>)> {
-        let (key, live) = (Key::bare(name), self.data.get(name));
-        let (mut after, mut found) = (from - 1, Vec::new().into_iter());
+        let key = Key::bare(name);
+        let live = self.data.get(name);
+        let mut after = from - 1;
+        let mut found = Vec::new().into_iter();
         Box::new(std::iter::from_fn(move || {
             if found.len() == 0 {
                 found = history.next_changes(&key, after, live).into_iter();

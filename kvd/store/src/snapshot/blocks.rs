@@ -181,7 +181,8 @@ impl Blocks {
             return Ok(BLOCK_HEADER_BYTES);
         };
         if head.bytes as usize > BLOCK_BYTES_MAX {
-            let (bytes, limit) = (u64::from(head.bytes), BLOCK_BYTES_MAX as u64);
+            let bytes = u64::from(head.bytes);
+            let limit = BLOCK_BYTES_MAX as u64;
             return Err(SnapshotError::BlockTooLarge {
                 offset: self.offset,
                 bytes,
@@ -276,7 +277,8 @@ fn check_prelude(piece: &[u8]) -> Result<u32, SnapshotError> {
     if found != SNAPSHOT_MAGIC {
         return Err(SnapshotError::NotASnapshot { found });
     }
-    let (expected, computed) = (u32::from_le_bytes(*expected), crc32fast::hash(&piece[..12]));
+    let expected = u32::from_le_bytes(*expected);
+    let computed = crc32fast::hash(&piece[..12]);
     if expected != computed {
         return Err(SnapshotError::Checksum {
             offset: 0,

@@ -71,9 +71,10 @@ impl SnapshotHeader {
             term: context.term,
             configuration: context.configuration,
             configuration_index: context.configuration_index,
-            members: match store.members.is_empty() {
-                true => context.members,
-                false => store.members.addresses(),
+            members: if store.members.is_empty() {
+                context.members
+            } else {
+                store.members.addresses()
             },
             revision: store.revision,
             log_time_ms: store.log_time_ms,
@@ -240,9 +241,10 @@ impl SnapshotWriter {
         let has_leases = self.store.history.is_some();
         for (key, record) in self.store.data.iter_from(start_after(after)) {
             let leased = LeasedItem::new(record);
-            content = match has_leases {
-                true => codec::extend(content, &leased),
-                false => codec::extend(content, &leased.item),
+            content = if has_leases {
+                codec::extend(content, &leased)
+            } else {
+                codec::extend(content, &leased.item)
             };
             last = Some(key);
             if content.len() >= BLOCK_BYTES {

@@ -140,9 +140,10 @@ impl Quarantine {
         if let Some(rebuild) = &mut self.0
             && let Stage::Marking { again } = &mut rebuild.stage
         {
-            match done {
-                true => rebuild.stage = Stage::ask(now),
-                false => *again = Some(now + RETRY_TICKS),
+            if done {
+                rebuild.stage = Stage::ask(now);
+            } else {
+                *again = Some(now + RETRY_TICKS);
             }
         }
     }

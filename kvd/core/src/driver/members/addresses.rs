@@ -89,7 +89,9 @@ impl Members {
         replica: &Replica,
     ) {
         if replica.is_leader() {
-            let (from, to, at) = (from.to_owned(), to.to_owned(), replica.now);
+            let from = from.to_owned();
+            let to = to.to_owned();
+            let at = replica.now;
             self.moves.reported.insert(member, Move { from, to, at });
             self.moves.has_news = true;
         }

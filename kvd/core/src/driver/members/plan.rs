@@ -119,9 +119,10 @@ fn refused(refusal: &MemberRefusal) -> Refusal {
 fn named(table: &MemberTable, name: &str) -> Result<u64, Refusal> {
     let found = table.named(name).map(|(id, _)| id);
     found.ok_or_else(|| Refusal::MembersRefused {
-        why: match was_removed(table, name) {
-            true => format!("{name} was removed"),
-            false => no_such_member(name),
+        why: if was_removed(table, name) {
+            format!("{name} was removed")
+        } else {
+            no_such_member(name)
         },
     })
 }
@@ -235,7 +236,8 @@ fn target_of(configuration: &Configuration, table: &MemberTable) -> Configuratio
 /// Refuses a configuration if either half has too few voters that can take a write.
 pub(super) fn check_quorum(next: &Configuration, replica: &Replica) -> Result<(), Refusal> {
     for voters in next.voter_sets() {
-        let (available, quorum) = (replica.available_count(voters), quorum_size(voters.len()));
+        let available = replica.available_count(voters);
+        let quorum = quorum_size(voters.len());
         if available < quorum {
             let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
             return Err(Refusal::QuorumAtRisk {
@@ -251,10 +253,12 @@ pub(super) fn check_quorum(next: &Configuration, replica: &Replica) -> Result<()
 /// Names each of these voters that cannot take a write, and why.
 fn hindrances(voters: &BTreeSet<NodeId>, replica: &Replica) -> String {
     let hindered = voters.iter().filter_map(|id| {
-        let (hindrance, name) = (replica.hindrance(*id)?, replica.name_of(*id));
-        Some(match hindrance == Hindrance::NoLink {
-            true => format!("no link to {name}"),
-            false => format!("{name}: {hindrance}"),
+        let hindrance = replica.hindrance(*id)?;
+        let name = replica.name_of(*id);
+        Some(if hindrance == Hindrance::NoLink {
+            format!("no link to {name}")
+        } else {
+            format!("{name}: {hindrance}")
         })
     });
     hindered.collect::<Vec<_>>().join("; ")

@@ -71,9 +71,10 @@ impl Relays {
         if !replica.versions.peer_knows(leader, Feature::RELAY) {
             return Err(older_members([leader], replica));
         }
-        match self.waiting.len() < ASKED_MAX {
-            true => Ok(leader),
-            false => Err(super::too_many_asked()),
+        if self.waiting.len() < ASKED_MAX {
+            Ok(leader)
+        } else {
+            Err(super::too_many_asked())
         }
     }
 

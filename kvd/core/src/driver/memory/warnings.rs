@@ -11,9 +11,10 @@ impl Budgets<'_> {
     pub(in crate::driver) fn warnings(&self) -> Vec<Concern> {
         let data_bytes = data_bytes(&self.replica.store);
         let own = self.reports.get(&self.replica.id);
-        let own = match own.is_some_and(|it| it.is_exhausted) {
-            true => Some(exhausted(self.own())),
-            false => nearly_full(data_bytes, self.own()),
+        let own = if own.is_some_and(|it| it.is_exhausted) {
+            Some(exhausted(self.own()))
+        } else {
+            nearly_full(data_bytes, self.own())
         };
         let (smallest, member) = self.smallest();
         let is_absent = self.replica.is_leader() && !self.replica.reaches(member);

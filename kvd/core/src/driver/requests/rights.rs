@@ -53,9 +53,10 @@ impl Replica {
         principal: &Principal,
         access: Access<'_>,
     ) -> Result<(), Refusal> {
-        match self.is_leader() && self.has_applied_earlier_terms() {
-            true => self.store.authorize(principal.borrowed(), access),
-            false => Ok(()),
+        if self.is_leader() && self.has_applied_earlier_terms() {
+            self.store.authorize(principal.borrowed(), access)
+        } else {
+            Ok(())
         }
     }
 

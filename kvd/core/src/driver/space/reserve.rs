@@ -59,9 +59,10 @@ impl Reserve {
 /// Nothing is proposed while entries are uncommitted. The followers may have no room for them,
 /// and more entries would use up the room that the next leader needs.
 pub(crate) fn room_to_free(needed_bytes: u64, replica: &mut Replica) -> u64 {
-    let left = match has_uncommitted(replica) {
-        true => 0,
-        false => replica.space.left_to_free(),
+    let left = if has_uncommitted(replica) {
+        0
+    } else {
+        replica.space.left_to_free()
     };
     if left >= needed_bytes {
         replica.space.reserve.waiting = None;

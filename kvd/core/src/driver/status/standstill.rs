@@ -24,16 +24,18 @@ impl Standstill {
         let has_writes = has_writes && !replica.helper.is_busy();
         let is_waiting = has_writes || replica.node.storage().last_index() > commit;
         let has_stood = std::mem::replace(&mut self.commit, commit) == commit;
-        self.ticks = match is_waiting && has_stood && replica.leader.is_some() {
-            true => self.ticks + 1,
-            false => 0,
+        self.ticks = if is_waiting && has_stood && replica.leader.is_some() {
+            self.ticks + 1
+        } else {
+            0
         };
     }
 
     /// The reason why this node is not healthy, if the standstill has lasted too long.
     pub(crate) fn text(&self, replica: &Replica) -> Option<String> {
         let patience = PATIENCE_TIMEOUTS * replica.options.election_timeout_ticks;
-        let (commit, seconds) = (self.commit.0, self.ticks * TICK_MS / 1000);
+        let commit = self.commit.0;
+        let seconds = self.ticks * TICK_MS / 1000;
         (self.ticks >= patience).then(|| {
             format!("writes wait, but the commit index has stood at {commit} for {seconds} s")
         })

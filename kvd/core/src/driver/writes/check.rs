@@ -32,9 +32,10 @@ impl Writes {
         let share = Budgets::of(replica).own().waiting_bytes();
         let limit = replica.options.waiting_bytes.min(share);
         if self.count >= replica.options.waiting_count || self.bytes >= limit {
-            let what = match limit < replica.options.waiting_bytes {
-                true => Limit::RequestMemory,
-                false => Limit::WaitingRequests,
+            let what = if limit < replica.options.waiting_bytes {
+                Limit::RequestMemory
+            } else {
+                Limit::WaitingRequests
             };
             return Err(what.overloaded(limit));
         }
@@ -142,7 +143,8 @@ fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
 }
 
 fn check_size(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
-    let (bytes, limit) = (write.command.len() as u64, replica.request_bytes_max);
+    let bytes = write.command.len() as u64;
+    let limit = replica.request_bytes_max;
     if bytes > limit {
         return Err(Limit::Request.too_large(bytes, limit));
     }
@@ -166,8 +168,8 @@ mod tests {
     use raft_core::NodeId;
 
     use super::*;
-    use crate::driver::ClientId;
     use crate::driver::replica::NotProposed;
+    use crate::driver::writes::Origin;
 
     const CLOCK: Command = Command::Clock { unix_ms: 1 };
 
@@ -194,7 +196,11 @@ mod tests {
         for (announced, stays) in [(Feature::ALL, false), (next, true)] {
             replica.versions.note(NodeId(2), announced.peer.into());
             let mut writes = Writes::default();
-            writes.open_session(ClientId(1), 1, principal.clone(), 1, &mut replica);
+            let origin = Origin::Peer {
+                node: NodeId(2),
+                request: 1,
+            };
+            writes.open_session(origin, principal.clone(), 1, &mut replica);
             let mut ticket = writes.waiting.in_order().pop_front().unwrap();
             ticket.traits.feature = next;
             writes.waiting.push(ticket);

@@ -84,11 +84,9 @@ impl Writes {
         let share = limits.count / 4 * 3;
         let newer = share.saturating_sub(self.new_keys + 1);
         let used_at_ms = replica.store.sessions().used_at_ms(newer);
-        match used_at_ms
-            .is_some_and(|ms| replica.log_time() < LogTime(ms) + limits.kept_at_least_ms)
-        {
-            true => Err(Limit::IdempotencyKeys.overloaded(share as u64)),
-            false => Ok(()),
+        if used_at_ms.is_some_and(|ms| replica.log_time() < LogTime(ms) + limits.kept_at_least_ms) {
+            return Err(Limit::IdempotencyKeys.overloaded(share as u64));
         }
+        Ok(())
     }
 }

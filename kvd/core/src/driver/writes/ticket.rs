@@ -53,9 +53,10 @@ impl Ticket {
 
     /// An older member would take a credential for a part of the name.
     pub(super) fn principal(&self, knows_credentials: bool) -> PrincipalRef<'_> {
-        match knows_credentials {
-            true => self.principal.borrowed(),
-            false => self.principal.borrowed().without_credential(),
+        if knows_credentials {
+            self.principal.borrowed()
+        } else {
+            self.principal.borrowed().without_credential()
         }
     }
 

@@ -342,9 +342,10 @@ fn encode_entries(cluster: u32, head: &Head<'_>, entries: &[Entry]) -> Vec<Bytes
     let mut parts = vec![head.encode()];
     for entry in entries {
         records.extend_from_slice(&record::encode_header(cluster, &record_header(entry)));
-        match is_short(&entry) {
-            true => records.extend_from_slice(&entry.payload),
-            false => parts.extend([records.split().freeze(), entry.payload.clone()]),
+        if is_short(&entry) {
+            records.extend_from_slice(&entry.payload)
+        } else {
+            parts.extend([records.split().freeze(), entry.payload.clone()])
         }
     }
     if !records.is_empty() {
