@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read};
 
-use encoding_rs::{DecoderResult, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::DecoderResult::{self, Malformed};
+use encoding_rs::{UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::cli::TextEncoding;
 
@@ -60,8 +61,9 @@ pub(super) fn decode(
     };
     let decoded = Decoded {
         input: BufReader::new(rest),
-        decoder: Some(source.new_decoder_without_bom_handling()),
+        decoder: source.new_decoder_without_bom_handling(),
         ready: VecDeque::new(),
+        end: None,
     };
     Ok((Box::new(decoded), encoding))
 }
@@ -71,31 +73,30 @@ const DECODED_BYTES: usize = 8 << 10;
 
 struct Decoded<R> {
     input: BufReader<R>,
-    /// `None` after the end of the input.
-    decoder: Option<encoding_rs::Decoder>,
+    decoder: encoding_rs::Decoder,
     ready: VecDeque<u8>,
+    /// Why no text follows the ready one.
+    end: Option<DecoderResult>,
 }
 
 impl<R: Read> Read for Decoded<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.ready.is_empty()
-            && let Some(decoder) = &mut self.decoder
-        {
+        while self.ready.is_empty() && self.end.is_none() {
             let bytes = self.input.fill_buf()?;
-            let is_last = bytes.is_empty();
             let mut text = String::with_capacity(DECODED_BYTES);
-            let (result, taken) =
-                decoder.decode_to_string_without_replacement(bytes, &mut text, is_last);
+            let (result, taken) = self.decoder.decode_to_string_without_replacement(
+                bytes,
+                &mut text,
+                bytes.is_empty(),
+            );
+            self.end = (bytes.is_empty() || matches!(result, Malformed(..))).then_some(result);
             self.input.consume(taken);
-            self.decoder.take_if(|_| is_last);
-            // Every byte is valid in Windows-1252.
-            if let DecoderResult::Malformed(..) = result {
-                return Err(io::Error::new(
-                    ErrorKind::InvalidData,
-                    "is not valid UTF-16",
-                ));
-            }
             self.ready = text.into_bytes().into();
+        }
+        if self.ready.is_empty() && matches!(self.end, Some(Malformed(..))) {
+            // Every byte is valid in Windows-1252.
+            let why = "is not valid UTF-16";
+            return Err(io::Error::new(ErrorKind::InvalidData, why));
         }
         self.ready.read(into)
     }
@@ -131,6 +132,14 @@ mod tests {
         for short in ["", "a", "ab\n"] {
             assert_eq!(decoded(short.as_bytes()).unwrap().0, short);
         }
+    }
+
+    #[test]
+    fn text_before_an_invalid_unit_is_delivered_so_that_the_error_has_its_line() {
+        let (mut input, _) = decode(Box::new(&b"\xff\xfea\0b\0\n\0\0\xdcc\0"[..]), None).unwrap();
+        let mut text = Vec::new();
+        input.read_to_end(&mut text).unwrap_err();
+        assert_eq!(text, b"ab\n");
     }
 
     #[test]
