@@ -22,11 +22,12 @@ macro_rules! features {
         impl Feature {
             $($(#[$doc])* pub const $name: Feature = Feature::new($versions);)*
         }
-        const TABLE: &[Feature] = &[$(Feature::$name),*];
+        /// All features, oldest first.
+        pub const TABLE: &[Feature] = &[$(Feature::$name),*];
     };
 }
 
-// (command, snapshot, peer, client), oldest first.
+// (command, snapshot, peer, client)
 features! {
     /// Keys, transactions and sessions.
     BASE = (1, 1, 1, 1);

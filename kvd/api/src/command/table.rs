@@ -83,8 +83,8 @@ impl Command {
         use Operation::{
             AgreeOnState, Compact, EditMembers, ManageRights, Operate, SetClock, Write,
         };
-        let row = Row::new;
-        let write = |feature, parts| row(feature, Write).touching(parts);
+        let write = |feature, parts| Row::new(feature, Write, parts);
+        let keyless = |feature, operation| Row::new(feature, operation, Parts::One(Part::Other));
         match self {
             Command::Op(op) => write(Feature::BASE, Parts::One(op.into())),
             Command::Txn(txn) => write(Feature::BASE, Parts::Txn(txn)),
@@ -96,35 +96,34 @@ impl Command {
             Command::Custom(custom) => write(Feature::MACHINES, Parts::One(Part::Machine(custom))),
             Command::Lease(change) => Row::of_lease(change),
 
-            Command::CloseSession => row(Feature::BASE, Write).session(SessionRule::Required),
-            Command::KeepAlive => row(Feature::BASE, Write).session(SessionRule::Unnumbered),
+            Command::CloseSession => keyless(Feature::BASE, Write).session(SessionRule::Required),
+            Command::KeepAlive => keyless(Feature::BASE, Write).session(SessionRule::Unnumbered),
 
             Command::History(HistoryChange::Keep(_) | HistoryChange::Compact { .. }) => {
-                row(Feature::HISTORY, Operate).using_reserve()
+                keyless(Feature::HISTORY, Operate).using_reserve()
             }
             Command::History(HistoryChange::CompactThrough { .. }) => {
-                row(Feature::RESERVE, Operate).using_reserve()
+                keyless(Feature::RESERVE, Operate).using_reserve()
             }
             Command::Etcd(EtcdChange::Compact { .. }) => {
-                row(Feature::ETCD, Compact).using_reserve()
+                keyless(Feature::ETCD, Compact).using_reserve()
             }
-            Command::Etcd(EtcdChange::Alarm { .. }) => row(Feature::ETCD, Operate),
+            Command::Etcd(EtcdChange::Alarm { .. }) => keyless(Feature::ETCD, Operate),
             Command::Etcd(EtcdChange::Publish { url, .. }) => {
-                row(Feature::ETCD, Operate).touching(Parts::One(Part::Url(url)))
+                Row::new(Feature::ETCD, Operate, Parts::One(Part::Url(url)))
             }
             Command::Etcd(EtcdChange::RaiseRevision { .. }) => {
-                row(Feature::ETCD, Operate).touching(Parts::One(Part::DropHistory))
+                Row::new(Feature::ETCD, Operate, Parts::One(Part::DropHistory))
             }
             // It frees nothing, but must be able to shut out a client that has filled the disk.
-            Command::Rights(_) => row(Feature::RIGHTS, ManageRights).using_reserve(),
+            Command::Rights(_) => keyless(Feature::RIGHTS, ManageRights).using_reserve(),
 
-            Command::Members(_) => row(Feature::MEMBERS, EditMembers)
+            Command::Members(_) => keyless(Feature::MEMBERS, EditMembers)
                 .cluster_only("the table of members is edited by the cluster itself"),
-            Command::StateHash(_) => row(Feature::STATE_HASH, AgreeOnState)
+            Command::StateHash(_) => keyless(Feature::STATE_HASH, AgreeOnState)
                 .cluster_only("only the cluster may propose a state hash"),
-            Command::Clock { .. } => {
-                row(Feature::AUTHORS, SetClock).cluster_only("only the cluster may set its clock")
-            }
+            Command::Clock { .. } => keyless(Feature::AUTHORS, SetClock)
+                .cluster_only("only the cluster may set its clock"),
         }
     }
 
@@ -149,12 +148,12 @@ impl Command {
 }
 
 impl<'a> Row<'a> {
-    /// A command without parts that clients may send.
-    fn new(feature: Feature, operation: Operation) -> Row<'a> {
+    /// A command that clients may send.
+    fn new(feature: Feature, operation: Operation, parts: Parts<'a>) -> Row<'a> {
         Row {
             feature,
             operation,
-            parts: Parts::One(Part::Other),
+            parts,
             session: SessionRule::Optional,
             cluster_only: None,
             uses_reserve: false,
@@ -162,8 +161,7 @@ impl<'a> Row<'a> {
     }
 
     fn of_lease(change: &'a LeaseChange) -> Row<'a> {
-        let row =
-            |operation, part| Row::new(Feature::HISTORY, operation).touching(Parts::One(part));
+        let row = |operation, part| Row::new(Feature::HISTORY, operation, Parts::One(part));
         let write = |part| row(Operation::Write, part);
         match change {
             LeaseChange::Grant { ttl_ms, .. } => write(Part::GrantLease { ttl_ms: *ttl_ms }),
@@ -172,10 +170,6 @@ impl<'a> Row<'a> {
             LeaseChange::Expire { ids } => row(Operation::EndLeases, Part::ExpireLeases(ids))
                 .cluster_only("leases end by themselves"),
         }
-    }
-
-    fn touching(self, parts: Parts<'a>) -> Row<'a> {
-        Row { parts, ..self }
     }
 
     fn session(self, session: SessionRule) -> Row<'a> {

@@ -298,3 +298,31 @@ proptest! {
         }
     }
 }
+
+/// A released member would skip such a variant as malformed, and its state would diverge.
+#[test]
+fn new_variant_is_never_encoded_in_a_released_version() {
+    const RELEASED_VERSION: u8 = 6;
+    // Each enum that may grow, the bytes before its variant, and its variants in `349aa18`.
+    let enums: [(&str, &[u8], u8); 8] = [
+        ("Command", &[], 15),
+        ("MemberEdit", &[4, 0, 1], 3),
+        ("Condition", &[7, 1], 3),
+        ("Step", &[7, 0, 1], 2),
+        ("LeaseChange", &[8], 4),
+        ("HistoryChange", &[9], 3),
+        ("EtcdChange", &[12], 4),
+        ("RightsChange", &[13, 1], 25),
+    ];
+    for (name, before, count) in enums {
+        // Zeros are a value of every field, if their number is right.
+        let decodes = |version, variant, zeros| {
+            Command::decode(&[&[version], before, &[variant], &vec![0; zeros]].concat()).is_ok()
+        };
+        let is_released = |variant: &u8| {
+            (1..=RELEASED_VERSION).any(|version| (0..100).any(|n| decodes(version, *variant, n)))
+        };
+        let released: Vec<u8> = (0..count + 16).filter(is_released).collect();
+        assert_eq!(released, Vec::from_iter(0..count), "{name}");
+    }
+}

@@ -15,7 +15,7 @@ use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::vec_at_most;
 use kvd_api::command::HashAt;
 use kvd_api::envelope::SessionRef;
-use kvd_api::feature::Feature;
+use kvd_api::feature::{Feature, TABLE};
 use kvd_api::health::Vitals;
 use kvd_api::protocol::Response;
 use kvd_api::{DecodeError, codec};
@@ -48,10 +48,13 @@ pub const CALL_PROTOCOL: u16 = Feature::CALLS.peer as u16;
 /// A shorter payload is cheaper to copy than to send as a part of its own.
 const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 
-/// The command version that a node of a release knows, by the protocol that it announces.
+/// The command version that a node knows at least, by the protocol that it announces.
 pub fn command_version(protocol: u16) -> u8 {
-    let features = [Feature::ETCD, Feature::HISTORY, Feature::STATE_HASH];
-    let known = features.iter().find(|it| it.is_known_by_peer(protocol));
+    // State machines came without a new protocol, so none proves their version.
+    let mut features = TABLE
+        .iter()
+        .filter(|it| it.command != Feature::MACHINES.command);
+    let known = features.rfind(|it| it.is_known_by_peer(protocol));
     known.unwrap_or(&Feature::MEMBERS).command
 }
 

@@ -139,7 +139,7 @@ fn command(payload: &[u8]) -> String {
         }
         Ok(Command::Rights(_)) => "a change of the rights".into(),
         Ok(Command::Clock { .. }) => "the time of day".into(),
-        Ok(_) => "a command of a newer release".into(),
+        Ok(other) => format!("{other:?}"),
         Err(error) => error.to_string(),
     }
 }

@@ -476,8 +476,8 @@ fn what_a_node_knows_follows_from_its_protocol_version() {
     assert_eq!(command_version(1), 2);
     assert_eq!(command_version(LINEAGE_PROTOCOL), 3);
     assert_eq!(command_version(HISTORY_PROTOCOL), 5);
-    assert_eq!(command_version(u16::from(PEER_VERSION)), 6);
-    assert_eq!(command_version(u16::MAX), 6);
+    assert_eq!(command_version(5), 6);
+    assert_eq!(command_version(u16::MAX), Feature::ALL.command);
 }
 
 proptest! {
