@@ -15,7 +15,7 @@ const MISSING: [&str; 5] = [
     "no associated item named `NEXT`",
     "`command::Command::Next` not covered",
     "named `Next` found for enum `Instruction`",
-    "`Instruction::Next` not covered",
+    "::Instruction::Next` not covered",
 ];
 
 #[test]
