@@ -16,13 +16,24 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
+
 use crate::format::{
-    self, ALIGN, BadRecord, Check, Cut, Fault, Mark, Names, PREFIX_BYTES, Prefix,
-    SEGMENT_HEADER_BYTES, SegmentHeader, Stored,
+    self, ALIGN, BadRecord, Check, Cut, Fault, HEAD_BYTES, Mark, Names, PREFIX_BYTES, Prefix,
+    SEGMENT_HEADER_BYTES, SegmentHeader, StoredHead,
 };
 use crate::mirrored::EIO;
-use crate::record::{HEADER_BYTES, RECORD_VERSION};
+use crate::record::RECORD_VERSION;
 use crate::terms::Terms;
+
+/// The bytes of a segment, which need not be in memory all at once.
+pub(crate) trait Source {
+    /// The length of the segment.
+    fn end(&self) -> u64;
+
+    /// Bytes from `offset` on: `least` or more, unless the segment ends before.
+    fn at(&self, offset: u64, least: usize) -> Bytes;
+}
 
 /// What the control file and the other segments tell about the segment to be scanned.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +45,7 @@ pub(crate) struct Rules<'a> {
     /// The next live segment; `None` for the last one. Everything before it was synced before that
     /// segment got its name.
     pub(crate) next: Option<Next>,
-    /// Parts of the file that the medium cannot read, ascending. They are zeros in the buffer.
+    /// Parts of the file that the medium cannot read, ascending. They read as zeros.
     pub(crate) unreadable: &'a [Range<u64>],
 }
 
@@ -105,7 +116,7 @@ struct Gap {
     term_most: u64,
 }
 
-/// Reads all live records of a segment; `bytes` is the whole file.
+/// Reads all live records of a segment.
 ///
 /// # Errors
 /// Damage that cannot be repaired entry by entry: control file and segment contradict each other,
@@ -113,7 +124,7 @@ struct Gap {
 pub(crate) fn scan(
     rules: &Rules<'_>,
     header: &SegmentHeader,
-    bytes: &[u8],
+    bytes: &dyn Source,
 ) -> Result<Scan, Damage> {
     let mut walk = Walk::new(rules, header, bytes);
     loop {
@@ -136,14 +147,14 @@ pub(crate) fn scan(
 struct Walk<'a> {
     rules: &'a Rules<'a>,
     header: &'a SegmentHeader,
-    bytes: &'a [u8],
+    bytes: &'a dyn Source,
     found: Scan,
     /// Generation of the last live record.
     generation: u64,
 }
 
 impl<'a> Walk<'a> {
-    fn new(rules: &'a Rules<'a>, header: &'a SegmentHeader, bytes: &'a [u8]) -> Walk<'a> {
+    fn new(rules: &'a Rules<'a>, header: &'a SegmentHeader, bytes: &'a dyn Source) -> Walk<'a> {
         let found = Scan {
             end: SEGMENT_HEADER_BYTES,
             last_term: header.previous_term,
@@ -184,16 +195,19 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn decode(&self, offset: u64) -> Result<Stored<'a>, BadRecord> {
-        let bytes = usize::try_from(offset)
-            .ok()
-            .and_then(|offset| self.bytes.get(offset..))
-            .unwrap_or(&[]);
-        format::decode_stored(self.rules.cluster, self.header.nonce, offset, bytes)
+    fn decode(&self, offset: u64) -> Result<StoredHead, BadRecord> {
+        let cluster = self.rules.cluster;
+        let mut bytes = self.bytes.at(offset, HEAD_BYTES);
+        let head = format::decode_head(cluster, self.header.nonce, offset, &bytes)?;
+        if offset + (bytes.len() as u64) < head.end {
+            bytes = self.bytes.at(offset, (head.end - offset) as usize);
+        }
+        head.payload(cluster, &bytes)?;
+        Ok(head)
     }
 
     /// Checks that a valid record is the next live one.
-    fn check_live(&self, stored: &Stored<'_>) -> Result<(), Stop> {
+    fn check_live(&self, stored: &StoredHead) -> Result<(), Stop> {
         let generation = stored.prefix.generation;
         if generation > self.rules.generation {
             return Err(Stop::Future(Fault::new(
@@ -233,7 +247,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn accept(&mut self, stored: &Stored<'_>) {
+    fn accept(&mut self, stored: &StoredHead) {
         let offset = u32::try_from(self.found.end).expect("decode checked that the offset fits");
         self.found.offsets.push(offset);
         self.found
@@ -287,7 +301,8 @@ impl<'a> Walk<'a> {
         let start = self.found.end;
         let mut first = None;
         let mut offset = start;
-        while offset + ((PREFIX_BYTES + HEADER_BYTES) as u64) <= self.bytes.len() as u64 {
+        while let Some(candidate) = self.next_candidate(offset) {
+            offset = candidate;
             if let Some(stored) = self.live_record_at(offset) {
                 let has_proof = u64::from(stored.prefix.synced_to) > start;
                 first.get_or_insert(Gap {
@@ -306,10 +321,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The record at `offset`, if it is valid and can be a later one of this log.
-    fn live_record_at(&self, offset: u64) -> Option<Stored<'a>> {
-        if !self.looks_like_a_record(offset) {
-            return None;
-        }
+    fn live_record_at(&self, offset: u64) -> Option<StoredHead> {
         let stored = self.decode(offset).ok()?;
         let (index, generation) = (stored.header.index, stored.prefix.generation);
         let is_later =
@@ -329,9 +341,9 @@ impl<'a> Walk<'a> {
         }
         let term_falls = gap.term_most < self.found.last_term;
         // All of them were stored after this place, in this segment.
-        let room = (self.bytes.len() as u64).saturating_sub(first.offset) / format::stored_bytes(0);
+        let room = self.bytes.end().saturating_sub(first.offset) / format::stored_bytes(0);
         let count = gap.index.saturating_sub(first.index);
-        let is_outside = gap.offset > self.bytes.len() as u64;
+        let is_outside = gap.offset > self.bytes.end();
         if count == 0 || count > room || is_outside || term_falls {
             // The control file or the next segment names a place that cannot be reached from these
             // records.
@@ -369,34 +381,52 @@ impl<'a> Walk<'a> {
     /// Checks that nothing after the end is unreadable. The log ends where there is no later
     /// record, and an unreadable one could be just that.
     fn check_end_is_readable(&self) -> Result<(), Damage> {
-        let behind = self.found.end..self.bytes.len() as u64;
+        let behind = self.found.end..self.bytes.end();
         match self.unreadable_in(behind) {
             Some(fault) => Err(self.damage(&BadRecord::unnamed(fault))),
             None => Ok(()),
         }
     }
 
-    /// A quick look at the fixed bytes of a header, to skip zeros.
-    fn looks_like_a_record(&self, offset: u64) -> bool {
-        let at = offset as usize + PREFIX_BYTES;
-        self.bytes[at + 5] == RECORD_VERSION && self.bytes[at + 4] != 0
+    /// The first place from `offset` on that has the fixed bytes of a header. This skips zeros.
+    fn next_candidate(&self, mut offset: u64) -> Option<u64> {
+        while offset + HEAD_BYTES as u64 <= self.bytes.end() {
+            let bytes = self.bytes.at(offset, HEAD_BYTES);
+            for head in bytes.windows(HEAD_BYTES).step_by(ALIGN as usize) {
+                if head[PREFIX_BYTES + 5] == RECORD_VERSION && head[PREFIX_BYTES + 4] != 0 {
+                    return Some(offset);
+                }
+                offset += ALIGN;
+            }
+        }
+        None
     }
 
     /// How many bytes were written after the end, as far as that can be told: a recycled segment is
     /// full of old records.
     fn torn_bytes(&self) -> u64 {
         // The footer belongs to the segment and was there from the beginning.
-        let end = format::footer_offset(self.bytes.len() as u64) as usize;
-        let behind = self.bytes.get(self.found.end as usize..end).unwrap_or(&[]);
-        let generation = behind
+        let end = format::footer_offset(self.bytes.end());
+        let before_footer = |offset, least| {
+            let mut bytes = self.bytes.at(offset, least);
+            bytes.truncate(end.saturating_sub(offset) as usize);
+            bytes
+        };
+        let generation = before_footer(self.found.end, PREFIX_BYTES)
             .first_chunk::<PREFIX_BYTES>()
             .map_or(0, |prefix| Prefix::decode(prefix).generation);
         let is_leftover = generation != self.rules.generation
             && (self.header.recycled || self.decode(self.found.end).is_ok());
-        let written = behind.iter().rposition(|byte| *byte != 0);
-        written
-            .filter(|_| !is_leftover)
-            .map_or(0, |last| last as u64 + 1)
+        let mut written_to = self.found.end;
+        let mut offset = self.found.end;
+        while offset < end && !is_leftover {
+            let bytes = before_footer(offset, 1);
+            if let Some(last) = bytes.iter().rposition(|byte| *byte != 0) {
+                written_to = offset + last as u64 + 1;
+            }
+            offset += bytes.len() as u64;
+        }
+        written_to - self.found.end
     }
 
     fn damage(&self, bad: &BadRecord) -> Damage {

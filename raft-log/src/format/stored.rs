@@ -67,7 +67,6 @@ impl Prefix {
 /// A valid record at its place in a segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stored<'a> {
-    pub(crate) prefix: Prefix,
     pub(crate) header: record::RecordHeader,
     pub(crate) payload: &'a [u8],
     /// Offset after the record and its padding.
@@ -113,6 +112,17 @@ pub(crate) struct StoredHead {
     pub(crate) header: record::RecordHeader,
     /// Offset after the record and its padding.
     pub(crate) end: u64,
+}
+
+impl StoredHead {
+    /// Checks and returns the payload. `bytes` begin with this head.
+    pub(crate) fn payload<'a>(&self, cluster: u32, bytes: &'a [u8]) -> Result<&'a [u8], BadRecord> {
+        let payload = record::decode_payload(cluster, &self.header, &bytes[HEAD_BYTES..]);
+        payload.map_err(|error| BadRecord {
+            fault: fault_of(error),
+            names: Some(Names::of(&self.header)),
+        })
+    }
 }
 
 /// Decodes everything before the payload of the record stored at `offset`; `bytes` begin there. The
@@ -166,23 +176,11 @@ pub(crate) fn decode_stored(
     offset: u64,
     bytes: &[u8],
 ) -> Result<Stored<'_>, BadRecord> {
-    let StoredHead {
-        prefix,
-        header,
-        end,
-    } = decode_head(cluster, nonce, offset, bytes)?;
-    let payload =
-        record::decode_payload(cluster, &header, &bytes[HEAD_BYTES..]).map_err(|error| {
-            BadRecord {
-                fault: fault_of(error),
-                names: Some(Names::of(&header)),
-            }
-        })?;
+    let head = decode_head(cluster, nonce, offset, bytes)?;
     Ok(Stored {
-        prefix,
-        header,
-        payload,
-        end,
+        header: head.header,
+        payload: head.payload(cluster, bytes)?,
+        end: head.end,
     })
 }
 

@@ -8,6 +8,18 @@ const CLUSTER: u32 = 77;
 const NONCE: u64 = 0xfeed;
 const BYTES: usize = 16 << 10;
 
+/// Hands out little more than it is asked for, so that records lie across the ends of pieces.
+impl Source for Vec<u8> {
+    fn end(&self) -> u64 {
+        self.len() as u64
+    }
+
+    fn at(&self, offset: u64, least: usize) -> Bytes {
+        let rest = self.get(offset as usize..).unwrap_or_default();
+        Bytes::copy_from_slice(&rest[..rest.len().min(least + offset as usize % 101)])
+    }
+}
+
 fn header() -> SegmentHeader {
     SegmentHeader {
         number: 4,

@@ -23,6 +23,7 @@ mod find;
 mod look;
 mod recover;
 mod repair_files;
+mod segment_bytes;
 mod segment_metadata;
 
 use recover::{Mode, Opener, Recovered};
@@ -185,7 +186,6 @@ impl<F: Fs> Wal<F> {
             dir,
             binding,
             slot: *control.slot(),
-            buffer: Vec::new(),
             reports: control_report.into_iter().chain(vote_report).collect(),
             mode: Mode::Use,
         };

@@ -1,6 +1,6 @@
 //! Entries that do not fit into a segment of the usual size.
 
-use raft_log::fs::SimFs;
+use raft_log::fs::{OsFs, SimFs};
 use raft_log::record::payload_checksum;
 use raft_log::{EntryRef, Options, Wal, WalError};
 
@@ -109,4 +109,23 @@ fn segment_of_a_large_entry_that_was_never_written_is_removed() {
         "{}",
         wal.size_bytes()
     );
+}
+
+#[test]
+fn open_needs_no_memory_for_a_whole_segment() {
+    let temporary = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = temporary.path().join("log");
+    let options = Options {
+        segment_bytes: 32 << 20,
+        ..Options::default()
+    };
+    Wal::create(&OsFs, &dir, BINDING, &options).unwrap();
+    let open = || Wal::open(&OsFs, &dir, BINDING, options.clone()).unwrap().0;
+    let entries = Vec::from_iter((1..=200).map(|index| (index, 1, payload(index, 1, 0, LARGE))));
+    let mut wal = open();
+    append(&mut wal, &entries).unwrap();
+    wal.sync().unwrap();
+    drop(wal);
+    let used = allocation_counter::measure(|| assert_eq!(open().last_index(), 200));
+    assert!(used.bytes_max < 4 << 20, "{used:?}");
 }

@@ -140,7 +140,6 @@ fn attempt<F: Fs>(fs: &F, dir: &Path, depth: Depth) -> Result<Inspection<F>, Ope
         dir,
         binding,
         slot,
-        buffer: Vec::new(),
         reports: control_report.into_iter().chain(report).collect(),
         mode: match depth {
             Depth::Headers => Mode::Look,

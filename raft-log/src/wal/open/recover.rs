@@ -2,28 +2,24 @@
 //! damaged copies of metadata.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::Tail;
 use super::find::Found;
+use super::segment_bytes::{READ_BYTES, SegmentBytes};
 use super::segment_metadata;
 use crate::control::Control;
 use crate::dir::{self, Name};
 use crate::error::{Corruption, IoContext, IoFault, OpenError};
 use crate::format::{Check, ControlSlot, Cut, Fault, Mark, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::fs::{File, Fs};
-use crate::mirrored::{EIO, Report};
+use crate::mirrored::Report;
 use crate::options::Binding;
-use crate::recovery::{Damage, Next, Rules, scan};
+use crate::recovery::{Damage, Next, Rules, Source as _, scan};
 use crate::segment::{Segment, Spare};
 use crate::terms::Terms;
 use crate::view::{Listed, Places, View};
-
-/// Segments are read in pieces of this size. Around an unreadable place they are read in units.
-const READ_BYTES: usize = 1 << 20;
-const UNIT_BYTES: usize = 512;
 
 /// A live segment whose records were read.
 pub(super) struct Live<F: Fs> {
@@ -65,8 +61,6 @@ pub(super) struct Opener<'a, F: Fs> {
     pub(super) dir: &'a Path,
     pub(super) binding: Binding,
     pub(super) slot: ControlSlot,
-    /// The bytes of one segment; used again for the next.
-    pub(super) buffer: Vec<u8>,
     /// Damage that was found and repaired.
     pub(super) reports: Vec<Report>,
     pub(super) mode: Mode,
@@ -106,7 +100,6 @@ impl<F: Fs> Opener<'_, F> {
         found.drain(..needless);
         self.check_complete(&found)?;
         let live = self.read_all(found)?;
-        self.buffer = Vec::new(); // It may be as long as a segment.
         let highest_number = numbers
             .last()
             .copied()
@@ -211,18 +204,25 @@ impl<F: Fs> Opener<'_, F> {
             file,
             footer,
         } = found;
-        let unreadable = self.read_whole(&file, &path, header.segment_bytes)?;
+        let len = header.segment_bytes as usize;
+        let piece_bytes = match self.mode {
+            Mode::Use => READ_BYTES,
+            // The owner may write meanwhile, so nothing can be read a second time.
+            Mode::Look | Mode::Verify => len,
+        };
+        let bytes = SegmentBytes::read(&file, len, piece_bytes).during("read", &path)?;
         let rules = Rules {
             cluster: self.binding.cluster,
             generation: self.slot.generation,
             cut: self.slot.cut,
             watermark: self.slot.watermark,
             next,
-            unreadable: &unreadable,
+            unreadable: &bytes.unreadable,
         };
-        let scan =
-            scan(&rules, &header, &self.buffer).map_err(|damage| corruption(&path, &damage))?;
-        self.rewrite(&file, &path, header.number, scan.end, &unreadable)?;
+        let scan = scan(&rules, &header, &bytes);
+        bytes.check().during("read", &path)?;
+        let scan = scan.map_err(|damage| corruption(&path, &damage))?;
+        self.rewrite(&file, &path, header.number, scan.end, &bytes)?;
         Ok(Live {
             segment: Arc::new(Segment::new(path, file, &header)?),
             count: scan.offsets.len() as u64,
@@ -236,29 +236,6 @@ impl<F: Fs> Opener<'_, F> {
         })
     }
 
-    /// Reads a segment with `pread`, so that an unreadable place is an error and not a signal.
-    /// Returns the unreadable places, which are zeros in the buffer.
-    fn read_whole(
-        &mut self,
-        file: &F::File,
-        path: &Path,
-        bytes: u64,
-    ) -> Result<Vec<Range<u64>>, OpenError> {
-        self.buffer.clear();
-        self.buffer.resize(bytes as usize, 0);
-        let (mut offset, mut unreadable) = (0, Vec::new());
-        for piece in self.buffer.chunks_mut(READ_BYTES) {
-            match file.read_exact_at(piece, offset) {
-                Err(error) if error.raw_os_error() == Some(EIO) => {
-                    unreadable.extend(read_in_units(file, piece, offset));
-                }
-                result => result.during("read", path)?,
-            }
-            offset += piece.len() as u64;
-        }
-        Ok(unreadable)
-    }
-
     /// Writes every valid record above the last synced watermark again and syncs it.
     ///
     /// The bytes that were read may be in memory only: after a failed sync the cache holds the new
@@ -269,7 +246,7 @@ impl<F: Fs> Opener<'_, F> {
         path: &Path,
         number: u64,
         end: u64,
-        unreadable: &[Range<u64>],
+        bytes: &SegmentBytes<'_, F::File>,
     ) -> Result<(), OpenError> {
         let synced = self.slot.synced_watermark;
         if number < synced.segment || self.mode != Mode::Use {
@@ -285,11 +262,14 @@ impl<F: Fs> Opener<'_, F> {
         }
         // Unreadable places are not replaced by zeros: they stay as they are.
         let behind = end..end;
-        for hole in unreadable.iter().chain([&behind]) {
+        for hole in bytes.unreadable.iter().chain([&behind]) {
             let to = hole.start.min(end);
-            if from < to {
-                let bytes = &self.buffer[from as usize..to as usize];
-                file.write_at(bytes, from).during("write", path)?;
+            while from < to {
+                let mut piece = bytes.at(from, 1);
+                bytes.check().during("read", path)?;
+                piece.truncate((to - from) as usize);
+                file.write_at(&piece, from).during("write", path)?;
+                from += piece.len() as u64;
             }
             from = from.max(hole.end);
         }
@@ -453,21 +433,6 @@ fn corruption_of(path: &Path, damage: &Damage) -> Corruption {
         term: damage.term,
         ..block
     }
-}
-
-/// Reads a piece unit by unit. Unreadable units are returned, and filled with zeros.
-fn read_in_units<T: File>(file: &T, piece: &mut [u8], offset: u64) -> Vec<Range<u64>> {
-    let mut unreadable = Vec::new();
-    let mut place = offset;
-    for unit in piece.chunks_mut(UNIT_BYTES) {
-        let end = place + unit.len() as u64;
-        if file.read_exact_at(unit, place).is_err() {
-            unit.fill(0);
-            unreadable.push(place..end);
-        }
-        place = end;
-    }
-    unreadable
 }
 
 fn view_of<F: Fs>(live: Vec<Live<F>>, floor: (u64, u64), last_index: u64) -> View<F> {
