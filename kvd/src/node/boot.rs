@@ -10,7 +10,7 @@ use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 
 use super::tls::certificates;
 use super::tls::certificates::Stamp;
-use crate::config::{Budget, Config};
+use crate::config::{Budget, Config, FoundBudget};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum;
 use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
@@ -49,7 +49,11 @@ pub(super) struct Booted {
 }
 
 /// Opens and checks everything. Nothing has been sent when this returns.
-pub(super) fn boot(config: &Config, budget: Budget, machines: Machines) -> Result<Booted, Failure> {
+pub(super) fn boot(
+    config: &Config,
+    found: FoundBudget,
+    machines: Machines,
+) -> Result<Booted, Failure> {
     // Taken before the files are read: files that change in between are loaded once more.
     let certificate_files = Stamp::of(&config.tls.dir);
     let credentials = certificates::load(&config.tls.dir, config.access)?;
@@ -73,8 +77,8 @@ pub(super) fn boot(config: &Config, budget: Budget, machines: Machines) -> Resul
         let by = identity.name_of(refused.by);
         return Err(Failure::of_refused(identity.name(), refused, &by));
     }
-    let options = recover_options(config, budget, &identity);
-    let mut recovered = recover_within(&fs, &config.node.data, &options, budget)?;
+    let options = recover_options(config, found.budget, &identity);
+    let mut recovered = recover_within(&fs, &config.node.data, &options, found.hard)?;
     tracing::info!(log = %recovered.opened, "log recovered");
     for (name, version) in machines.iter() {
         tracing::info!(name, version, "state machine");
@@ -125,7 +129,7 @@ pub(super) fn boot(config: &Config, budget: Budget, machines: Machines) -> Resul
             cluster_epoch: identity.epoch(),
             version: u16::from(PEER_VERSION),
         },
-        endpoint_options: endpoint_options(config, budget),
+        endpoint_options: endpoint_options(config, found.budget),
         peers: peers(&identity),
         snapshots: recovered.snapshots,
         certificate_files,

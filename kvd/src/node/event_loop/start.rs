@@ -55,7 +55,7 @@ impl EventLoop {
     ) -> Result<EventLoop, Failure> {
         let found = FoundBudget::find(config.memory_bytes);
         tracing::info!(budget = %found, "memory");
-        let mut booted = boot::boot(config, found.budget, machines)?;
+        let mut booted = boot::boot(config, found, machines)?;
         let (hello, cluster) = (booted.hello, booted.cluster);
         let boot_counter = hello.boot_counter;
         // A recovery raises the epoch, and counts the starts of the directory anew.
