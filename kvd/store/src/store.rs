@@ -33,7 +33,7 @@ use crate::machine::{Context, Machines};
 
 mod follow;
 mod leases;
-mod memory;
+pub(crate) mod memory;
 mod put;
 mod refusals;
 mod size;

@@ -14,7 +14,7 @@ use super::{
 use crate::custom::MachineState;
 use crate::data::Data;
 use crate::hash::HASH_ALGORITHM;
-use crate::history::{Change, Dated, History, Signature, Touched, past_separator};
+use crate::history::{CHANGE_BYTES, Change, Dated, History, Signature, Touched, past_separator};
 use crate::key::Key;
 use crate::lease::Lease;
 use crate::machine::NAME_BYTES_MAX;
@@ -22,6 +22,7 @@ use crate::record::{Numbers, Record};
 use crate::rights::Rights;
 use crate::session::Session;
 use crate::store::Store;
+use crate::store::memory::PAST_EXCESS_BYTES;
 
 /// Builds a store from the bytes of a snapshot.
 ///
@@ -42,6 +43,16 @@ struct Builder {
     machine: Option<String>,
     /// The revision to which the next changed keys belong.
     change: Option<UnfinishedChange>,
+    history_size: HistorySize,
+}
+
+/// The bytes of the history that has arrived. The store itself knows them only at the end.
+#[derive(Debug, Default)]
+struct HistorySize {
+    values: u64,
+    /// The keys of past records. They arrive a second time, among the changed keys.
+    past_keys: u64,
+    changed_keys: u64,
 }
 
 /// A revision whose changed keys are still arriving.
@@ -75,6 +86,7 @@ impl SnapshotReader {
             built: None,
             machine: None,
             change: None,
+            history_size: HistorySize::default(),
         };
         SnapshotReader {
             blocks: Blocks::new(),
@@ -103,6 +115,15 @@ impl SnapshotReader {
     /// The store as far as it was read.
     pub fn store(&self) -> Option<&Store> {
         self.builder.built.as_ref().map(|(_, store)| store)
+    }
+
+    /// [`Store::needed_bytes`] of what was read so far.
+    pub fn needed_bytes(&self) -> u64 {
+        let Some(store) = self.store() else { return 0 };
+        let size = &self.builder.history_size;
+        let past = store.history.as_ref().map_or(0, |it| it.past.len() as u64);
+        let keys = size.past_keys.max(size.changed_keys) - past * PAST_EXCESS_BYTES;
+        store.needed_data_bytes() + keys + size.values
     }
 
     /// Takes the next bytes.
@@ -259,6 +280,8 @@ impl Builder {
     fn take_past(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         for element in block.elements::<PastItem<'_>>() {
             let PastItem { ended, held } = element?;
+            self.history_size.past_keys += CHANGE_BYTES + held.item.key.len() as u64;
+            self.history_size.values += held.item.value.len() as u64;
             let history = self.history(block)?;
             let place = (Key::from(held.record()), ended);
             let is_valid = held.item.mod_revision < ended && ended >= history.first;
@@ -292,6 +315,7 @@ impl Builder {
                 ChangeElement::Key(key) => {
                     let change = self.change.as_mut().ok_or(block.malformed())?;
                     change.keys.push(Key::bare(key));
+                    self.history_size.changed_keys += CHANGE_BYTES + key.len() as u64;
                 }
                 ChangeElement::Overwritten(held) => {
                     let change = self.change.as_mut().ok_or(block.malformed())?;
@@ -300,6 +324,8 @@ impl Builder {
                     }
                     change.keys.push(held.record().into());
                     change.is_overwrite = true;
+                    self.history_size.changed_keys += CHANGE_BYTES + held.item.key.len() as u64;
+                    self.history_size.values += held.item.value.len() as u64;
                 }
             }
         }

@@ -19,7 +19,7 @@ const SESSION_BYTES: u64 = 320;
 /// What a budget sets aside for each key, because a delete needs memory before it frees any.
 const DELETE_BYTES: u64 = 64;
 /// By how much [`CHANGE_BYTES`] at least exceeds the memory of a past record.
-const PAST_EXCESS_BYTES: u64 = 88;
+pub(crate) const PAST_EXCESS_BYTES: u64 = 88;
 /// The longest decimal 64-bit integer.
 const NUMBER_BYTES: usize = 20;
 

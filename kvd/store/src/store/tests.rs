@@ -111,7 +111,11 @@ impl Cluster {
         }
         assert_eq!(replayed.hash(), self.replicas[0].hash());
         let bytes = snapshot(&replayed);
-        let (_, loaded) = SnapshotReader::read(self.limits, &bytes).unwrap();
+        let mut reader = SnapshotReader::new(self.limits);
+        reader.push(&bytes).unwrap();
+        let needed_bytes = reader.needed_bytes();
+        let (_, loaded) = reader.finish().unwrap();
+        assert_eq!(needed_bytes, loaded.needed_bytes());
         let loaded = loaded.with_machines(self.machines.clone());
         assert_eq!(replayed.state_hash(), loaded.state_hash());
         self.replicas = vec![replayed, loaded.clone(), loaded];

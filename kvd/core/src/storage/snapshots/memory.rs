@@ -13,15 +13,12 @@ impl<F: Fs> SnapshotDir<F> {
         self.state().memory = Some((budget, held_bytes));
     }
 
-    /// Checks the data that was read so far. The loop checks the whole state afterwards.
+    /// Checks the data and the history that were read so far.
     pub(super) fn check_memory(&self, reader: &SnapshotReader) -> Result<(), SnapshotDirError> {
-        let (Some((budget, held_bytes)), Some(store)) = (self.state().memory, reader.store())
-        else {
+        let Some((budget, held_bytes)) = self.state().memory else {
             return Ok(());
         };
-        // The size of the history is known only at the end. Until then the store reports all that
-        // the cluster has ever added to it.
-        let checked = budget.check(store.needed_data_bytes(), held_bytes);
+        let checked = budget.check(reader.needed_bytes(), held_bytes);
         checked.map_err(SnapshotDirError::NoMemory)
     }
 }
