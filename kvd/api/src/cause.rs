@@ -105,6 +105,8 @@ pub enum Phrase {
     Stopping,
     /// The concern of a member whose sync does not return.
     HangingSync,
+    /// The note of a member whose memory budget admits no further key.
+    MemoryFull,
     /// The note in which older releases record an unfit leader.
     UnfitLeader,
     /// A node rejects a valid certificate at one of its connection limits.
@@ -178,6 +180,7 @@ impl Phrase {
         match self {
             Phrase::Stopping => "stopping",
             Phrase::HangingSync => "its disk hangs: a sync does not end",
+            Phrase::MemoryFull => "its memory is full",
             Phrase::UnfitLeader => "is not fit to lead",
             Phrase::TooManyConnections => {
                 "too many connections (limits.clients or limits.clients_per_identity)"
@@ -197,7 +200,7 @@ impl Phrase {
             | Phrase::TooManyConnections
             | Phrase::MalformedCa
             | Phrase::MalformedKey => text == self.text(),
-            Phrase::UnfitLeader => text.starts_with(self.text()),
+            Phrase::UnfitLeader | Phrase::MemoryFull => text.starts_with(self.text()),
             Phrase::Stopping
             | Phrase::HttpListener
             | Phrase::RecursionLimit

@@ -30,7 +30,7 @@ pub const SLOW_SYNC: Duration = Duration::from_millis(100);
 pub enum State {
     /// The cluster serves, and all members are well.
     Healthy,
-    /// The cluster serves, but a member is not well or has a slow disk, or two voters have no link.
+    /// The cluster serves, but a member is unwell, slow or out of memory, or two voters have no link.
     Degraded,
     /// The cluster takes no writes, as far as the observer can tell.
     Unavailable,
@@ -195,6 +195,7 @@ pub fn assess(survey: &Survey) -> Health {
         problems,
     };
     health.reasons = reasons(&health, &members);
+    health.reasons.extend(grouped(&survey.full_memories()));
     if health.cause.is_some() {
         health.state = State::Unavailable;
     } else if !health.reasons.is_empty() {
@@ -271,6 +272,9 @@ fn degradation(health: &Health, survey: &Survey) -> Vec<String> {
             counted(count, "learner"),
             is(count)
         )),
+    }
+    if !survey.full_memories().is_empty() {
+        parts.push("the memory is full, so new keys are refused".to_owned());
     }
     if !health.slow.is_empty() {
         parts.push(counted(health.slow.len(), "slow disk"));

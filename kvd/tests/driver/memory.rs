@@ -85,7 +85,7 @@ fn writes_that_are_not_applied_yet_count_against_the_smallest_budget() {
     let refusal = Refusal::out_of_memory(SMALL);
     assert_eq!(refusal.outcome(), Outcome::Definite);
     assert!(refusal.to_string().contains("1 MiB (limits.memory_bytes)"));
-    assert!(warnings(&mut world, 3).contains("n3: the data takes"));
+    assert!(warnings(&mut world, 3).contains("n3: its memory is full: the data takes"));
     assert_eq!(warnings(&mut world, 2), "");
 }
 
@@ -163,7 +163,7 @@ fn new_leader_keeps_room_for_an_absent_member_and_names_it() {
     world.run(3);
     assert!(world.is_leader(2));
     assert_eq!(put_all(&mut world, 2, 0..40), VALUES);
-    assert!(warnings(&mut world, 2).contains("n3: the data takes"));
+    assert!(warnings(&mut world, 2).contains("n3: its memory is full: the data takes"));
 
     world.rejoin(3);
     world.handle(3, present_peer_up(2));

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bounded::vec_at_most;
+use crate::cause::Phrase;
 use crate::protocol::{Concern, MEMBERS_CEILING};
 use crate::status::{NodeRole, NodeStatus};
 
@@ -125,7 +126,7 @@ pub struct Survey {
     pub members: BTreeMap<String, Contact>,
     /// The problem that a node sees with a member, by the name of that member.
     pub concerns: BTreeMap<String, String>,
-    /// Notes that do not affect the state, such as the expiry of a certificate.
+    /// Notes, such as the expiry of a certificate. Only that of a full memory affects the state.
     #[serde(deserialize_with = "vec_at_most::<_, _, MEMBERS_CEILING>")]
     pub notes: Vec<Concern>,
     /// The alarm that nodes of more than one line answer.
@@ -140,6 +141,16 @@ impl Survey {
 
     pub(super) fn statuses(&self) -> impl Iterator<Item = &NodeStatus> {
         self.members.values().filter_map(Contact::status)
+    }
+
+    /// The notes of voters whose memory is full. A learner that is too small limits nobody.
+    pub(super) fn full_memories(&self) -> Vec<Concern> {
+        let of_voters = self
+            .notes
+            .iter()
+            .filter(|it| self.voters().contains(&it.member));
+        let full = of_voters.filter(|note| Phrase::MemoryFull.matches(&note.text));
+        full.cloned().collect()
     }
 
     /// The status with the newest configuration.

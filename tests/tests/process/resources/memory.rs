@@ -237,6 +237,54 @@ fn idle_node_returns_the_memory_of_deleted_values() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn history_of_a_snapshot_is_not_loaded_beyond_the_budget() {
+    let mut cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
+    cluster.leader();
+    let value = vec![b'v'; 1_000_000];
+    for _ in 0..60 {
+        let words = ["set", "one", "-", "--timeout", "60s"];
+        cluster.kvctl_with(&words, &value).ok();
+    }
+    let name = &cluster.nodes[0].name;
+    cluster
+        .kvctl(&["node", "discard-log", name, "--timeout", "120s"])
+        .ok();
+    let node = &mut cluster.nodes[0];
+    node.stop();
+    node.start_with(&["--limits-memory-bytes", "64MiB"]);
+    assert_eq!(node.wait_exit(PATIENCE).code(), Some(78));
+    // The message tells how much was loaded.
+    let line = node.last_log_line();
+    let (_, loaded) = line.split_once("needs at least ").expect(&line);
+    let loaded: u64 = loaded.split(' ').next().unwrap().parse().unwrap();
+    assert!((41..=44).contains(&loaded), "{line}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn full_store_is_degraded_until_keys_are_deleted() {
+    let builder = Cluster::builder().nodes(1);
+    let mut cluster = builder.set("limits", "memory_bytes", "64MiB").build();
+    cluster.leader();
+    add_until_refused(&cluster, "a/");
+    let small = "bench --fill --keep --prefix b/ --keys 100000 --value-bytes 1000 --timeout 8s";
+    assert_ne!(cluster.kvctl_line(small).code, 0);
+    let health = cluster.kvctl_line("health").ok();
+    assert!(health.starts_with("degraded"), "{health}");
+    assert!(health.contains("the memory is full"), "{health}");
+    // A rolling restart that adds memory waits with this.
+    cluster.kvctl_line("health --require-all").ok();
+    eventually("the state in the metrics", || {
+        let metrics = cluster.nodes[0].get("/metrics").unwrap().text();
+        value(&metrics, "kvd_cluster_state{state=\"degraded\"}") == Some(1.0)
+    });
+    cluster.kvctl_line("del --prefix a/ --timeout 60s").ok();
+    let health = cluster.kvctl_line("health --require-all --wait 60s").ok();
+    assert!(health.starts_with("healthy"), "{health}");
+}
+
+#[test]
 fn config_shows_the_budget_and_refuses_a_tiny_one() {
     let cluster = Cluster::builder().nodes(1).not_started().build();
     let file = cluster.nodes[0].config_file();

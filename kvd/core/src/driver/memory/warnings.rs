@@ -1,9 +1,16 @@
 //! The warnings of `status` and `health` about memory.
 
+use kvd_api::cause::Phrase;
 use kvd_api::protocol::Concern;
 
 use super::{Budgets, data_bytes};
 use crate::budget::{Budget, mebibytes};
+
+/// With less room than this, a store counts as full: even ordinary keys and locks are refused, or
+/// will be in a moment.
+const FULL_WITHIN_BYTES: u64 = 64 << 10;
+
+const FULL: &str = Phrase::MemoryFull.text();
 
 impl Budgets<'_> {
     /// A node speaks for itself, and a leader also for an absent member that limits the cluster,
@@ -36,8 +43,8 @@ impl Budgets<'_> {
 
 fn exhausted(budget: Budget) -> String {
     format!(
-        "its process uses nearly all of its memory budget of {budget}, so writes that set keys are \
-         refused; close connections and backups, or raise limits.memory_bytes"
+        "{FULL}: its process uses nearly all of its memory budget of {budget}, so writes that set \
+         keys are refused; close connections and backups, or raise limits.memory_bytes"
     )
 }
 
@@ -45,11 +52,16 @@ fn exhausted(budget: Budget) -> String {
 fn nearly_full(data_bytes: u64, budget: Budget) -> Option<String> {
     let limit = budget.data_bytes();
     (data_bytes > limit / 5 * 4).then(|| {
-        format!(
+        let text = format!(
             "the data takes {} of memory, and its budget of {budget} allows {}; at that size \
              writes that add data are refused: delete keys, or raise limits.memory_bytes",
             mebibytes(data_bytes),
             mebibytes(limit)
-        )
+        );
+        if limit.saturating_sub(data_bytes) < FULL_WITHIN_BYTES {
+            format!("{FULL}: {text}")
+        } else {
+            text
+        }
     })
 }
