@@ -112,7 +112,7 @@ fn segment_of_a_large_entry_that_was_never_written_is_removed() {
 }
 
 #[test]
-fn open_needs_no_memory_for_a_whole_segment() {
+fn open_and_inspect_need_no_memory_for_a_whole_segment() {
     let temporary = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let dir = temporary.path().join("log");
     let options = Options {
@@ -126,6 +126,9 @@ fn open_needs_no_memory_for_a_whole_segment() {
     append(&mut wal, &entries).unwrap();
     wal.sync().unwrap();
     drop(wal);
-    let used = allocation_counter::measure(|| assert_eq!(open().last_index(), 200));
+    let used = allocation_counter::measure(|| {
+        assert_eq!(open().last_index(), 200);
+        raft_log::inspect(&OsFs, &dir, raft_log::Depth::Records).unwrap();
+    });
     assert!(used.bytes_max < 4 << 20, "{used:?}");
 }

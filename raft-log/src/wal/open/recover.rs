@@ -205,22 +205,25 @@ impl<F: Fs> Opener<'_, F> {
             footer,
         } = found;
         let len = header.segment_bytes as usize;
-        let piece_bytes = match self.mode {
-            Mode::Use => READ_BYTES,
-            // The owner may write meanwhile, so nothing can be read a second time.
-            Mode::Look | Mode::Verify => len,
+        let scan_in_pieces = |piece_bytes| {
+            let bytes = SegmentBytes::read(&file, len, piece_bytes)?;
+            let rules = Rules {
+                cluster: self.binding.cluster,
+                generation: self.slot.generation,
+                cut: self.slot.cut,
+                watermark: self.slot.watermark,
+                next,
+                unreadable: &bytes.unreadable,
+            };
+            let scan = scan(&rules, &header, &bytes);
+            bytes.check().map(|()| (scan, bytes))
         };
-        let bytes = SegmentBytes::read(&file, len, piece_bytes).during("read", &path)?;
-        let rules = Rules {
-            cluster: self.binding.cluster,
-            generation: self.slot.generation,
-            cut: self.slot.cut,
-            watermark: self.slot.watermark,
-            next,
-            unreadable: &bytes.unreadable,
+        let scanned = match scan_in_pieces(READ_BYTES) {
+            // The owner may have written between two reads. A single piece is read only once.
+            Err(_) if self.mode != Mode::Use => scan_in_pieces(len),
+            scanned => scanned,
         };
-        let scan = scan(&rules, &header, &bytes);
-        bytes.check().during("read", &path)?;
+        let (scan, bytes) = scanned.during("read", &path)?;
         let scan = scan.map_err(|damage| corruption(&path, &damage))?;
         self.rewrite(&file, &path, header.number, scan.end, &bytes)?;
         Ok(Live {

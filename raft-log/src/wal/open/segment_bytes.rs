@@ -77,7 +77,7 @@ impl<'a, T: File> SegmentBytes<'a, T> {
 
     fn read_again(&self, number: usize) -> io::Result<Vec<u8>> {
         let range = self.range_of(number);
-        let (mut piece, _) = read_range(self.file, range.clone())?;
+        let (mut piece, holes) = read_range(self.file, range.clone())?;
         // A failing medium may read such a place this time.
         for hole in &self.unreadable {
             if range.contains(&(hole.start as usize)) {
@@ -85,7 +85,11 @@ impl<'a, T: File> SegmentBytes<'a, T> {
             }
         }
         if crc32fast::hash(&piece) != self.checksums[number] {
-            return Err(io::Error::other("two reads returned different bytes"));
+            return Err(if holes.is_empty() {
+                io::Error::other("two reads returned different bytes")
+            } else {
+                io::Error::from_raw_os_error(EIO)
+            });
         }
         Ok(piece)
     }
