@@ -18,7 +18,11 @@ impl<F: Fs> SnapshotDir<F> {
         let Some((budget, held_bytes)) = self.state().memory else {
             return Ok(());
         };
-        let checked = budget.check(reader.needed_bytes(), held_bytes);
-        checked.map_err(SnapshotDirError::NoMemory)
+        let needed = reader.needed_bytes();
+        budget.check(needed).map_err(SnapshotDirError::NoMemory)?;
+        if needed + held_bytes > budget.exhausted_bytes() {
+            return Err(SnapshotDirError::NoMemoryForTwo(budget));
+        }
+        Ok(())
     }
 }
