@@ -52,17 +52,19 @@ impl Budget {
         of_any.max(2 * present_bytes).min(self.state_bytes_max())
     }
 
-    /// Checks that a node can hold a state of this size.
-    pub fn check(self, needed: u64) -> Result<(), TooSmall> {
-        let limit = self.state_bytes_max();
-        if needed <= limit {
-            return Ok(());
+    /// Checks that a node can hold a state of this size, beside one of `held_bytes`.
+    pub fn check(self, needed: u64, held_bytes: u64) -> Result<(), TooSmall> {
+        let limit = self
+            .state_bytes_max()
+            .min(self.0.saturating_sub(held_bytes));
+        match needed <= limit {
+            true => Ok(()),
+            false => Err(TooSmall {
+                budget: self,
+                needed,
+                limit,
+            }),
         }
-        Err(TooSmall {
-            budget: self,
-            needed,
-            limit,
-        })
     }
 
     /// The size within which a leader keeps the state.

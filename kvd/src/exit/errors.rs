@@ -311,8 +311,7 @@ impl From<TooSmall> for Failure {
     fn from(error: TooSmall) -> Failure {
         Failure::new(ExitCode::Configuration, error).with_help(
             "raise limits.memory_bytes, or the memory of the control group or the machine, and \
-             start the node again; its data is intact. Past revisions count as data until kvctl \
-             compact drops them",
+             start the node again; its data is intact",
         )
     }
 }
@@ -328,7 +327,6 @@ impl From<&SnapshotDirError> for Failure {
             },
             SnapshotDirError::NoSpace { dir } => plain(ExitCode::StorageIo).in_file(dir),
             SnapshotDirError::NoMemory(error) => Failure::from(*error),
-            SnapshotDirError::NoMemoryForTwo(_) => plain(ExitCode::Configuration),
             SnapshotDirError::Poisoned => plain(ExitCode::StorageIo),
             SnapshotDirError::Damaged { file, .. } | SnapshotDirError::Removed { file } => {
                 plain(ExitCode::DataDamaged).in_file(file)

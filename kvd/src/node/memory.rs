@@ -70,7 +70,7 @@ impl Memory {
     ) -> Result<(), String> {
         let found = FoundBudget::find(setting);
         let store = driver.store();
-        if let Err(why) = found.hard.check(store.needed_bytes()) {
+        if let Err(why) = found.hard.check(store.needed_bytes(), 0) {
             let history = mebibytes(store.history_bytes());
             return Err(format!(
                 "limits.memory_bytes: {why}; past revisions take up to {history} of that, and \
@@ -100,7 +100,7 @@ impl Memory {
 
     /// Checks that the node can go on with its state.
     pub(super) fn check(&self, driver: &Driver) -> Result<(), Failure> {
-        let fits = self.found.hard.check(driver.store().needed_bytes());
+        let fits = self.found.hard.check(driver.store().needed_bytes(), 0);
         fits.map_err(Failure::from)
     }
 

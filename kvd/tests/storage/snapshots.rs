@@ -71,22 +71,6 @@ fn snapshot_is_written_listed_sent_received_and_loaded_on_a_real_disk() {
     assert_eq!(loaded.newest.unwrap().1.hash(), view.hash());
 }
 
-#[test]
-fn snapshot_that_fits_only_alone_is_refused_and_ends_no_node() {
-    let dir = open_snapshots(&SimFs::new(1));
-    let bytes = snapshot_bytes(&store_at(50, in_term_one), &meta(50, 1));
-    let receive = |budget, held_bytes| {
-        dir.limit_memory(kvd_core::budget::Budget(budget), held_bytes);
-        dir.begin_receive(&meta(50, 1)).unwrap().write(&bytes)
-    };
-    // The last eighth is for the program and its buffers.
-    for held_bytes in [56 << 20, 64 << 20] {
-        assert!(!receive(64 << 20, held_bytes).unwrap_err().is_fatal());
-    }
-    receive(64 << 20, 55 << 20).unwrap();
-    assert!(receive(8, 0).unwrap_err().is_fatal());
-}
-
 fn with_two() -> SimFs {
     let fs = SimFs::new(7);
     let dir = open_snapshots(&fs);

@@ -24,21 +24,6 @@ fn fill(cluster: &Cluster, count: u64) {
     cluster.kvctl_line(&format!("{line} {rest}")).ok();
 }
 
-/// Writes 1 MB to one key this often.
-fn overwrite(cluster: &Cluster, count: u64) {
-    let value = vec![b'v'; 1_000_000];
-    for _ in 0..count {
-        let words = ["set", "one", "-", "--timeout", "60s"];
-        cluster.kvctl_with(&words, &value).ok();
-    }
-}
-
-fn discard_log(cluster: &Cluster, node: usize) {
-    let name = &cluster.nodes[node].name;
-    let words = ["node", "discard-log", name, "--timeout", "120s"];
-    cluster.kvctl(&words).ok();
-}
-
 /// The most anonymous memory that any node had during `work`.
 fn peak_bytes(cluster: &Cluster, work: impl FnOnce() + Send) -> u64 {
     std::thread::scope(|scope| {
@@ -169,7 +154,9 @@ fn node_that_is_too_small_stops_in_replay_at_a_snapshot_and_at_its_start() {
     cluster.leader();
 
     for node in [0, 1] {
-        discard_log(&cluster, node);
+        let words = ["node", "discard-log", &cluster.nodes[node].name];
+        let words = [&words[..], &["--timeout", "120s"]].concat();
+        cluster.kvctl(&words).ok();
     }
     assert_too_small(&mut cluster, 2);
     cluster.nodes[1].stop();
@@ -254,8 +241,15 @@ fn idle_node_returns_the_memory_of_deleted_values() {
 fn history_of_a_snapshot_is_not_loaded_beyond_the_budget() {
     let mut cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
     cluster.leader();
-    overwrite(&cluster, 60);
-    discard_log(&cluster, 0);
+    let value = vec![b'v'; 1_000_000];
+    for _ in 0..60 {
+        let words = ["set", "one", "-", "--timeout", "60s"];
+        cluster.kvctl_with(&words, &value).ok();
+    }
+    let name = &cluster.nodes[0].name;
+    cluster
+        .kvctl(&["node", "discard-log", name, "--timeout", "120s"])
+        .ok();
     let node = &mut cluster.nodes[0];
     node.stop();
     node.start_with(&["--limits-memory-bytes", "64MiB"]);

@@ -8,7 +8,7 @@ use raft_core::{ConfigurationError, EntryId};
 use raft_log::IoFault;
 use raft_net::ClusterId;
 
-use crate::budget::{Budget, TooSmall};
+use crate::budget::TooSmall;
 
 /// Error number for a part of the medium that cannot be read.
 const EIO: i32 = 5;
@@ -38,13 +38,6 @@ pub enum SnapshotDirError {
     /// The state in a snapshot does not fit into the memory budget. The process must end.
     #[error(transparent)]
     NoMemory(TooSmall),
-    /// A snapshot does not fit beside the present state. A later one may be smaller, because the
-    /// leader compacts the history for this node.
-    #[error(
-        "the snapshot does not fit beside the present state into the memory budget of {0}; if this \
-         lasts, give the node more memory, or replace it"
-    )]
-    NoMemoryForTwo(Budget),
     /// A file differs from what was written.
     #[error("snapshot {}: {damage}", file.display())]
     Damaged {

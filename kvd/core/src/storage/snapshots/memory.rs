@@ -13,16 +13,14 @@ impl<F: Fs> SnapshotDir<F> {
         self.state().memory = Some((budget, held_bytes));
     }
 
-    /// Checks the data and the history that were read so far.
+    /// Checks what was read so far: all of it alone, and its data beside the present state.
     pub(super) fn check_memory(&self, reader: &SnapshotReader) -> Result<(), SnapshotDirError> {
         let Some((budget, held_bytes)) = self.state().memory else {
             return Ok(());
         };
-        let needed = reader.needed_bytes();
-        budget.check(needed).map_err(SnapshotDirError::NoMemory)?;
-        if needed + held_bytes > budget.exhausted_bytes() {
-            return Err(SnapshotDirError::NoMemoryForTwo(budget));
-        }
-        Ok(())
+        let data_bytes = reader.store().map_or(0, |it| it.needed_data_bytes());
+        let alone = budget.check(reader.needed_bytes(), 0);
+        let checked = alone.and(budget.check(data_bytes, held_bytes));
+        checked.map_err(SnapshotDirError::NoMemory)
     }
 }
