@@ -78,8 +78,8 @@ features! {
 }
 
 impl Feature {
-    /// All features of this program: what it announces and reads. Nothing is written in these
-    /// versions, because they grow with the table.
+    /// All features of this program: what it announces and reads. Writers name their own feature
+    /// instead, because these versions grow with the table.
     pub const ALL: Feature = TABLE[TABLE.len() - 1];
 
     const fn new((command, snapshot, peer, client): (u8, u32, u8, u16)) -> Feature {

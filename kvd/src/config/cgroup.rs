@@ -9,28 +9,31 @@ enum Version {
     Two,
 }
 
-/// A kind of limit.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Limit {
+/// The limits of a process, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Limits {
     /// The kernel throttles the process there, or kills it.
-    Any,
+    pub(super) lowest: u64,
     /// The kernel kills the process there.
-    Hard,
+    pub(super) hard: Option<u64>,
 }
 
-/// The smallest memory limit of this process's control group and of the groups above it. `read`
+/// The smallest memory limits of this process's control group and of the groups above it. `read`
 /// returns the text of a file, if there is one.
-pub(super) fn memory_limit(kind: Limit, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+pub(super) fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<Limits> {
     let groups = read(Path::new("/proc/self/cgroup"))?;
     let mounts = read(Path::new("/proc/self/mountinfo"))?;
     let mut limits = Vec::new();
     for (version, group) in groups.lines().filter_map(group_of) {
         let mounts = mounts.lines();
         for dir in mounts.flat_map(|mount| directories(mount, version, group)) {
-            limits.extend(limits_in(&dir, version, kind, &read));
+            limits.extend(limits_in(&dir, version, &read));
         }
     }
-    limits.into_iter().min()
+    Some(Limits {
+        lowest: limits.iter().map(|it| it.lowest).min()?,
+        hard: limits.iter().filter_map(|it| it.hard).min(),
+    })
 }
 
 /// Reads a line of `/proc/self/cgroup`, if its hierarchy may limit memory. See cgroups(7).
@@ -77,9 +80,8 @@ fn unescaped(path: &str) -> PathBuf {
 fn limits_in(
     dir: &Path,
     version: Version,
-    kind: Limit,
     read: impl Fn(&Path) -> Option<String>,
-) -> Vec<u64> {
+) -> Option<Limits> {
     let number = |name: &str| read(&dir.join(name))?.trim().parse().ok();
     // It includes the groups that no mount shows.
     let inherited = || {
@@ -87,12 +89,15 @@ fn limits_in(
         let (_, rest) = stat.split_once("hierarchical_memory_limit ")?;
         rest.lines().next()?.parse().ok()
     };
-    let limits = match version {
-        Version::One => [number("memory.limit_in_bytes"), inherited()],
-        Version::Two if kind == Limit::Hard => [number("memory.max"), None],
-        Version::Two => [number("memory.max"), number("memory.high")],
+    let (hard, throttled) = match version {
+        Version::One => {
+            let own = number("memory.limit_in_bytes");
+            (own.into_iter().chain(inherited()).min(), None)
+        }
+        Version::Two => (number("memory.max"), number("memory.high")),
     };
-    limits.into_iter().flatten().collect()
+    let lowest = hard.into_iter().chain(throttled).min()?;
+    Some(Limits { lowest, hard })
 }
 
 #[cfg(test)]
@@ -101,12 +106,18 @@ mod tests {
 
     const UNIFIED: &str = "30 23 0:26 / /cg ro,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate";
 
-    fn limit(kind: Limit, groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let limits = limits(groups, mounts, files)?;
+        assert_eq!(limits.hard, Some(limits.lowest));
+        limits.hard
+    }
+
+    fn limits(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<Limits> {
         let own = [
             ("/proc/self/cgroup", groups),
             ("/proc/self/mountinfo", mounts),
         ];
-        memory_limit(kind, |path| {
+        memory_limit(|path| {
             let mut all = own.iter().chain(files);
             let found = all.find(|(name, _)| Path::new(name) == path);
             found.map(|(_, text)| format!("{text}\n"))
@@ -115,37 +126,37 @@ mod tests {
 
     #[test]
     fn smallest_limit_on_the_path_counts() {
-        let of = |kind, slice_max, high| {
+        let of = |slice_max, high| {
             let files = [
                 ("/cg/a.slice/memory.max", slice_max),
                 ("/cg/a.slice/kvd/memory.max", "max"),
                 ("/cg/a.slice/kvd/memory.high", high),
                 ("/cg/b.slice/memory.max", "1"),
             ];
-            limit(kind, "0::/a.slice/kvd", UNIFIED, &files)
+            limits("0::/a.slice/kvd", UNIFIED, &files).map(|it| (it.lowest, it.hard))
         };
-        assert_eq!(of(Limit::Any, "700", "900"), Some(700));
-        assert_eq!(of(Limit::Any, "700", "500"), Some(500));
-        assert_eq!(of(Limit::Hard, "700", "500"), Some(700));
-        assert_eq!(of(Limit::Any, "max", "max"), None);
+        assert_eq!(of("700", "900"), Some((700, Some(700))));
+        assert_eq!(of("700", "500"), Some((500, Some(700))));
+        assert_eq!(of("max", "500"), Some((500, None)));
+        assert_eq!(of("max", "max"), None);
     }
 
     #[test]
     fn container_sees_its_group_as_the_root() {
         let files = [("/cg/memory.max", "300")];
-        assert_eq!(limit(Limit::Hard, "0::/", UNIFIED, &files), Some(300));
+        assert_eq!(limit("0::/", UNIFIED, &files), Some(300));
 
         let groups = "5:cpu:/other\n4:memory:/docker/a\\x2db\n0::/";
         let mounts = "9 8 0:3 /docker/a\\134x2db /m ro - cgroup cgroup rw,memory";
         let own = ("/m/memory.limit_in_bytes", "800");
-        assert_eq!(limit(Limit::Hard, groups, mounts, &[own]), Some(800));
+        assert_eq!(limit(groups, mounts, &[own]), Some(800));
         let above = ("/m/memory.stat", "rss 1\nhierarchical_memory_limit 600");
-        assert_eq!(limit(Limit::Hard, groups, mounts, &[own, above]), Some(600));
+        assert_eq!(limit(groups, mounts, &[own, above]), Some(600));
     }
 
     #[test]
     fn missing_or_strange_files_set_no_limit() {
-        assert_eq!(memory_limit(Limit::Any, |_| None), None);
-        assert_eq!(limit(Limit::Hard, "nonsense", "- cgroup2", &[]), None);
+        assert_eq!(memory_limit(|_| None), None);
+        assert_eq!(limit("nonsense", "- cgroup2", &[]), None);
     }
 }

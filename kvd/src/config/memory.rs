@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::cgroup::{self, Limit};
+use super::cgroup;
 use kvd_core::budget::Budget;
 
 /// The memory budget in force, and where it comes from.
@@ -16,33 +16,33 @@ pub(crate) struct FoundBudget {
 }
 
 impl FoundBudget {
+    /// The smallest of `limits.memory_bytes`, the limit of the control group, and the memory of the
+    /// machine.
     pub(crate) fn find(setting: Option<u64>) -> FoundBudget {
-        let (budget, source) = smallest(setting, Limit::Any);
-        let (hard, _) = smallest(setting, Limit::Hard);
+        let of_group = cgroup::memory_limit(|path| std::fs::read_to_string(path).ok());
+        // The sandbox of the service hides /proc/meminfo.
+        let of_machine = nix::sys::sysinfo::sysinfo().ok().map(|it| it.ram_total());
+        let limits = [
+            (setting, "limits.memory_bytes"),
+            (
+                of_group.map(|it| it.lowest),
+                "the limit of the control group",
+            ),
+            (of_machine, "the memory of the machine"),
+        ];
+        let known = limits
+            .into_iter()
+            .filter_map(|(bytes, source)| Some((Budget(bytes?), source)));
+        let smallest = known.min_by_key(|(budget, _)| *budget);
+        let (budget, source) = smallest.unwrap_or((Budget::UNLIMITED, "no limit is known"));
+        let hard = [setting, of_group.and_then(|it| it.hard), of_machine];
+        let hard = hard.into_iter().flatten().min();
         FoundBudget {
             budget,
-            hard,
+            hard: hard.map_or(Budget::UNLIMITED, Budget),
             source,
         }
     }
-}
-
-/// The smallest of `limits.memory_bytes`, the limit of the control group, and the memory of the
-/// machine, with its source.
-fn smallest(setting: Option<u64>, kind: Limit) -> (Budget, &'static str) {
-    let of_group = cgroup::memory_limit(kind, |path| std::fs::read_to_string(path).ok());
-    // The sandbox of the service hides /proc/meminfo.
-    let of_machine = nix::sys::sysinfo::sysinfo().ok().map(|it| it.ram_total());
-    let limits = [
-        (setting, "limits.memory_bytes"),
-        (of_group, "the limit of the control group"),
-        (of_machine, "the memory of the machine"),
-    ];
-    let known = limits
-        .into_iter()
-        .filter_map(|(bytes, source)| Some((Budget(bytes?), source)));
-    let smallest = known.min_by_key(|(budget, _)| *budget);
-    smallest.unwrap_or((Budget::UNLIMITED, "no limit is known"))
 }
 
 impl fmt::Display for FoundBudget {

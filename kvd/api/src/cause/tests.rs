@@ -1,4 +1,4 @@
-//! The texts here are those of release `349aa18`. `ed58980` and `b645346` use a part of them.
+//! Pins the texts that released programs send and look for.
 
 use super::*;
 use crate::DecodeError;

@@ -275,7 +275,7 @@ impl Checkpoints {
             let own = own.hash;
             return Err(Divergence { agreed, own });
         }
-        if !replica.cluster_knows(Feature::STATE_HASH) || !replica.space.has_room_for_internal() {
+        if !replica.space.has_room_for_internal() {
             return Ok(false);
         }
         match replica.propose_internal(&Command::StateHash(agreed)) {

@@ -1,7 +1,7 @@
 //! Lets a cluster whose disks are full store the entries that free space.
 //!
-//! Such an entry goes into the remaining room of the log. If there is none, or if earlier entries
-//! wait for space, the nodes that the quorum needs take a segment from the reserve. See
+//! These entries use the remaining room of the log. The nodes that the quorum needs take a segment
+//! from the reserve if no room is left, or if earlier entries wait for space. See
 //! `docs/dev/design/008`.
 
 use std::collections::BTreeSet;

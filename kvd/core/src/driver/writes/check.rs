@@ -84,7 +84,7 @@ impl Writes {
             let why = format!("the transaction writes {} twice", key.escape_ascii());
             return Err(Refusal::BadRequest { why });
         }
-        let is_grant = row.parts.any(|it| matches!(it, Part::GrantLease { .. }));
+        let is_grant = matches!(row.parts, Parts::One(Part::GrantLease { .. }));
         if is_grant && replica.store.leases().len() + self.grants >= replica.leases_max {
             return Err(Limit::Leases.overloaded(replica.leases_max as u64));
         }

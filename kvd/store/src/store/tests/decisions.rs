@@ -1,5 +1,5 @@
-//! Old and new replicas apply one log, so they must decide alike about every command. The digests
-//! are those of release `349aa18`, and must never change.
+//! Old and new replicas apply one log, so they must decide alike about every command. Release
+//! `349aa18` computes the same digests, and they must never change.
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{Command, command_crc};
