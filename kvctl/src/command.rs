@@ -3,6 +3,7 @@
 
 mod admin;
 mod bench;
+mod budget;
 mod confirm;
 mod drawing;
 mod etcd;
@@ -25,7 +26,7 @@ use kvd_api::command::{CommandResult, OpResult, RangeQuery};
 use kvd_api::lease::LeaseInfo;
 use kvd_client::client::{Client, ClientError, Pages, ReadAnswer};
 
-use crate::cli::{BackupVerb, Cli, Format, MemberCommand, Verb};
+use crate::cli::{BackupVerb, Cli, Format, Global, MemberCommand, Verb};
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -74,9 +75,20 @@ impl Answer {
 
 /// Runs a command.
 pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
-    let global = &cli.global;
+    let answer = dispatch(cli.verb, &cli.global, memory).await;
+    // A second session has nothing to store in the context.
+    if let Err(fault) = &answer
+        && let Some(budget_bytes) = fault.full_budget()
+        && let Ok(session) = Session::new(&cli.global, &Memory::default())
+    {
+        return Err(budget::explain(fault.clone(), budget_bytes, &session).await);
+    }
+    answer
+}
+
+async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer, Fault> {
     let session = || Session::new(global, memory);
-    match cli.verb {
+    match verb {
         Verb::Set(args) => keys::set::run(args, &session()?).await,
         Verb::Get(args) => keys::get::run(args, &session()?).await,
         Verb::Del(args) => keys::del::run(args, global, &session()?).await,
@@ -92,7 +104,7 @@ pub(crate) async fn run(cli: Cli, memory: &Memory) -> Result<Answer, Fault> {
         Verb::Watch(args) => keys::watch::run(args, &session()?).await,
         Verb::History { key, authors } => keys::history::run(key, authors, &session()?).await,
         Verb::Compact(args) => keys::compact::run(&args, global, &session()?).await,
-        Verb::Lease(verb) => locks::lease::run(verb, &session()?).await,
+        Verb::Lease(verb) => locks::lease::run(verb, global, &session()?).await,
         Verb::Lock(args) => locks::lock::lock(args, global.has_timeout, &session()?).await,
         Verb::Elect(args) => locks::lock::elect(args, &session()?).await,
         Verb::Import(args) if args.file.is_none() => {

@@ -44,6 +44,8 @@ struct Facts {
     is_about_another: bool,
     /// The name that the cluster has refused, because no member has it.
     unknown_member: Option<String>,
+    /// The memory budget that a refused write does not fit into.
+    full_budget: Option<u64>,
     /// The first line of `known` says that a refused request has written nothing.
     says_nothing_written: bool,
 }
@@ -61,6 +63,7 @@ impl Fault {
                 has_result: false,
                 is_about_another: false,
                 unknown_member: None,
+                full_budget: None,
                 says_nothing_written: false,
             }),
         }
@@ -89,6 +92,16 @@ impl Fault {
 
     pub(crate) fn unknown_member(&self) -> Option<&str> {
         self.facts.unknown_member.as_deref()
+    }
+
+    pub(crate) fn full_budget(&self) -> Option<u64> {
+        self.facts.full_budget
+    }
+
+    /// For a command that has filled the memory itself, so that the members need not be asked why.
+    pub(crate) fn with_own_remedy(mut self, help: &str) -> Fault {
+        self.facts.full_budget = None;
+        self.with_help(help)
     }
 
     /// For a command of many writes: the refusal of one does not mean that nothing was written.
@@ -313,8 +326,9 @@ fn refused(code: ExitCode, refusal: &Refusal) -> Fault {
         Refusal::TooLarge { .. } => {
             fault.with_help("the limits are [limits] in the nodes' configuration (kvd config show)")
         }
-        _ if refusal.is_out_of_memory() => {
-            fault.with_help("delete keys, or give that member more memory (kvctl status names it); writes then resume by themselves")
+        Refusal::Overloaded { limit, .. } if refusal.is_out_of_memory() => {
+            fault.facts.full_budget = Some(*limit);
+            fault.with_help("delete keys or revoke leases, or give that member more memory (kvctl status names it); writes then resume by themselves")
         }
         Refusal::Overloaded { .. } => {
             fault.with_help("try again later, or with fewer requests at a time")

@@ -20,6 +20,7 @@ use std::io::{ErrorKind, IsTerminal as _, Write as _};
 
 use crate::config::{Config, ConfigError, FoundBudget, Loaded, Origin, Problem, Sources};
 use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
+use crate::node::Allocator;
 use kvd_api::wording::counted;
 use kvd_client::bootstrap::Extras;
 use kvd_client::node_dir::config_file;
@@ -45,12 +46,17 @@ pub fn main() -> std::process::ExitCode {
 /// As [`main`], for a program whose allocator keeps freed memory. See
 /// [`Node::own_process`](crate::node::Node::own_process) for `release`.
 pub fn main_with(release: fn()) -> std::process::ExitCode {
+    main_with_allocator(release.into())
+}
+
+#[doc(hidden)]
+pub fn main_with_allocator(allocator: Allocator) -> std::process::ExitCode {
     let program = Program::from_process();
     let filter = program.log.as_deref().filter(|it| !it.is_empty());
     let filter = filter.unwrap_or(default_filter(&program.command));
     let logging = Logging::start(filter, program.log_format);
     let task = Task::of(&program.command);
-    match run(program.command, &logging, release) {
+    match run(program.command, &logging, allocator) {
         Ok(Ended::Stopped) => std::process::ExitCode::SUCCESS,
         Ok(Ended::Removed) => {
             logging.say(
@@ -88,7 +94,7 @@ fn default_filter(command: &Command) -> &'static str {
     }
 }
 
-fn run(command: Command, logging: &Logging, release: fn()) -> Result<Ended, Failure> {
+fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ended, Failure> {
     raft_log::exit_on_unreadable_pages()
         .map_err(|error| Failure::start("the SIGBUS handler", &error))?;
     match command {
@@ -98,7 +104,7 @@ fn run(command: Command, logging: &Logging, release: fn()) -> Result<Ended, Fail
         } => {
             let (sources, loaded) = load(&node, logging)?;
             let wait_for_data = wait_for_data.unwrap_or_default();
-            return service::run(sources, loaded, wait_for_data, logging, release);
+            return service::run(sources, loaded, wait_for_data, logging, allocator);
         }
         Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
         Command::Dev(args) => demo::run_dev(&args)?,

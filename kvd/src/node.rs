@@ -40,6 +40,7 @@ use kvd_store::machine::Machines;
 use tokio::sync::{mpsc, oneshot};
 
 use self::control::{Control, Crash};
+pub use self::memory::Allocator;
 use crate::config::Config;
 use crate::exit::Failure;
 
@@ -195,13 +196,17 @@ impl Node {
     }
 
     /// Tells the node that its memory budget is that of the whole process. It then measures the
-    /// process, and writes are refused while that has nearly reached the budget.
+    /// process, and slows or ends clients while that has nearly reached the budget.
     ///
-    /// The node calls `release` on its own thread, about once a second. It should make the
-    /// allocator return freed memory to the system.
+    /// The node calls `release` on its own thread, about once a second, and more often when memory is
+    /// short. It should make the allocator return freed memory to the system.
     pub fn own_process(&self, release: fn()) {
+        self.own_allocator(release.into());
+    }
+
+    pub(crate) fn own_allocator(&self, allocator: Allocator) {
         // The send fails if the node has ended already.
-        let _ = self.orders.send(Control::OwnProcess(release));
+        let _ = self.orders.send(Control::OwnProcess(allocator));
     }
 
     /// Asks the node to hand leadership over and stop.

@@ -27,6 +27,12 @@ pub(crate) async fn accept_all(shared: Arc<Shared>) {
             incoming.refuse();
             continue;
         };
+        if place.count.max(unserved(&shared)) > shared.options.unserved_max
+            && !shared.has_peer_at(canonical(incoming.remote_address()))
+        {
+            incoming.refuse();
+            continue;
+        }
         if place.count > shared.options.retry_above_handshakes && incoming.may_retry() {
             // A spoofed address never answers. An honest client loses one round trip.
             if let Err(error) = incoming.retry() {
@@ -36,6 +42,14 @@ pub(crate) async fn accept_all(shared: Arc<Shared>) {
         }
         tokio::spawn(admit(shared.clone(), incoming, place));
     }
+}
+
+/// The connections that are opening or closing, and the few of peers. Each has the memory of a served one.
+fn unserved(shared: &Shared) -> usize {
+    shared
+        .quinn
+        .open_connections()
+        .saturating_sub(shared.clients.count())
 }
 
 /// One of a limited number of places, returned when it is dropped.
@@ -167,7 +181,7 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
     let remote = canonical(connection.remote_address());
     let chain = crate::tls::peer_chain(&connection);
     let _visit = chain.first().and_then(|it| shared.seen.visit(it));
-    let (identity, _served) = match check_client(&shared, &connection) {
+    let (identity, served) = match check_client(&shared, &connection) {
         Ok(checked) => checked,
         Err(error) => {
             close_refused(&connection, error.refusal());
@@ -182,7 +196,7 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
     let accepted = tokio::time::timeout(shared.options.handshake_timeout, accepted).await;
     drop(place);
     match accepted {
-        Ok(Ok((stream, gone))) => serve_client(&shared, &connection, stream, gone).await,
+        Ok(Ok((stream, gone))) => serve_client(&shared, &connection, stream, served, gone).await,
         Ok(Err(reason)) => {
             close(&connection, close_code::PROTOCOL, &reason.reason);
             refused(&shared, remote, reason.reason);
@@ -220,6 +234,7 @@ async fn serve_client(
     shared: &Shared,
     connection: &quinn::Connection,
     stream: ClientStream,
+    served: ClientPlace,
     mut gone: tokio::sync::oneshot::Receiver<std::convert::Infallible>,
 ) {
     let mut reloads = shared.reloads.subscribe();
@@ -239,10 +254,13 @@ async fn serve_client(
             }
         }
     }
+    drop(served);
+    let is_crowded = unserved(shared) > shared.options.unserved_max / 4;
     // The last answers may still be in flight; the client closes when it has them.
-    if tokio::time::timeout(LINGER, connection.closed())
-        .await
-        .is_err()
+    if is_crowded
+        || tokio::time::timeout(LINGER, connection.closed())
+            .await
+            .is_err()
     {
         close(connection, close_code::DONE, "done");
     }

@@ -89,6 +89,11 @@ impl Shared {
         self.peers().get(&id).cloned()
     }
 
+    pub(crate) fn has_peer_at(&self, address: SocketAddr) -> bool {
+        let peers = Vec::from_iter(self.peers().values().cloned());
+        peers.iter().any(|it| it.addresses().contains(&address))
+    }
+
     /// Whether this node decides which of several connections becomes the link: the one with the
     /// lower id does.
     pub(crate) fn decides(&self, id: u64) -> bool {

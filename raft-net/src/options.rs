@@ -44,6 +44,12 @@ pub struct EndpointOptions {
     pub stream_window_bytes: u32,
     /// Receive window of one client connection, in bytes.
     pub client_window_bytes: u32,
+    /// Maximum bytes that were sent to one client and not acknowledged, if that is below the window
+    /// of a stream.
+    pub client_send_window_bytes: u32,
+    /// Maximum number of connections that are opening or closing. Beyond it, only those from the
+    /// addresses of peers are accepted.
+    pub unserved_max: usize,
     /// Requested size of the UDP socket buffers, in bytes.
     pub socket_buffer_bytes: usize,
 }
@@ -70,6 +76,8 @@ impl EndpointOptions {
             events_max: limits::EVENTS_MAX,
             stream_window_bytes: limits::STREAM_WINDOW_BYTES,
             client_window_bytes: limits::CLIENT_WINDOW_BYTES,
+            client_send_window_bytes: u32::MAX,
+            unserved_max: usize::MAX,
             socket_buffer_bytes: limits::SOCKET_BUFFER_BYTES,
         }
     }

@@ -298,7 +298,12 @@ fn accept_transport(options: &EndpointOptions) -> TransportConfig {
         ))
         .stream_receive_window(options.stream_window_bytes.into())
         .receive_window(options.client_window_bytes.into())
-        .send_window(u64::from(options.stream_window_bytes))
+        .send_window(
+            options
+                .stream_window_bytes
+                .min(options.client_send_window_bytes)
+                .into(),
+        )
         .max_concurrent_bidi_streams(1_u32.into())
         .max_concurrent_uni_streams(0_u32.into())
         .datagram_receive_buffer_size(None);

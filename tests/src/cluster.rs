@@ -300,7 +300,12 @@ impl Cluster {
         }
         let line: Vec<&str> = line.iter().map(String::as_str).collect();
         // Not with the context, which only has the addresses of the first nodes.
-        self.kvctl_at(self.nodes.len() - 1, &line).ok();
+        let ask = || self.kvctl_at(self.nodes.len() - 1, &line);
+        // A crowded node may close the connection. Code 3 says that nothing was changed.
+        wait_for("a connection", PATIENCE, || {
+            Some(ask()).filter(|ran| ran.code != 3)
+        })
+        .ok();
         for mut node in nodes {
             self.join(&node).ok();
             self.configure(&node);

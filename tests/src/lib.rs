@@ -65,7 +65,7 @@ pub use slow_start::hold_up_start;
 pub use status::{ClusterStatus, NodeView};
 pub use stress::stress;
 pub use terminal::Terminal;
-pub use tls::{Https, Presented};
+pub use tls::{Https, Presented, tls_client};
 pub use wait::{PATIENCE, eventually, wait_for};
 
 use std::path::PathBuf;

@@ -25,7 +25,11 @@ pub enum Presented<'a> {
 }
 
 /// The configuration of a client that trusts this CA and speaks this protocol.
-pub(super) fn tls_client(ca: &str, alpn: &[u8], presented: Presented<'_>) -> ClientConfig {
+///
+/// # Panics
+/// A certificate or the key is not valid.
+#[must_use]
+pub fn tls_client(ca: &str, alpn: &[u8], presented: Presented<'_>) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(ca.as_bytes()).expect("the authority's certificate");
     roots.add(ca).expect("the authority's certificate");

@@ -89,8 +89,12 @@ pub(crate) enum LeaseVerb {
     /// Revoke a lease and delete its keys.
     Revoke {
         /// The id of the lease.
-        id: u64,
-        /// Change nothing; print how many keys would be deleted.
+        #[arg(required_unless_present = "without_keys")]
+        id: Option<u64>,
+        /// Revoke all leases that have no keys, also those that a client still renews.
+        #[arg(long, conflicts_with = "id")]
+        without_keys: bool,
+        /// Change nothing; print how many keys would be deleted, or leases revoked.
         #[arg(long)]
         dry_run: bool,
     },

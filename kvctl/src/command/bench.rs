@@ -14,6 +14,7 @@ mod plan;
 mod plot;
 mod progress;
 mod report;
+mod room;
 mod store;
 mod summary;
 mod tally;
@@ -69,7 +70,11 @@ pub(crate) async fn run(
     if let Some(file) = &args.svg {
         plot::check_file(file)?;
     }
-    let stores = signals.interrupt(Store::all(args, global, session)).await;
+    let prepare = async {
+        let stores = Store::all(args, global, session).await?;
+        room::check(&plan, &stores, session).await.map(|()| stores)
+    };
+    let stores = signals.interrupt(prepare).await;
     let bench = Bench {
         plan,
         stores: stores.map_err(|signal| interrupted(signal.exit_code()))??,
@@ -89,8 +94,8 @@ impl Bench<'_> {
             Err(signal) => signal,
         };
         // The clients wait for their answers, so that no write comes after the cleaning.
-        self.stop.set();
         let mut fault = interrupted(signal.exit_code());
+        self.stop.set(fault.clone());
         tokio::select! {
             outcome = work => Err(with_left_keys(fault, &outcome.cleaned)),
             () = second_signal(signals) => {
@@ -164,9 +169,10 @@ impl Bench<'_> {
     async fn fill(&self, store: &Store<'_>) -> Result<(), Fault> {
         let clients = self.connect(store).await?;
         let progress = Progress::new(format!("{}, filling", store.name), self.printer);
-        let filled = clients.fill(&progress).await;
+        let per_second = clients.fill(&progress).await;
         clients.close().await;
-        progress.finish(format_args!("{:.0} keys/s", filled?));
+        self.check_stop()?;
+        progress.finish(format_args!("{per_second:.0} keys/s"));
         Ok(())
     }
 
@@ -194,10 +200,7 @@ impl Bench<'_> {
     }
 
     fn check_stop(&self) -> Result<(), Fault> {
-        match self.stop.is_set() {
-            true => Err(interrupted(ExitCode::Cancelled)),
-            false => Ok(()),
-        }
+        self.stop.cause().map_or(Ok(()), Err)
     }
 
     /// Cleans every store, also after one has failed.

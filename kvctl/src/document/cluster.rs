@@ -1,6 +1,7 @@
 //! What the commands print that create a cluster or show its state.
 
 use kvd_api::health::{Health, State};
+use kvd_api::memory::MemoryStatus;
 use kvd_api::status::{NodeStatus, StorageStatus};
 use kvd_timeline::Stages;
 
@@ -60,6 +61,18 @@ pub(crate) struct ClusterReport {
     pub(crate) nodes: Vec<NodeState>,
     /// What needs attention, for people.
     pub(crate) warnings: Vec<String>,
+    /// The memory of the voter with the smallest budget, or of the node of `--node`; null if only
+    /// nodes of older releases answer.
+    pub(crate) memory: Option<MemberMemory>,
+}
+
+/// What takes the memory of a member, and its limits, in bytes.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct MemberMemory {
+    /// The name of the member.
+    pub(crate) node: String,
+    #[serde(flatten)]
+    pub(crate) status: MemoryStatus,
 }
 
 /// The cluster as a whole.

@@ -35,6 +35,19 @@ pub(crate) struct LeaseRevoked {
     pub(crate) dry_run: Option<bool>,
 }
 
+/// Leases were revoked, with `--without-keys`.
+#[derive(Default, Serialize, JsonSchema)]
+pub(crate) struct LeasesRevoked {
+    /// How many leases.
+    pub(crate) revoked: u64,
+    /// How many keys are deleted, because they were added just before their lease was revoked.
+    pub(crate) deleted: u64,
+    /// Only with `--dry-run`, and then true: nothing was changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool")]
+    pub(crate) dry_run: Option<bool>,
+}
+
 /// Leases.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct LeaseList {

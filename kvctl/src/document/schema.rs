@@ -145,7 +145,13 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("lease grant", &[one::<leases::LeaseGranted>()]),
     ("lease keep-alive", &[one::<leases::LeaseRenewed>()]),
     ("lease list", &[LEASES]),
-    ("lease revoke", &[one::<leases::LeaseRevoked>()]),
+    (
+        "lease revoke",
+        &[
+            one::<leases::LeaseRevoked>(),
+            one::<leases::LeasesRevoked>(),
+        ],
+    ),
     ("lease show", &[LEASES]),
     ("ls", &[KEYS, list::<keys::KeyTree, keys::TreeEntry>()]),
     ("man", &[one::<files::ManualWritten>()]),

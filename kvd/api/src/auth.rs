@@ -120,6 +120,8 @@ pub enum Operation {
     ManageRights,
     /// Relate log time to the time of day. Reserved for leaders.
     SetClock,
+    /// End the idle sessions of any principal. Reserved for leaders.
+    EndSessions,
 }
 
 impl Operation {
@@ -137,6 +139,7 @@ impl Operation {
             Operation::Compact => "drop past revisions",
             Operation::ManageRights => "manage users, roles and revocations",
             Operation::SetClock => "set the clock of the cluster",
+            Operation::EndSessions => "end idle sessions",
         }
     }
 }
@@ -151,7 +154,8 @@ pub fn may(principal: PrincipalRef<'_>, operation: Operation) -> bool {
             Operation::EditMembers
             | Operation::AgreeOnState
             | Operation::EndLeases
-            | Operation::SetClock,
+            | Operation::SetClock
+            | Operation::EndSessions,
         ) => false,
         (Role::Admin, _) => true,
         (
@@ -189,7 +193,13 @@ mod tests {
             );
             assert_eq!(may(who, Operate), operates, "{role:?}");
             assert_eq!(may(who, BackUp), operates, "{role:?}");
-            for reserved in [EditMembers, AgreeOnState, EndLeases, Operation::SetClock] {
+            for reserved in [
+                EditMembers,
+                AgreeOnState,
+                EndLeases,
+                Operation::SetClock,
+                Operation::EndSessions,
+            ] {
                 assert_eq!(may(who, reserved), role == Role::Internal, "{role:?}");
             }
         }

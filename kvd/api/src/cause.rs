@@ -78,7 +78,7 @@ limits! {
     TimeToLive "time to live",
     Url "URL",
 
-    Memory "memory" by "limits.memory_bytes",
+    Memory "memory",
     WaitingRequests "requests waiting" by "limits.uncommitted_bytes",
     RequestMemory "requests waiting in memory" by "a share of limits.memory_bytes",
     Watchers "watchers" by "limits.watchers",
@@ -121,6 +121,8 @@ pub enum Phrase {
     RecursionLimit,
     /// etcd cancels a watch because the user lacks a right.
     WatchDenied,
+    /// A refusal for memory, as the etcd API passes it on.
+    OutOfMemory,
 }
 
 /// The error of a system call at the end of a message.
@@ -190,6 +192,7 @@ impl Phrase {
             Phrase::MalformedKey => "key",
             Phrase::RecursionLimit => "recursion limit",
             Phrase::WatchDenied => "permission denied",
+            Phrase::OutOfMemory => "no memory left for more data",
         }
     }
 
@@ -204,6 +207,7 @@ impl Phrase {
             Phrase::Stopping
             | Phrase::HttpListener
             | Phrase::RecursionLimit
+            | Phrase::OutOfMemory
             | Phrase::WatchDenied => text.contains(self.text()),
         }
     }
@@ -248,7 +252,7 @@ pub(crate) fn overload(what: &str, limit: u64) -> String {
     let unit = match Limit::named(what) {
         Some(Limit::Memory) => {
             let budget = format!("a member has a budget of {} MiB", limit >> 20);
-            return format!("no memory left for more data: {budget}{setting}");
+            return format!("{}: {budget}", Phrase::OutOfMemory.text());
         }
         Some(Limit::WaitingRequests | Limit::RequestMemory) => " bytes",
         // Each of these names stands for a count and for a size. Neither can be configured, so the

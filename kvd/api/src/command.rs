@@ -306,6 +306,13 @@ pub enum Command {
         /// Milliseconds since 1970.
         unix_ms: u64,
     },
+    /// Ends the least recently used sessions, but none that was used within
+    /// [`kept_at_least_ms`](crate::limits::SessionLimits::kept_at_least_ms). Only the cluster
+    /// issues it. Since version 7.
+    EndSessions {
+        /// How many sessions may stay.
+        keep: u64,
+    },
 }
 
 /// The hash of the state after one log entry.

@@ -75,6 +75,10 @@ features! {
     SURVEY = (6, 5, 5, 5);
     /// Nodes state their line and their last index, and answer calls.
     CALLS = (6, 5, 5, 5);
+
+    // Not released yet.
+    /// Members keep one account of their memory, and end idle sessions.
+    ACCOUNT = (7, 5, 6, 6);
 }
 
 impl Feature {

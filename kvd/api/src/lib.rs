@@ -12,6 +12,7 @@
 //!   principals.
 //! - [`rights`]: users, roles and denied clients.
 //! - [`limits`]: the largest commands, answers and sessions.
+//! - [`memory`]: what takes the memory of a node.
 //! - [`lock`]: which keys take part in a lock, and which of them holds it.
 //! - [`wording`]: numbers in sentences for users.
 //!
@@ -38,6 +39,7 @@ pub mod lease;
 pub mod limits;
 pub mod lock;
 pub mod members;
+pub mod memory;
 pub mod names;
 pub mod nested;
 pub mod protocol;

@@ -26,6 +26,7 @@ use crate::lease::LeaseInfo;
 use crate::limits::LimitError;
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
+use crate::memory::MemoryStatus;
 use crate::rights::{OwnRights, RightsTable};
 use crate::wording::counted;
 use crate::{DecodeError, codec};
@@ -411,6 +412,8 @@ pub enum Request {
     /// Asks which clients have connected to this node since its start. Response:
     /// [`Response::SeenClients`].
     SeenClients,
+    /// Asks what takes the memory of this node. Response: [`Response::Memory`].
+    Memory,
 }
 
 impl Request {
@@ -715,6 +718,8 @@ pub enum Response {
         #[serde(deserialize_with = "vec_at_most::<_, _, SEEN_CLIENTS_MAX>")]
         clients: Vec<SeenClient>,
     },
+    /// To [`Request::Memory`].
+    Memory(Box<MemoryStatus>),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

@@ -136,6 +136,7 @@ impl Request {
             }
             Request::MemberTable => row(Status, Feature::BASE, ClusterState),
             Request::Concerns => row(Status, Feature::EVENTS, Nothing),
+            Request::Memory => row(Status, Feature::ACCOUNT, Nothing),
             Request::Line => row(Status, Feature::CALLS, Nothing),
             Request::Events { .. } => row(Status, Feature::EVENTS, Nothing).by(Part::Events),
             Request::Vitals | Request::Survey => {

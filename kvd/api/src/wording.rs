@@ -23,6 +23,15 @@ pub fn agreeing<'a>(count: impl Display, of_one: &'a str, of_several: &'a str) -
     }
 }
 
+/// A size in whole KiB or MiB.
+#[must_use]
+pub fn rounded_bytes(bytes: u64) -> String {
+    match bytes.div_ceil(1024) {
+        kib @ ..1024 => format!("{kib} KiB"),
+        kib => format!("{} MiB", (kib + 512) / 1024),
+    }
+}
+
 /// Milliseconds in words, without rounding: "2 days 1 hour".
 pub(crate) fn spelled_time(mut ms: u64) -> String {
     let mut parts = Vec::new();

@@ -1,14 +1,13 @@
 //! Divides the memory budget of a node. See `docs/dev/design/021`.
 //!
 //! ```text
-//!  | buffers and the program | state              | its second copy    |
-//!                            | data      |history |
+//!  | state          | sessions, caches, clients, old values in views |
+//!  | data | history |            short ^    exhausted ^   critical ^ |
 //! ```
-//!
-//! The second copy is what a snapshot keeps alive while keys are overwritten, a snapshot that is
-//! received beside the old state, or the result of a large delete beside the old tree.
 
 use std::fmt;
+
+use kvd_api::limits::SessionLimits;
 
 /// The smallest value of `limits.memory_bytes`.
 pub const BUDGET_BYTES_MIN: u64 = 64 << 20;
@@ -16,6 +15,10 @@ pub const BUDGET_BYTES_MIN: u64 = 64 << 20;
 /// The most memory that a node may use, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Budget(pub u64);
+
+/// The part of a budget within which a leader keeps the data and its history.
+#[derive(Clone, Copy, Debug)]
+pub struct StateShare(u64);
 
 /// A state does not fit into a budget, so the node cannot run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,29 +37,36 @@ impl Budget {
     /// The budget of a driver that was told none.
     pub const UNLIMITED: Budget = Budget(u64::MAX);
 
-    /// For everything but the state. Caches and queues have limits of their own, so a large budget
-    /// needs a smaller part.
-    fn buffer_bytes(self) -> u64 {
-        (self.0 / 8 * 3).min(self.0 / 8 + (256 << 20))
+    /// The share of the state while a member of an older release needs room for a second copy.
+    pub(crate) fn small_share(self) -> StateShare {
+        let buffers = (self.0 / 8 * 3).min(self.0 / 8 + (256 << 20));
+        StateShare((self.0 - buffers) / 2)
+    }
+
+    /// The share of the state. Single messages take megabytes, so a small budget has less to spare.
+    pub fn share(self) -> StateShare {
+        StateShare(
+            (self.0 / 4 * 3)
+                .saturating_sub(64 << 20)
+                .max(self.small_share().0),
+        )
     }
 
     /// The largest state with which a node runs at all.
     pub(crate) fn state_bytes_max(self) -> u64 {
-        self.0 - self.buffer_bytes()
+        (2 * self.small_share().0).max(self.share().0 + self.0 / 16)
     }
 
     /// The largest past state that a restart may pass through on its way to one of `present_bytes`.
-    /// It fits into this budget, and into every budget that allows the present state.
+    /// It fits into this budget.
     pub(crate) fn replay_bytes_max(self, present_bytes: u64) -> u64 {
         let of_any = Budget(BUDGET_BYTES_MIN).state_bytes_max();
         of_any.max(2 * present_bytes).min(self.state_bytes_max())
     }
 
-    /// Checks that a node can hold a state of this size, beside one of `held_bytes`.
-    pub fn check(self, needed: u64, held_bytes: u64) -> Result<(), TooSmall> {
-        let limit = self
-            .state_bytes_max()
-            .min(self.0.saturating_sub(held_bytes));
+    /// Checks that a node can hold a state of this size.
+    pub fn check(self, needed: u64) -> Result<(), TooSmall> {
+        let limit = self.state_bytes_max();
         match needed <= limit {
             true => Ok(()),
             false => Err(TooSmall {
@@ -67,29 +77,19 @@ impl Budget {
         }
     }
 
-    /// The size within which a leader keeps the state.
-    fn state_bytes(self) -> u64 {
-        self.state_bytes_max() / 2
-    }
-
-    /// The size of the data up to which writes may add to it.
-    pub fn data_bytes(self) -> u64 {
-        self.state_bytes() / 8 * 7
-    }
-
-    /// The room for the history beside this much data.
-    pub fn history_bytes(self, data_bytes: u64) -> u64 {
-        self.state_bytes() - data_bytes.min(self.data_bytes())
-    }
-
-    /// For the results that sessions keep. They count as data.
+    /// For the results that sessions keep.
     pub(crate) fn result_bytes(self) -> u64 {
-        self.state_bytes() / 4
+        (self.0 / 16).min(SessionLimits::default().total_result_bytes as u64)
+    }
+
+    /// The most sessions. Each takes about 512 bytes, and all of them a sixteenth.
+    pub(crate) fn sessions_max(self) -> usize {
+        (self.0 / 16 / 512).min(SessionLimits::default().count as u64) as usize
     }
 
     /// For the newest entries of the log.
     pub fn cache_bytes(self) -> u64 {
-        self.0 / 16
+        self.0 / 32
     }
 
     /// For the writes that wait for their answers.
@@ -118,14 +118,55 @@ impl Budget {
         (self.0 / 4096).max(32 << 10)
     }
 
-    /// The measured memory from which a node returns freed memory at once.
-    pub fn tight_bytes(self) -> u64 {
-        self.0 / 2
+    /// The most connections over QUIC that are opening or closing. Each takes about 32 KiB, and all of
+    /// them a sixteenth.
+    pub fn unserved_max(self) -> usize {
+        (self.0 / 16 / (32 << 10)) as usize
     }
 
-    /// The measured memory from which a node asks for no further data.
+    /// For connections, requests and answers, if the rest of the node takes `other_bytes`. Charges
+    /// are estimates, so they never get all that the data leaves.
+    pub fn client_bytes(self, data_bytes: u64, other_bytes: u64) -> u64 {
+        let left = self.short_bytes().saturating_sub(other_bytes);
+        left.min(self.0.saturating_sub(data_bytes) / 3)
+            .max(self.0 / 16)
+    }
+
+    /// The memory in use from which clients get no more.
+    pub fn short_bytes(self) -> u64 {
+        self.beyond_the_state(50)
+    }
+
+    /// The memory in use from which writers wait, and the history is shortened.
     pub fn exhausted_bytes(self) -> u64 {
+        self.beyond_the_state(62)
+    }
+
+    /// The memory in use from which clients are ended at once.
+    pub fn critical_bytes(self) -> u64 {
+        self.beyond_the_state(75)
+    }
+
+    fn beyond_the_state(self, percent: u64) -> u64 {
+        let state = self.share().0;
+        state + (self.0 - state) / 100 * percent
+    }
+}
+
+impl StateShare {
+    /// Its size.
+    pub fn bytes(self) -> u64 {
+        self.0
+    }
+
+    /// The size of the data up to which writes may add to it.
+    pub fn data_bytes(self) -> u64 {
         self.0 / 8 * 7
+    }
+
+    /// The room for the history beside this much data and sessions.
+    pub fn history_bytes(self, other_bytes: u64) -> u64 {
+        self.0.saturating_sub(other_bytes).max(self.0 / 32)
     }
 }
 

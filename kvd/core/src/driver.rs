@@ -64,7 +64,7 @@ use crate::storage::snapshots::Divergence;
 pub use self::applying::TURN_APPLY_BYTES;
 pub use self::applying::heavy::{ApplyOrder, ApplyOutcome, TURN_APPLY_KEYS};
 pub use self::input::{Input, Note};
-pub use self::memory::MemoryUse;
+pub use self::memory::Usage;
 pub use self::output::Output;
 pub use self::reads::backups::BackupOrder;
 pub use self::reads::paced::answer_bytes;
@@ -243,7 +243,7 @@ impl Driver {
                 timeout_ms,
             } => self.handle_view(client, freshness, timeout_ms),
             Input::ClientGone(client) => {
-                replica.slow_clients.remove(&client);
+                replica.readers.slow.remove(&client);
                 self.reads.forget_client(client);
                 self.watches.forget_client(client);
                 self.leases.forget_client(client);
@@ -269,6 +269,7 @@ impl Driver {
             }
             Input::SnapshotDamaged(id) => self.snapshots.handle_damaged(id, replica),
             Input::SnapshotWritten(written) => self.snapshots.handle_written(written, replica),
+            Input::Vacate { ticket, index } => self.handle_vacate(ticket, index),
             Input::SnapshotStaged(staged) => self.handle_snapshot_staged(*staged),
             Input::SnapshotSent { to, outcome } => replica.node.on_snapshot_sent(to, outcome),
             Input::Applied(outcome) => self.handle_applied(*outcome),
@@ -306,8 +307,15 @@ impl Driver {
         }
         if !self.halted {
             let replica = &mut self.replica;
-            self.reads.answer_confirmed(replica);
-            self.watches.answer_changed(replica);
+            // The first one may use up the room for large answers, so they take turns.
+            if replica.now.0.is_multiple_of(2) || !self.watches.needs_room() {
+                self.reads.answer_confirmed(replica);
+                self.watches.answer_changed(replica);
+            } else {
+                self.watches.answer_changed(replica);
+                self.reads.answer_confirmed(replica);
+            }
+            memory::shed_history(replica);
             history::History::free(replica);
             self.snapshots.maybe_write(replica);
             self.checkpoints.report(replica);
@@ -496,7 +504,7 @@ impl Driver {
         replica.space.tick(replica.now, self.snapshots.is_writing());
         space::report_room(replica);
         reserve::unblock(replica);
-        memory::tick(replica);
+        memory::tick(&mut self.writes, replica);
         // A removed node that lacks the entry of its removal would stand for election for ever.
         if !replica.is_removed() && replica.second_history.is_none() {
             replica.node.tick();
@@ -663,6 +671,7 @@ impl Driver {
     /// diverged replica requested.
     fn handle_snapshot_staged(&mut self, staged: StagedSnapshot) {
         let ticket = staged.ticket;
+        memory::vacancy::fill(&staged, &mut self.replica);
         self.snapshots.offer(staged, &mut self.replica);
         self.run_core();
         if let Some(declined) = self.snapshots.take_declined()

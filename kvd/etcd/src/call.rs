@@ -5,17 +5,19 @@ mod rights;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvd_account::{Charge, Holder};
 use kvd_api::auth::Principal;
 use kvd_api::command::{Command, CommandResult};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_etcd_proto::{Error, HeaderResponse, ResponseHeader};
 use kvd_store::view::{Freshness, View};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::Status;
 
 use crate::refusals;
 use crate::shared::Shared;
-use crate::wire::{Answer, Encoding, Wire};
+use crate::wire::{Answer, Encoding, Lister, Wire};
 use crate::writer::Writer;
 
 /// How long one read or write waits for the cluster, as in etcd. The client then tries another
@@ -46,6 +48,10 @@ impl User {
 #[derive(Clone)]
 pub(crate) struct Call {
     pub(crate) shared: Arc<Shared>,
+    /// The holder of its connection.
+    pub(crate) holder: Arc<Holder>,
+    /// The memory of the call and its request.
+    pub(crate) charge: Arc<Mutex<Charge>>,
     pub(crate) user: Arc<User>,
     pub(crate) encoding: Encoding,
     /// When the client gives up.
@@ -67,6 +73,10 @@ impl Call {
 
     pub(crate) fn answer(&self, message: &impl Wire) -> Answer {
         Answer::new(self.encoding, message)
+    }
+
+    pub(crate) fn lister(&self) -> Lister {
+        Lister::new(self.encoding, self.holder.clone())
     }
 
     /// An answer that has only a header.

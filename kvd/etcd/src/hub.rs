@@ -264,13 +264,16 @@ impl Subscription {
             is_parked: false,
         };
         state.watchers.insert(id, watcher);
+        self.hub.node.note_watchers(state.watchers.len());
         self.ids.insert(id);
         Ok(id)
     }
 
     pub(crate) fn remove(&mut self, id: WatcherId) {
         self.ids.remove(&id);
-        self.hub.state.lock().remove(id);
+        let mut state = self.hub.state.lock();
+        state.remove(id);
+        self.hub.node.note_watchers(state.watchers.len());
     }
 
     /// Parks a watcher that has had all changes before `next`, and was checked against the rights of
@@ -364,5 +367,6 @@ impl Drop for Subscription {
         let mut state = self.hub.state.lock();
         state.subscriptions -= 1;
         self.ids.iter().for_each(|id| state.remove(*id));
+        self.hub.node.note_watchers(state.watchers.len());
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use futures_util::future::BoxFuture;
+use kvd_account::Account;
 use kvd_api::auth::Principal;
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{Refusal, Request, Response};
@@ -26,6 +27,14 @@ pub trait Node: Send + Sync + 'static {
     fn window_bytes_max(&self) -> u32 {
         u32::MAX
     }
+
+    /// The account to which connections, calls and answers are charged.
+    fn account(&self) -> Arc<Account> {
+        Arc::default()
+    }
+
+    /// Learns the number of watchers of this API.
+    fn note_watchers(&self, _count: usize) {}
 
     /// The memory for a large write of this length. It is not taken yet.
     fn share(&self, bytes: usize) -> Box<dyn Share>;
@@ -124,7 +133,7 @@ pub struct Standing {
     pub is_removed: bool,
     /// The shortest time without a leader after which the node stands for election.
     pub election_timeout: Duration,
-    /// The most watchers.
+    /// The most watchers of this API.
     pub watchers_max: usize,
     /// The node's limits for kvd's own commands.
     pub limits: CommandLimits,

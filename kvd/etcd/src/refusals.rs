@@ -117,6 +117,6 @@ pub(crate) fn unexpected() -> Status {
     Status::internal(own(&"the answer of the node does not fit the request"))
 }
 
-fn own(why: &impl std::fmt::Display) -> String {
+pub(crate) fn own(why: &impl std::fmt::Display) -> String {
     format!("kvd: {why}")
 }

@@ -1,5 +1,7 @@
 //! Sorts the requests of a connection into gRPC, the JSON gateway and probes.
 
+mod charges;
+
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,7 +11,9 @@ use http::uri::Authority;
 use http::{HeaderMap, HeaderName, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming as RequestBody;
+use kvd_account::{Charge, Door, Holder, Kind};
 use kvd_etcd_proto::{Error, Method};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -43,33 +47,39 @@ pub(crate) struct Routes {
 impl Routes {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Routes {
         let peer = Arc::new(Peer::new(shared.clone(), caller));
+        let door = if peer.is_known() {
+            Door::Etcd
+        } else {
+            Door::Lobby
+        };
+        let holder = &shared.node.account().connect(door);
         let windows = Windows::new(&*shared.node, peer.is_known());
         Routes {
             peer,
             windows,
-            bounds: Arc::new(Bounds::new(&shared, windows)),
-            before_login: Arc::new(Bounds::before_login(&shared, windows)),
+            bounds: Arc::new(Bounds::new(&shared, windows, holder)),
+            before_login: Arc::new(Bounds::before_login(&shared, windows, holder)),
             slow_refusals: Arc::new(Semaphore::new(SLOW_REFUSALS_MAX)),
             shared,
         }
     }
 
-    pub(crate) async fn respond(&self, request: Request<RequestBody>) -> Response<Body> {
+    pub(crate) async fn respond(
+        &self,
+        request: Request<RequestBody>,
+        charge: Charge,
+    ) -> Response<Body> {
         let (head, body) = request.into_parts();
         let (path, headers) = (head.uri.path(), &head.headers);
         // Any web page can make a browser send requests to loopback, or with its certificate.
         if headers.contains_key(header::ORIGIN) {
             return wire::text(StatusCode::FORBIDDEN, "requests of web pages are refused\n");
         }
-        let is_grpc = text_of(headers, header::CONTENT_TYPE).starts_with("application/grpc");
-        let (encoding, method) = match is_grpc {
-            true => (Encoding::Protobuf, Method::of_path(path)),
-            false => (Encoding::Json, Method::of_route(path)),
-        };
+        let (encoding, method) = method_of(path, headers);
         let Some(method) = method else {
-            return match is_grpc {
-                true => wire::refusal(encoding, &unknown_call(path)),
-                false => {
+            return match encoding {
+                Encoding::Protobuf => wire::refusal(encoding, &unknown_call(path)),
+                Encoding::Json => {
                     Box::pin(probes::respond(&self.shared, &head, self.is_known(headers))).await
                 }
             };
@@ -86,8 +96,13 @@ impl Routes {
         };
         match user {
             Ok(user) => {
-                let incoming = Incoming::new(body, encoding, self.bounds.clone());
-                let call = self.call(user, encoding, headers);
+                let Some(charge) = charges::of_method(method, charge, self.holder()) else {
+                    return self.without_memory(&Request::from_parts(head, body));
+                };
+                let charge = Arc::new(Mutex::new(charge));
+                let incoming =
+                    Incoming::new(body, encoding, self.bounds.clone()).charged_to(charge.clone());
+                let call = self.call(user, encoding, headers, charge);
                 // The next call can use its memory while that is in the processor's cache.
                 drop(head);
                 self.run(method, call, incoming).await
@@ -96,12 +111,32 @@ impl Routes {
         }
     }
 
+    pub(crate) fn holder(&self) -> &Arc<Holder> {
+        &self.bounds.holder
+    }
+
+    pub(crate) fn charge(&self, request: &Request<RequestBody>) -> Option<Charge> {
+        charges::of_new_call(self.holder(), || {
+            method_of(request.uri().path(), request.headers()).1
+        })
+    }
+
+    /// Refuses a call for which the node has no memory.
+    pub(crate) fn without_memory(&self, request: &Request<RequestBody>) -> Response<Body> {
+        let (encoding, method) = method_of(request.uri().path(), request.headers());
+        let status = Status::from(Error::TooManyRequests);
+        if let Some(method) = method {
+            self.shared.metrics.count(method, status.code());
+        }
+        wire::refusal(encoding, &status)
+    }
+
     async fn authenticate(&self, encoding: Encoding, body: RequestBody) -> Response<Body> {
         let mut counted = Counted::new(&self.shared, Method::Authenticate);
         let response = async {
             let request = Incoming::new(body, encoding, self.before_login.clone());
             let answer = auth::authenticate(&self.shared, &self.peer, request).await?;
-            wire::unary(Answer::new(encoding, &answer), &self.bounds).await
+            wire::unary(Answer::new(encoding, &answer), &self.bounds)
         };
         let response = response.await;
         counted.note(&response);
@@ -130,7 +165,7 @@ impl Routes {
             return wire::refusal(encoding, &status);
         }
         let requests = Incoming::new(body, encoding, self.before_login.clone());
-        let (mut sink, response) = wire::stream(encoding, self.before_login.clone());
+        let (mut sink, response) = wire::stream(encoding, self.before_login.clone(), Kind::Request);
         response.filled_by(async move {
             let _place = place;
             let ended = watch::refuse_all(encoding, requests, &mut sink, &status).await;
@@ -148,7 +183,13 @@ impl Routes {
         self.peer.is_known() && (self.peer.is_tls || host.ok().is_none_or(|it| is_local(it.host())))
     }
 
-    fn call(&self, user: Arc<User>, encoding: Encoding, headers: &HeaderMap) -> Call {
+    fn call(
+        &self,
+        user: Arc<User>,
+        encoding: Encoding,
+        headers: &HeaderMap,
+        charge: Arc<Mutex<Charge>>,
+    ) -> Call {
         let leader = match encoding {
             Encoding::Protobuf => HAS_LEADER,
             Encoding::Json => JSON_HAS_LEADER,
@@ -156,6 +197,8 @@ impl Routes {
         let timeout = parse_timeout(text_of(headers, TIMEOUT));
         Call {
             shared: self.shared.clone(),
+            holder: self.bounds.holder.clone(),
+            charge,
             user,
             encoding,
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
@@ -167,10 +210,15 @@ impl Routes {
         let encoding = call.encoding;
         let mut counted = Counted::new(&self.shared, method);
         if method.answers_with_stream() {
-            let (mut sink, response) = wire::stream(encoding, self.bounds.clone());
+            let kind = call.charge.lock().kind();
+            let (mut sink, response) = wire::stream(encoding, self.bounds.clone(), kind);
             return response.filled_by(async move {
-                let streamed = dispatch::stream(method, &call, incoming, &mut sink);
-                let ended = call.until_stopped(call.guard(streamed)).await;
+                let holder = sink.holder.clone();
+                let ended = {
+                    let streamed = pin!(dispatch::stream(method, &call, incoming, &mut sink));
+                    call.until_stopped(call.guard(wire::unless_ended(&holder, streamed)))
+                        .await
+                };
                 counted.note(&ended);
                 sink.end(ended).await;
             });
@@ -179,7 +227,7 @@ impl Routes {
             // Passed by value, the work would be twice in the state of the call.
             let work = pin!(dispatch::unary(method, &call, incoming));
             let answer = call.guard(work).await?;
-            wire::unary(answer, &self.bounds).await
+            wire::unary(answer, &self.bounds)
         };
         let response = response.await;
         counted.note(&response);
@@ -244,6 +292,14 @@ fn token(encoding: Encoding, headers: &HeaderMap) -> Option<&str> {
         _ => text,
     };
     Some(token).filter(|token| !token.is_empty())
+}
+
+fn method_of(path: &str, headers: &HeaderMap) -> (Encoding, Option<Method>) {
+    if text_of(headers, header::CONTENT_TYPE).starts_with("application/grpc") {
+        (Encoding::Protobuf, Method::of_path(path))
+    } else {
+        (Encoding::Json, Method::of_route(path))
+    }
 }
 
 fn text_of(headers: &HeaderMap, name: HeaderName) -> &str {

@@ -1,12 +1,15 @@
 //! Serves connections with HTTP/1.1 or HTTP/2.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::Either;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use kvd_account::Metered;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::caller::Caller;
@@ -73,12 +76,18 @@ impl Server {
         caller: Caller,
     ) {
         let routes = Arc::new(Routes::new(self.shared.clone(), caller));
+        let io = Metered::new(io, routes.holder().clone());
         let (peer, is_refused) = (routes.peer.clone(), routes.peer.is_refused());
         let windows = routes.windows;
         let service = service_fn(move |request| {
+            let Some(charge) = routes.charge(&request) else {
+                return Either::Left(ready(Ok(routes.without_memory(&request))));
+            };
             let routes = routes.clone();
             // Boxed, because the state of a call is copied many times on its way into a task.
-            Box::pin(async move { Ok::<_, Infallible>(routes.respond(request).await) })
+            Either::Right(Box::pin(async move {
+                Ok::<_, Infallible>(routes.respond(request, charge).await)
+            }))
         });
         let builder = builder(is_refused, windows);
         tokio::select! {

@@ -15,6 +15,7 @@ mod windows;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvd_account::Holder;
 use kvd_etcd_proto::Error;
 use kvd_etcd_proto::json::Json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -27,21 +28,20 @@ use crate::shared::Shared;
 pub(crate) use answer::Answer;
 pub(crate) use body::Body;
 pub(crate) use incoming::Incoming;
-pub(crate) use list::{List, Lister, Out};
+pub(crate) use list::{List, Lister, Out, SHORT_BYTES};
 pub(crate) use response::{json, refusal, stream, text, typed, unary, wrong_method};
-pub(crate) use sink::Sink;
+pub(crate) use sink::{Sink, unless_ended};
 pub(crate) use windows::Windows;
 
-/// How long a client may stall in the middle of a large message. The server holds memory or a view
-/// meanwhile.
+/// How long a client may stall in the middle of a request. The server holds memory meanwhile.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// The bytes of unfinished requests on one connection.
 const RECEIVING_BYTES_MAX: usize = 128 << 20;
 const BEFORE_LOGIN_BYTES_MAX: usize = 64 << 10;
 
-/// The large answers that one connection sends at a time. Each holds a few slices.
-const LARGE_ANSWERS_MAX: usize = 32;
+/// What a connection takes for a piece of an answer, beside its bytes.
+const PIECE_BYTES: usize = 512;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Encoding {
@@ -100,27 +100,32 @@ pub(crate) struct Bounds {
     receiving: Arc<Semaphore>,
     /// The same bound for all connections together.
     all_receiving: Arc<Semaphore>,
-    large_answers: Arc<Semaphore>,
+    pub(crate) holder: Arc<Holder>,
     metrics: Arc<Metrics>,
 }
 
 impl Bounds {
-    pub(crate) fn new(shared: &Shared, windows: Windows) -> Bounds {
-        Bounds::receiving(RECEIVING_BYTES_MAX, shared, windows)
+    pub(crate) fn new(shared: &Shared, windows: Windows, holder: &Arc<Holder>) -> Bounds {
+        Bounds::receiving(RECEIVING_BYTES_MAX, shared, windows, holder)
     }
 
     /// The bounds for the requests of callers who have not proved who they are.
-    pub(crate) fn before_login(shared: &Shared, windows: Windows) -> Bounds {
-        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, shared, windows)
+    pub(crate) fn before_login(shared: &Shared, windows: Windows, holder: &Arc<Holder>) -> Bounds {
+        Bounds::receiving(BEFORE_LOGIN_BYTES_MAX, shared, windows, holder)
     }
 
-    fn receiving(bytes_max: usize, shared: &Shared, windows: Windows) -> Bounds {
+    fn receiving(
+        bytes_max: usize,
+        shared: &Shared,
+        windows: Windows,
+        holder: &Arc<Holder>,
+    ) -> Bounds {
         Bounds {
             node: shared.node.clone(),
             windows,
             held_up: Semaphore::new(windows.held_up_bytes_max()),
             receiving: Arc::new(Semaphore::new(bytes_max)),
-            large_answers: Arc::new(Semaphore::new(LARGE_ANSWERS_MAX)),
+            holder: holder.clone(),
             all_receiving: shared.receiving.clone(),
             metrics: shared.metrics.clone(),
         }

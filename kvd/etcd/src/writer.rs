@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kvd_api::auth::Principal;
 use kvd_api::command::{Command, CommandResult, command_crc};
 use kvd_api::envelope::SessionRef;
-use kvd_api::protocol::{Request, Response};
+use kvd_api::protocol::{Refusal, Request, Response};
 use parking_lot::Mutex;
 use tonic::Status;
 
@@ -35,7 +35,7 @@ pub(crate) struct Writer {
 struct Session {
     /// Its name at first, and then its id, which the replicas find faster.
     reference: SessionRef,
-    /// The number of writes that it has run.
+    /// The last sequence number.
     done: u64,
     used_at: Instant,
 }
@@ -66,41 +66,63 @@ impl Writer {
     }
 
     async fn run(&self, command: Bytes, timeout_ms: u32) -> Result<CommandResult, Status> {
-        let mut session = self.borrow_session();
-        let request = Request::Write {
-            session: session.reference,
-            sequence: session.done + 1,
-            done_below: session.done + 1,
-            crc: command_crc(&command),
-            command,
-            timeout_ms,
+        let (mut session, began) = (self.borrow_session(), Instant::now());
+        let crc = command_crc(&command);
+        let ask = |session, sequence| {
+            self.connection.ask(Request::Write {
+                session,
+                sequence,
+                done_below: sequence,
+                crc,
+                command: command.clone(),
+                timeout_ms,
+            })
         };
-        // After a refusal the next sequence number is not certain, so the session is dropped.
-        let response = self.connection.ask(request).await;
-        let Response::Written {
-            session: id,
-            result,
-        } = response
-        else {
-            return Err(refusals::of_response(response));
-        };
-        session.reference = SessionRef::Id(id);
         session.done += 1;
-        self.idle.lock().push(session);
-        Ok(result)
+        let mut response = ask(session.reference, session.done).await;
+        match &response {
+            Response::Written { session: id, .. } => {
+                (session.reference, session.used_at) = (SessionRef::Id(*id), began);
+                self.idle.lock().push(session);
+            }
+            // Without a session the node does not repeat the write, so it still runs at most once.
+            Response::Refused(refusal) if refusal.is_sessions_full() => {
+                response = ask(SessionRef::None, 0).await
+            }
+            // The next write gives this sequence number up.
+            Response::Refused(Refusal::Overloaded { .. }) if session.done > 1 => {
+                self.idle.lock().push(session)
+            }
+            // The session may have expired, so it is dropped.
+            _ => {}
+        }
+        match response {
+            Response::Written { result, .. } => Ok(result),
+            Response::Refused(refusal) if refusal.is_out_of_memory() => {
+                Err(self.explain(refusal).await)
+            }
+            other => Err(refusals::of_response(other)),
+        }
+    }
+
+    /// Adds to a refusal for memory what takes the memory, if the principal may know that.
+    async fn explain(&self, refusal: Refusal) -> Status {
+        match self.connection.ask(Request::Memory).await {
+            Response::Memory(memory) => {
+                Status::resource_exhausted(refusals::own(&memory.explain(&refusal)))
+            }
+            _ => refusals::of_refusal(refusal),
+        }
     }
 
     fn borrow_session(&self) -> Session {
         let idle = self.idle.lock().pop();
-        let used_at = Instant::now();
-        match idle.filter(|session| used_at - session.used_at < IDLE_MAX) {
-            Some(session) => Session { used_at, ..session },
-            None => Session {
-                reference: SessionRef::Named(rand::random()),
-                done: 0,
-                used_at,
-            },
-        }
+        let recent = idle.filter(|session| session.used_at.elapsed() < IDLE_MAX);
+        recent.unwrap_or_else(|| Session {
+            reference: SessionRef::Named(rand::random()),
+            done: 0,
+            used_at: Instant::now(),
+        })
     }
 
     /// Drops the sessions that were idle for too long. Returns whether any are left.

@@ -57,7 +57,7 @@ pub(crate) fn run(
     loaded: Loaded,
     wait_for_data: Duration,
     logging: &Logging,
-    release: fn(),
+    allocator: crate::node::Allocator,
 ) -> Result<Ended, Failure> {
     let config = loaded.config.clone();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -87,7 +87,7 @@ pub(crate) fn run(
         return Ok(Ended::Stopped);
     };
     let mut node = started?;
-    node.own_process(release);
+    node.own_allocator(allocator);
     tracing::info!(node = name, address = %node.address(), http = ?node.http(), "serving");
     notify(&[
         NotifyState::Ready,

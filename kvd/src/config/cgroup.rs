@@ -36,6 +36,23 @@ pub(super) fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<Lim
     })
 }
 
+/// The file `memory.stat` of this process's group in version 2. Version 1 counts sockets apart.
+pub(super) fn statistics_file(read: impl Fn(&Path) -> Option<String>) -> Option<PathBuf> {
+    let groups = read(Path::new("/proc/self/cgroup"))?;
+    let mounts = read(Path::new("/proc/self/mountinfo"))?;
+    let (_, group) = groups
+        .lines()
+        .filter_map(group_of)
+        .find(|it| matches!(it.0, Version::Two))?;
+    let dirs = mounts
+        .lines()
+        .flat_map(|mount| directories(mount, Version::Two, group));
+    Some(
+        dirs.max_by_key(|dir| dir.components().count())?
+            .join("memory.stat"),
+    )
+}
+
 /// Reads a line of `/proc/self/cgroup`, if its hierarchy may limit memory. See cgroups(7).
 fn group_of(line: &str) -> Option<(Version, &Path)> {
     let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
@@ -139,6 +156,21 @@ mod tests {
         assert_eq!(of("700", "500"), Some((500, Some(700))));
         assert_eq!(of("max", "500"), Some((500, None)));
         assert_eq!(of("max", "max"), None);
+    }
+
+    #[test]
+    fn statistics_are_those_of_the_own_group() {
+        let read = |path: &Path| {
+            Some(
+                if path.ends_with("cgroup") {
+                    "0::/a/b"
+                } else {
+                    UNIFIED
+                }
+                .to_owned(),
+            )
+        };
+        assert_eq!(statistics_file(read), Some("/cg/a/b/memory.stat".into()));
     }
 
     #[test]

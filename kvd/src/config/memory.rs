@@ -1,8 +1,10 @@
 //! Asks the system how much memory this process may use.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use super::cgroup;
+use kvd_api::memory::BudgetSource;
 use kvd_core::budget::Budget;
 
 /// The memory budget in force, and where it comes from.
@@ -12,10 +14,16 @@ pub(crate) struct FoundBudget {
     /// The node stops only if its state exceeds this one. It ignores `memory.high`, which tools
     /// move at will, because the kernel only throttles there.
     pub(crate) hard: Budget,
-    source: &'static str,
+    pub(crate) source: BudgetSource,
 }
 
 impl FoundBudget {
+    /// The file that tells the size of the socket buffers, if those count against this budget.
+    pub(crate) fn statistics_file(&self) -> Option<PathBuf> {
+        let file = cgroup::statistics_file(|path| std::fs::read_to_string(path).ok());
+        file.filter(|_| self.source == BudgetSource::ControlGroup)
+    }
+
     /// The smallest of `limits.memory_bytes`, the limit of the control group, and the memory of the
     /// machine.
     pub(crate) fn find(setting: Option<u64>) -> FoundBudget {
@@ -23,18 +31,15 @@ impl FoundBudget {
         // The sandbox of the service hides /proc/meminfo.
         let of_machine = nix::sys::sysinfo::sysinfo().ok().map(|it| it.ram_total());
         let limits = [
-            (setting, "limits.memory_bytes"),
-            (
-                of_group.map(|it| it.lowest),
-                "the limit of the control group",
-            ),
-            (of_machine, "the memory of the machine"),
+            (setting, BudgetSource::Setting),
+            (of_group.map(|it| it.lowest), BudgetSource::ControlGroup),
+            (of_machine, BudgetSource::Machine),
         ];
         let known = limits
             .into_iter()
             .filter_map(|(bytes, source)| Some((Budget(bytes?), source)));
         let smallest = known.min_by_key(|(budget, _)| *budget);
-        let (budget, source) = smallest.unwrap_or((Budget::UNLIMITED, "no limit is known"));
+        let (budget, source) = smallest.unwrap_or((Budget::UNLIMITED, BudgetSource::Machine));
         let hard = [setting, of_group.and_then(|it| it.hard), of_machine];
         let hard = hard.into_iter().flatten().min();
         FoundBudget {
@@ -47,6 +52,11 @@ impl FoundBudget {
 
 impl fmt::Display for FoundBudget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.budget, self.source)
+        let source = match self.source {
+            BudgetSource::Setting => "limits.memory_bytes",
+            BudgetSource::ControlGroup => "the limit of the control group",
+            _ => "the memory of the machine",
+        };
+        write!(f, "{} ({source})", self.budget)
     }
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod scheduled;
 pub(crate) mod series;
-mod streams;
+pub(super) mod streams;
 
 use std::io;
 

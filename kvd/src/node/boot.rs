@@ -250,6 +250,12 @@ fn endpoint_options(config: &Config, budget: Budget) -> EndpointOptions {
         &mut options.client_window_bytes,
         budget.client_window_bytes(),
     );
+    lower(
+        &mut options.client_send_window_bytes,
+        budget.client_window_bytes(),
+    );
+    options.socket_buffer_bytes = options.socket_buffer_bytes.min((budget.0 / 64) as usize);
+    options.unserved_max = budget.unserved_max();
     options.clients_max = config.limits.clients;
     options.clients_per_identity_max = config.limits.clients_per_identity;
     options

@@ -4,6 +4,7 @@
 pub(super) mod concurrent;
 pub(super) mod connection;
 pub(super) mod embedded;
+mod in_flight;
 mod stream;
 pub(super) mod unix_socket;
 
@@ -12,15 +13,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvd_account::{Door, Holder};
 use kvd_api::auth::{Credential, Principal, Role};
 use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_store::view::View;
 use raft_net::{FrameReceiver, FrameSender, Identity};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 
 use self::connection::Connector;
+use self::in_flight::InFlight;
 use self::stream::{read_requests, write_answers};
 use super::inbox::{Inbox, ViewReply};
 use super::outlet::{Answers, Outlet};
@@ -85,9 +88,9 @@ impl Clients {
     }
 
     /// Adds a client, and returns its id and the queue of its answers.
-    pub(super) fn add(&mut self) -> (ClientId, Answers) {
+    pub(super) fn add(&mut self, holder: Arc<Holder>) -> (ClientId, Answers) {
         let id = self.ids.next();
-        let (outlet, answers) = Outlet::new();
+        let (outlet, answers) = Outlet::new(holder, 1);
         self.attach(id, outlet);
         (id, answers)
     }
@@ -123,16 +126,21 @@ impl Clients {
         R: AsyncRead + Unpin + Send + 'static,
         W: AsyncWrite + Unpin + Send + 'static,
     {
-        let (id, answers) = self.add();
+        let holder = inbox.account.connect(client.door);
+        let (id, answers) = self.add(holder.clone());
         let outlet = self.outlets[&id].downgrade();
         while self.writers.try_join_next().is_some() {}
-        let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+        let in_flight = Arc::new(InFlight::new(holder));
         self.writers
-            .spawn(write_answers(client.sender, answers, permits.clone()));
+            .spawn(write_answers(client.sender, answers, in_flight.clone()));
         let (principal, receiver) = (Arc::new(client.principal), client.receiver);
         let place = client.place;
         tokio::spawn(async move {
-            read_requests(id, principal, receiver, &outlet, &inbox, &permits).await;
+            tokio::select! {
+                biased;
+                () = in_flight.holder.ended() => {}
+                () = read_requests(id, principal, receiver, &outlet, &inbox, &in_flight) => {}
+            }
             drop(place);
             // The inbox is closed only when the node stops, and then clients no longer matter.
             let _ = inbox.send(Input::ClientGone(id)).await;
@@ -183,6 +191,7 @@ impl Clients {
 
 /// A stream of requests, with the principal at its other end.
 pub(crate) struct NewClient<R, W> {
+    pub(super) door: Door,
     pub(super) principal: Principal,
     pub(super) receiver: FrameReceiver<R>,
     pub(super) sender: FrameSender<W>,

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::clients::Reply;
 use super::links::overview::Overview;
+use super::memory::Allocator;
 use crate::config::Config;
 
 /// What the owner of a node may ask of it.
@@ -24,7 +25,7 @@ pub(crate) enum Control {
     /// Take the values that can change while the node runs.
     Reconfigure(Box<Config>, oneshot::Sender<Result<(), String>>),
     /// Measure the memory of the process, and return freed memory with this function.
-    OwnProcess(fn()),
+    OwnProcess(Allocator),
     /// Send orders of administrators here.
     PassOrders(mpsc::UnboundedSender<PendingOrder>),
     /// Answer at once, as a sign of life.

@@ -14,6 +14,7 @@ mod snapshot_tasks;
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
+use std::sync::Weak;
 
 use raft_log::Reader;
 use raft_log::fs::OsFs;
@@ -40,6 +41,8 @@ pub(super) struct Disk {
     reader: Reader<OsFs>,
     /// The transfers of snapshots that wait for the driver, by ticket.
     staged: HashMap<u64, oneshot::Sender<()>>,
+    /// The same transfers, which may first ask the driver to give up its state.
+    vacating: HashMap<u64, oneshot::Sender<Weak<()>>>,
     last_ticket: u64,
 }
 
@@ -61,6 +64,7 @@ impl Disk {
             freshness: FreshnessKeeper::new(data, own_client),
             reader,
             staged: HashMap::new(),
+            vacating: HashMap::new(),
             last_ticket: 0,
         })
     }
@@ -90,7 +94,19 @@ impl Disk {
         // The receivers of transfers that failed before they were staged are closed.
         self.staged.retain(|_, taken| !taken.is_closed());
         self.staged.insert(self.last_ticket, taken);
-        self.snapshots.receive(self.last_ticket, incoming, is_taken);
+        let (vacated, is_vacated) = oneshot::channel();
+        self.vacating.retain(|_, vacated| !vacated.is_closed());
+        self.vacating.insert(self.last_ticket, vacated);
+        self.snapshots
+            .receive(self.last_ticket, incoming, is_vacated, is_taken);
+    }
+
+    /// Lets a transfer load its snapshot, or ends it if the driver has kept its state.
+    pub(super) fn vacated(&mut self, ticket: u64, family: Option<Weak<()>>) {
+        if let (Some(vacated), Some(family)) = (self.vacating.remove(&ticket), family) {
+            // The task waits for this until the node ends.
+            let _ = vacated.send(family);
+        }
     }
 
     /// Ends the transfer of a snapshot that the driver has taken.

@@ -161,9 +161,10 @@ impl Open {
         let (socket, address) = bind(config.listen).map_err(|it| Failure::start(&what, &it))?;
         let url = url::client_url(config, address, service.member_address.as_deref());
         tracing::info!(%address, url, "serving the etcd API");
+        let account = service.backend.asker.connector.account().clone();
         let server = Server::new(Arc::new(service.backend), url);
         let users = Users::new(config, service.endpoint, foreign.subscribe());
-        let reception = Reception::new(server.clone(), users, service.connections_max);
+        let reception = Reception::new(server.clone(), users, account, service.connections_max);
         Ok(Open {
             socket,
             address,
@@ -209,5 +210,7 @@ fn bind(listen: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
     socket.set_reuseaddr(true)?;
     socket.bind(listen)?;
     let address = socket.local_addr()?;
-    Ok((socket.listen(BACKLOG)?, address))
+    let listener = socket.listen(BACKLOG)?;
+    super::memory::limit_unsent(&listener)?;
+    Ok((listener, address))
 }

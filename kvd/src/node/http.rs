@@ -11,6 +11,7 @@ mod authorization;
 mod authors;
 mod body;
 mod caller;
+mod charged;
 mod cluster;
 mod conditions;
 mod connections;
@@ -44,6 +45,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
+use kvd_account::Holder;
 use kvd_api::auth::Principal;
 use kvd_api::cause::Phrase;
 use kvd_api::command::RangeQuery;
@@ -77,6 +79,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Seconds that a client should wait before it tries again.
 const RETRY_AFTER_S: &str = "1";
+
+/// A control character takes six bytes in JSON.
+const JSON_GROWTH: usize = 6;
 
 /// What the endpoint serves.
 pub(super) struct Site {
@@ -115,9 +120,10 @@ pub(super) async fn serve(
     let listener = tokio::net::TcpListener::bind(listen)
         .await
         .map_err(|error| Failure::start(&what, &error))?;
-    let address = listener
-        .local_addr()
+    let address = super::memory::limit_unsent(&listener)
+        .and(listener.local_addr())
         .map_err(|error| Failure::start(&what, &error))?;
+    let account = site.asker.connector.account().clone();
     let site = Arc::new(site);
     // The connection of a watch keeps its place among the watchers until it is closed.
     let closing = axum::middleware::map_response(|response| async { close(response) });
@@ -159,11 +165,11 @@ pub(super) async fn serve(
         .layer(axum::middleware::map_response(shield))
         .with_state(site.clone());
     if address.ip().is_loopback() {
-        let listener = Bounded::new(listener, connections_max);
+        let listener = Bounded::new(listener, connections_max, account);
         let router = router.into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async { report(axum::serve(listener, router).await) });
     } else {
-        let listener = Secured::new(listener, connections_max, site.endpoint.clone())
+        let listener = Secured::new(listener, connections_max, site.endpoint.clone(), account)
             .map_err(|error| Failure::start(&what, &error))?;
         let router = probe::in_front_of(router, site);
         let router = router.into_make_service_with_connect_info::<Caller>();
@@ -367,8 +373,12 @@ fn passed(status: &NodeStatus) -> impl Iterator<Item = &'static str> {
 }
 
 impl Endpoint {
-    fn new(site: Arc<Site>, principal: Principal) -> Endpoint {
-        let connection = site.asker.connector.open(principal).into();
+    fn new(site: Arc<Site>, principal: Principal, holder: Arc<Holder>) -> Endpoint {
+        let connection = site
+            .asker
+            .connector
+            .open_for(principal, holder, JSON_GROWTH)
+            .into();
         Endpoint { site, connection }
     }
 

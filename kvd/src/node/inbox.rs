@@ -1,7 +1,9 @@
 //! The queue before the loop of a node. It tells how long each event has waited in it.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvd_account::Account;
 use kvd_api::protocol::{Refusal, RequestFrame};
 use kvd_store::view::View;
 use tokio::runtime::Handle;
@@ -55,6 +57,8 @@ pub(super) struct Inbox {
     sender: mpsc::Sender<Queued>,
     /// Bounds the bytes of the requests on their way through the queue.
     pub(super) intake: Intake,
+    /// Counts the memory of all clients.
+    pub(super) account: Arc<Account>,
 }
 
 impl Inbox {
@@ -62,7 +66,14 @@ impl Inbox {
     pub(super) fn new(room: usize) -> (Inbox, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(room);
         let intake = Intake::default();
-        (Inbox { sender, intake }, receiver)
+        (
+            Inbox {
+                sender,
+                intake,
+                account: Arc::default(),
+            },
+            receiver,
+        )
     }
 
     /// Waits until there is room.

@@ -133,7 +133,7 @@ mod tests {
     #[tokio::test]
     async fn request_waits_with_signs_of_life_until_an_earlier_one_is_dropped() {
         let intake = intake();
-        let (outlet, mut answers) = Outlet::new();
+        let (outlet, mut answers) = Outlet::new(Arc::<kvd_account::Account>::default().own(), 1);
         let client = outlet.downgrade();
         let mut share = intake.share(4 * LIMIT, Some(&client));
         share.take().await;

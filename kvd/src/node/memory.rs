@@ -1,39 +1,52 @@
-//! Keeps a node within its memory budget: follows the budget, measures the process, and has freed
-//! memory returned to the system. See `docs/dev/design/021`.
+//! Keeps a node within its memory budget: follows the budget, and gives clients what the rest of the
+//! node leaves. See `docs/dev/design/026`.
 
-use raft_log::fs::OsFs;
+mod meter;
+mod relief;
 
-use super::intake::Intake;
-use super::observe::process::anonymous_bytes;
-use crate::config::{FoundBudget, mebibytes};
-use crate::exit::Failure;
-use kvd_core::driver::{Driver, Note};
+use std::io;
+use std::sync::Arc;
+
+use kvd_account::{Account, Kind};
+use kvd_core::driver::{Driver, Note, Usage};
 use kvd_core::storage::snapshots::SnapshotDir;
 use kvd_core::tick::TICK_MS;
+use raft_log::fs::OsFs;
+use tokio::net::TcpListener;
 
-/// Ticks between two measurements of the process.
-const MEASURE_TICKS: u64 = 100 / TICK_MS;
+pub use self::meter::Allocator;
+use self::meter::Meter;
+use self::relief::Relief;
+use super::backup::streams::BackupStreams;
+use super::inbox::Inbox;
+use super::intake::Intake;
+use crate::config::{Budget, FoundBudget, mebibytes};
+use crate::exit::Failure;
 
-/// Ticks between two returns of freed memory, while memory is not tight.
-const RELEASE_TICKS: u64 = 1_000 / TICK_MS;
+/// Ticks between two measurements while there is plenty of memory, and between two steps of relief.
+const ROUND_TICKS: u64 = 100 / TICK_MS;
 
-/// A node that applies more entries between two such returns would soon ask for the memory again,
-/// and pay a page fault for each page. The allocator returns what stays unused.
-const BUSY_ENTRIES: u64 = 1_000;
+/// With less memory left than this, the process is measured at each tick.
+const PLENTY_BYTES: u64 = 256 << 20;
 
 /// Ticks between two readings of the control group, whose limit can change at any time.
 const FIND_TICKS: u64 = 10_000 / TICK_MS;
+
+/// The unsent bytes from which the kernel takes no more for a connection.
+const UNSENT_BYTES_MAX: u32 = 16 << 10;
 
 /// The part of the event loop that looks after memory.
 pub(super) struct Memory {
     /// `limits.memory_bytes`.
     setting: Option<u64>,
     found: FoundBudget,
-    /// Returns freed memory to the system. Only a node that has its process to itself has one.
-    pub(super) release: Option<fn()>,
-    /// The applied index when a return of memory was last due.
-    applied: u64,
-    is_exhausted: bool,
+    used_bytes: u64,
+    /// Whether the memory was exhausted since the last warning, and the holders ended before it.
+    was_exhausted: bool,
+    ended_count: u64,
+    meter: Meter,
+    relief: Relief,
+    account: Arc<Account>,
     intake: Intake,
     snapshots: SnapshotDir<OsFs>,
 }
@@ -42,21 +55,33 @@ impl Memory {
     pub(super) fn start(
         setting: Option<u64>,
         found: FoundBudget,
-        intake: Intake,
+        inbox: &Inbox,
         snapshots: SnapshotDir<OsFs>,
         driver: &mut Driver,
     ) -> Memory {
         let memory = Memory {
             setting,
             found,
-            release: None,
-            applied: 0,
-            is_exhausted: false,
-            intake,
+            used_bytes: driver.store().budgeted_bytes(),
+            was_exhausted: false,
+            ended_count: 0,
+            meter: Meter::default(),
+            relief: Relief::default(),
+            account: inbox.account.clone(),
+            intake: inbox.intake.clone(),
             snapshots,
         };
         memory.pass_on(driver);
         memory
+    }
+
+    pub(super) fn budget(&self) -> Budget {
+        self.found.budget
+    }
+
+    /// See [`Node::own_process`](super::Node::own_process).
+    pub(super) fn own_process(&mut self, allocator: Allocator) {
+        self.meter.allocator = Some(allocator);
     }
 
     /// Takes a new value of `limits.memory_bytes`.
@@ -69,81 +94,117 @@ impl Memory {
         driver: &mut Driver,
     ) -> Result<(), String> {
         let found = FoundBudget::find(setting);
-        let store = driver.store();
-        if let Err(why) = found.hard.check(store.needed_bytes(), 0) {
-            let history = mebibytes(store.history_bytes());
-            return Err(format!(
-                "limits.memory_bytes: {why}; past revisions take up to {history} of that, and \
-                 `kvctl compact` drops them"
-            ));
-        }
+        let fits = found.hard.check(driver.store().needed_data_bytes());
+        fits.map_err(|why| format!("limits.memory_bytes: {why}"))?;
         self.setting = setting;
         self.follow(found);
         self.pass_on(driver);
         Ok(())
     }
 
-    pub(super) fn tick(&mut self, driver: &mut Driver) {
+    pub(super) fn tick(&mut self, driver: &mut Driver, backups: &mut BackupStreams) {
         let ticks = driver.ticks();
-        if !ticks.is_multiple_of(MEASURE_TICKS) {
-            return;
-        }
         if ticks.is_multiple_of(FIND_TICKS) {
             self.follow(FoundBudget::find(self.setting));
+            self.warn(driver);
         }
-        if let Some(release) = self.release {
-            let is_due = ticks.is_multiple_of(RELEASE_TICKS) && self.was_calm(driver);
-            self.measure(release, is_due);
+        let budget = self.found.budget;
+        if ticks.is_multiple_of(ROUND_TICKS) || self.used_bytes + PLENTY_BYTES > budget.0 {
+            self.used_bytes = self.meter.used_bytes(budget, driver, &self.account);
+            self.relief
+                .act(self.used_bytes, budget, &self.account, driver, backups);
+            self.was_exhausted |= self.relief.is_exhausted();
+            self.pass_on(driver);
         }
-        self.pass_on(driver);
     }
 
-    /// Checks that the node can go on with its state.
+    /// Tells the driver what its next answers may take. They grow when they are encoded, so one turn
+    /// gets only a part.
+    pub(super) fn share_room(&self, driver: &mut Driver) {
+        let room = self
+            .account
+            .room(Kind::Answer)
+            .min((self.found.budget.0 / 64) as usize);
+        driver.step(Note::AnswerRoom(room).into());
+        self.account.set_turnover(driver.turnover());
+    }
+
+    /// Checks that the node can go on with its data.
     pub(super) fn check(&self, driver: &Driver) -> Result<(), Failure> {
-        let fits = self.found.hard.check(driver.store().needed_bytes(), 0);
+        let fits = self.found.hard.check(driver.store().needed_data_bytes());
         fits.map_err(Failure::from)
     }
 
-    /// Whether few entries were applied since the last call.
-    fn was_calm(&mut self, driver: &Driver) -> bool {
-        let applied = driver.store().applied_index();
-        applied.saturating_sub(std::mem::replace(&mut self.applied, applied)) <= BUSY_ENTRIES
-    }
-
     fn follow(&mut self, found: FoundBudget) {
+        self.meter.statistics = found.statistics_file();
         if std::mem::replace(&mut self.found, found) != found {
             tracing::info!(budget = %found, "the memory budget has changed");
         }
     }
 
-    /// Runs on the thread of the loop, which has allocated the state: an allocator may keep memory
-    /// that other threads have freed until that thread asks.
-    fn measure(&mut self, release: fn(), is_release_due: bool) {
-        let budget = self.found.budget;
-        let mut used = anonymous_bytes();
-        if is_release_due || used > Some(budget.tight_bytes()) {
-            release();
-            used = anonymous_bytes();
-        }
-        let is_exhausted = used > Some(budget.exhausted_bytes());
-        if std::mem::replace(&mut self.is_exhausted, is_exhausted) != is_exhausted {
-            let used = mebibytes(used.unwrap_or(0));
-            match is_exhausted {
-                true => tracing::warn!(used, %budget, "memory is exhausted: writes are refused"),
-                false => tracing::info!(used, %budget, "memory is available again"),
-            }
+    fn warn(&mut self, driver: &Driver) {
+        let count = self.account.ended_count();
+        let clients_ended = count - std::mem::replace(&mut self.ended_count, count);
+        let writes_held = std::mem::take(&mut self.was_exhausted);
+        let [connections_full, watchers_full] =
+            [Kind::Connection, Kind::Watcher].map(|kind| self.account.room(kind) == 0);
+        if writes_held || clients_ended > 0 || watchers_full {
+            let (used, parts) = (mebibytes(self.used_bytes), driver.memory_status().parts());
+            tracing::warn!(
+                writes_held, clients_ended, connections_full, watchers_full, used, parts,
+                budget = %self.found, "memory is short"
+            );
         }
     }
 
     fn pass_on(&self, driver: &mut Driver) {
         let budget = self.found.budget;
+        self.account
+            .tick(self.client_limit(driver) as usize, driver.ticks() * TICK_MS);
         self.intake.set_limit(budget.intake_bytes());
-        let held_bytes = driver.store().memory_bytes();
-        self.snapshots.limit_memory(self.found.hard, held_bytes);
+        self.snapshots
+            .limit_memory(self.found.hard, driver.store().budgeted_bytes());
+        let usage = Usage {
+            source: self.found.source,
+            client_bytes: self.account.charged() as u64,
+            used_bytes: self.used_bytes,
+            has_views: driver.has_views() || self.account.has_views(),
+        };
+        driver.step(Note::Usage(usage).into());
         let note = Note::Memory {
             budget_bytes: budget.0,
-            is_exhausted: self.is_exhausted,
+            is_exhausted: self.relief.is_exhausted(),
         };
         driver.step(note.into());
+    }
+
+    /// Clients may count on the part of the history that a full store would not have. The leader drops
+    /// it if they need it.
+    fn client_limit(&self, driver: &Driver) -> u64 {
+        let (budget, store) = (self.found.budget, driver.store());
+        let least_history = budget.share().history_bytes(budget.share().data_bytes());
+        let spare = if self.relief.is_exhausted() {
+            0
+        } else {
+            store.history_bytes().saturating_sub(least_history)
+        };
+        let other_bytes = self
+            .used_bytes
+            .saturating_sub(self.account.charged() as u64 + spare);
+        budget.client_bytes(store.needed_data_bytes(), other_bytes)
+    }
+}
+
+/// Keeps unread answers in the process, where they are charged. The kernel would take megabytes
+/// for each connection of this listener.
+pub(super) fn limit_unsent(listener: &TcpListener) -> io::Result<()> {
+    socket2::SockRef::from(listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)
+}
+
+/// Precedes each accept. A displaced connection frees its memory only when its task runs, so new ones
+/// must not come faster than that.
+pub(super) async fn pace_connections(account: &Account) {
+    if account.room(Kind::Connection) == 0 {
+        tokio::task::yield_now().await;
     }
 }

@@ -1,90 +1,96 @@
 //! The queue of answers from the loop to one client. It tells whether the client reads slowly.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
+use kvd_account::{ALLOWANCE_BYTES, Charge, Holder, Kind};
 use kvd_api::protocol::{Response, ResponseFrame};
 use tokio::sync::mpsc;
 
 use kvd_core::driver::answer_bytes;
 
 /// A batch of answers ends when it has this many bytes.
-pub(super) const BATCH_BYTES: usize = 1 << 20;
+pub(super) const BATCH_BYTES: usize = 128 << 10;
 
 /// A client is slow while more bytes of answers than this wait for it. The driver builds no further
 /// answers to its reads and watches.
 pub(super) const SLOW_BYTES: usize = 4 << 20;
 
+/// The memory of a request in the queues of a node, beside its bytes.
+pub(super) const REQUEST_BYTES: usize = 768;
+
+/// An answer with its memory. A short one is covered by the charge of its request.
+type Waiting = (ResponseFrame, Option<Charge>);
+
 /// Sends answers to one client.
 #[derive(Clone, Debug)]
 pub(super) struct Outlet {
-    /// Each answer with its size.
-    sender: mpsc::UnboundedSender<(ResponseFrame, usize)>,
-    /// The size of the answers in the channel.
-    bytes: Arc<AtomicUsize>,
+    sender: mpsc::UnboundedSender<Waiting>,
+    holder: Arc<Holder>,
+    /// How many times larger an answer can become when it is encoded.
+    growth: usize,
 }
 
 /// An [`Outlet`] that does not keep the stream of its client open.
 #[derive(Clone, Debug)]
-pub(super) struct WeakOutlet(mpsc::WeakUnboundedSender<(ResponseFrame, usize)>);
+pub(super) struct WeakOutlet(mpsc::WeakUnboundedSender<Waiting>);
 
-/// The answers that wait for one client.
-pub(super) struct Answers {
-    receiver: mpsc::UnboundedReceiver<(ResponseFrame, usize)>,
-    bytes: Arc<AtomicUsize>,
-}
+/// The answers that wait for one client. Whoever takes one charges what it makes of it.
+pub(super) struct Answers(mpsc::UnboundedReceiver<Waiting>);
 
 impl Outlet {
-    pub(super) fn new() -> (Outlet, Answers) {
+    pub(super) fn new(holder: Arc<Holder>, growth: usize) -> (Outlet, Answers) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        let bytes = Arc::new(AtomicUsize::new(0));
-        let outlet = Outlet {
-            sender,
-            bytes: bytes.clone(),
-        };
-        (outlet, Answers { receiver, bytes })
+        (
+            Outlet {
+                sender,
+                holder,
+                growth,
+            },
+            Answers(receiver),
+        )
     }
 
     /// Returns `false` if the client has disconnected.
     pub(super) fn send(&self, frame: ResponseFrame) -> bool {
         let bytes = answer_bytes(&frame.body);
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.sender.send((frame, bytes)).is_ok()
+        let charge =
+            (bytes > REQUEST_BYTES).then(|| self.holder.charge(Kind::Answer, bytes * self.growth));
+        self.sender.send((frame, charge)).is_ok()
     }
 
     pub(super) fn downgrade(&self) -> WeakOutlet {
         WeakOutlet(self.sender.downgrade())
     }
 
+    /// While the account has no room, a few unread answers make a client slow.
     pub(super) fn is_slow(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) > SLOW_BYTES
+        let unread = self.holder.held(Kind::Answer);
+        unread > SLOW_BYTES
+            || unread > ALLOWANCE_BYTES / 8 && !self.holder.may_take(Kind::Answer, SLOW_BYTES)
     }
 }
 
 impl WeakOutlet {
     /// Returns `false` if the stream has ended.
     pub(super) fn send_sign_of_life(&self) -> bool {
-        let (id, body) = (ResponseFrame::SIGN_OF_LIFE, Response::Done);
+        self.send_short(ResponseFrame::SIGN_OF_LIFE, Response::Done)
+    }
+
+    /// Sends an answer that needs no charge. Returns `false` if the stream has ended.
+    pub(super) fn send_short(&self, id: u64, body: Response) -> bool {
         let sender = self.0.upgrade();
-        sender.is_some_and(|it| it.send((ResponseFrame { id, body }, 0)).is_ok())
+        sender.is_some_and(|it| it.send((ResponseFrame { id, body }, None)).is_ok())
     }
 }
 
 impl Answers {
     /// Waits for the next answer. `None` after the last one.
     pub(super) async fn recv(&mut self) -> Option<ResponseFrame> {
-        let next = self.receiver.recv().await?;
-        Some(self.take(next))
+        self.0.recv().await.map(|(frame, _)| frame)
     }
 
     /// The next answer, if there is one.
     pub(super) fn try_recv(&mut self) -> Option<ResponseFrame> {
-        let next = self.receiver.try_recv().ok()?;
-        Some(self.take(next))
-    }
-
-    fn take(&self, (frame, bytes): (ResponseFrame, usize)) -> ResponseFrame {
-        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        frame
+        self.0.try_recv().ok().map(|(frame, _)| frame)
     }
 }

@@ -12,6 +12,8 @@ use raft_core::NodeId;
 
 use kvd_core::peers::wire::peer::PeerMessage;
 
+use crate::config::Budget;
+
 /// Answers wait while more bytes than this are queued in the lane. That leaves room for one large
 /// answer, and for the entries on their way.
 const CROWDED_BYTES: usize = 6 << 20;
@@ -21,10 +23,18 @@ const CROWDED_BYTES: usize = 6 << 20;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The answers that wait for each follower, each with the time when it began to.
-#[derive(Debug, Default)]
-pub(super) struct Replies(BTreeMap<NodeId, VecDeque<(Instant, PeerMessage)>>);
+#[derive(Debug)]
+pub(super) struct Replies {
+    waiting: BTreeMap<NodeId, VecDeque<(Instant, PeerMessage)>>,
+    crowded_bytes: usize,
+}
 
 impl Replies {
+    /// A small budget has less room for encoded answers.
+    pub(super) fn follow(&mut self, budget: Budget) {
+        self.crowded_bytes = CROWDED_BYTES.min((budget.0 / 128) as usize);
+    }
+
     /// Takes a message that is to be sent, and returns it unless it waits. `queued` gives the bytes
     /// in the lane to a node, if there is a link.
     pub(super) fn pass(
@@ -35,11 +45,14 @@ impl Replies {
         queued: impl Fn(NodeId) -> Option<usize>,
     ) -> Option<PeerMessage> {
         let must_wait = matches!(message, PeerMessage::ForwardReply { .. })
-            && (self.0.contains_key(&to) || queued(to) > Some(CROWDED_BYTES));
+            && (self.waiting.contains_key(&to) || queued(to) > Some(self.crowded_bytes));
         if !must_wait {
             return Some(message);
         }
-        self.0.entry(to).or_default().push_back((now, message));
+        self.waiting
+            .entry(to)
+            .or_default()
+            .push_back((now, message));
         None
     }
 
@@ -50,11 +63,11 @@ impl Replies {
         now: Instant,
         queued: impl Fn(NodeId) -> Option<usize>,
     ) -> Option<(NodeId, PeerMessage)> {
-        self.0
+        self.waiting
             .retain(|to, waiting| !waiting.is_empty() && queued(*to).is_some());
-        self.0.iter_mut().find_map(|(to, waiting)| {
+        self.waiting.iter_mut().find_map(|(to, waiting)| {
             let is_late = waiting.front()?.0 + WAIT_MAX <= now;
-            if !is_late && queued(*to) > Some(CROWDED_BYTES) {
+            if !is_late && queued(*to) > Some(self.crowded_bytes) {
                 return None;
             }
             let (_, mut message) = waiting.pop_front()?;
@@ -64,6 +77,15 @@ impl Replies {
             }
             Some((*to, message))
         })
+    }
+}
+
+impl Default for Replies {
+    fn default() -> Replies {
+        Replies {
+            waiting: BTreeMap::new(),
+            crowded_bytes: CROWDED_BYTES,
+        }
     }
 }
 

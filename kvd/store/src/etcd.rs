@@ -123,7 +123,11 @@ impl Store {
             return Err(OpResult::FutureRevision);
         }
         table.compacted = Some(revision);
-        if let Some(history) = self.history.as_mut().filter(|it| it.first < revision) {
+        if let Some(history) = self
+            .history
+            .as_mut()
+            .filter(|it| it.agreed_first < revision)
+        {
             history.compact(revision);
         }
         Ok(())

@@ -17,8 +17,8 @@
 //! Nothing is copied when a view of the store is taken, and nothing is scanned when old revisions
 //! are dropped: the changes of a revision name the past records that it ended.
 //!
-//! `History::first` is replicated. What lies before it does not belong to the state any more and
-//! is freed in small slices, which each replica does at its own pace.
+//! `History::agreed_first` is replicated. What lies before it does not belong to the state any more
+//! and is freed in small slices, which each replica does at its own pace.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -32,12 +32,14 @@ use super::record::Record;
 use super::transaction::Changed;
 
 mod authors;
+mod changed;
 mod changes;
 mod index;
 mod past;
 mod visits;
 
 pub(crate) use authors::{Signature, Signer};
+pub use changed::ChangedKeys;
 pub use changes::NotKept;
 pub use index::WatchIndex;
 pub use past::PastPage;
@@ -54,6 +56,9 @@ pub(crate) struct History {
     /// The oldest revision that can be read and whose changes are kept. One above the newest
     /// revision while there is no history.
     pub(crate) first: u64,
+    /// The same according to the log. It is lower while this replica has shed revisions for want of
+    /// memory. The results of entries may depend only on this one.
+    pub(crate) agreed_first: u64,
     /// Each key has the record that ended at the revision.
     pub(crate) past: CowMap<(Key, u64), ()>,
     /// Without a gap from [`History::first`] to the newest revision.
@@ -130,6 +135,7 @@ impl History {
         History {
             limits,
             first: revision + 1,
+            agreed_first: revision + 1,
             past: CowMap::new(),
             changes: CowMap::new(),
             added_bytes: 0,
@@ -183,10 +189,16 @@ impl History {
 
     /// Drops the revisions before this one, which is kept or is the next.
     pub(crate) fn compact(&mut self, revision: u64) {
+        self.agreed_first = revision;
+        self.shed(revision);
+    }
+
+    /// As [`History::compact`], on this replica only.
+    pub(crate) fn shed(&mut self, revision: u64) {
         if let Some(dropped) = self.changes.get(&(revision - 1)) {
             self.dropped_bytes = self.dropped_bytes.max(dropped.dated.added_bytes);
         }
-        self.first = revision;
+        self.first = self.first.max(revision);
     }
 
     /// Derives how much was dropped, after all changes were read from a snapshot.
@@ -222,9 +234,14 @@ impl History {
         if let Touched::Overwritten(old) = &self.changes.get(&revision)?.keys {
             return Some(old.record());
         }
-        let compare = |(held, ended): &(Key, u64)| (held, *ended).cmp(&(key, revision));
+        self.past_key(key.as_slice(), revision).map(Key::record)
+    }
+
+    /// The entry of [`History::past`] that this revision ended.
+    pub(crate) fn past_key(&self, key: &[u8], revision: u64) -> Option<&Key> {
+        let compare = |(held, ended): &(Key, u64)| (held.as_slice(), *ended).cmp(&(key, revision));
         let ((old, _), ()) = self.past.get_by(compare)?;
-        Some(old.record())
+        Some(old)
     }
 
     /// The next revisions after this one that changed a key, in order. There is at least one unless

@@ -124,7 +124,9 @@ impl Store {
             Action::Read { revision, .. } if revision > self.revision => {
                 Err(OpResult::FutureRevision)
             }
-            Action::Read { revision, .. } if (1..self.oldest_revision()).contains(&revision) => {
+            Action::Read { revision, .. }
+                if (1..self.agreed_oldest_revision()).contains(&revision) =>
+            {
                 Err(OpResult::Compacted)
             }
             Action::Read { .. } | Action::Delete { .. } | Action::Txn(_) => Ok(()),

@@ -85,6 +85,16 @@ impl Record {
         })))
     }
 
+    /// An equal record that shares no memory with this one.
+    pub(crate) fn to_copy(&self) -> Record {
+        match &self.0 {
+            Layout::Packed(packed) => Record(Layout::Packed(packed[..].into())),
+            Layout::Apart(it) => {
+                Record::sharing(&it.key, Bytes::copy_from_slice(&it.value), it.numbers)
+            }
+        }
+    }
+
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         match &self.0 {

@@ -142,6 +142,11 @@ impl SessionTable {
         self.kept_bytes
     }
 
+    /// Whether a principal has a session with this name.
+    pub fn has_named(&self, name: u128, owner: PrincipalRef<'_>) -> bool {
+        self.id_of(name, owner.without_credential()).is_some()
+    }
+
     /// The log time of the last use of the session after which `newer` other sessions were used.
     /// `None` if there are not that many others.
     pub fn used_at_ms(&self, newer: usize) -> Option<u64> {
@@ -204,6 +209,11 @@ impl SessionTable {
         {
             self.remove_oldest();
         }
+    }
+
+    /// Removes the oldest sessions until `keep` are left, or the rest was used too recently.
+    pub(crate) fn end_oldest(&mut self, keep: u64, now_ms: u64, limits: &SessionLimits) {
+        self.make_room(now_ms, limits, |table| table.len() as u64 > keep);
     }
 
     fn oldest_idle_ms(&self, now_ms: u64) -> Option<u64> {
@@ -296,7 +306,8 @@ impl SessionTable {
             name,
             next: 1,
             done_below: 1,
-            kept: VecDeque::new(),
+            // The session of an idempotency key never has a second result.
+            kept: VecDeque::with_capacity(1),
             kept_bytes: 0,
             used_at_ms: now_ms,
             used_at_index: index,
@@ -430,7 +441,17 @@ impl Session {
             }
         }
         self.kept_bytes -= freed;
+        self.shrink();
         freed
+    }
+
+    /// Frees the room that a burst of writes has left. Some stays, so that a client with a few
+    /// writes in flight causes no allocations.
+    fn shrink(&mut self) {
+        let enough = (self.kept.len() * 2).max(4);
+        if self.kept.capacity() > enough * 2 {
+            self.kept.shrink_to(enough);
+        }
     }
 
     /// Finds the result of a sequence number that was already applied.

@@ -53,6 +53,9 @@ pub const SNAPSHOT_MAGIC: [u8; 8] = *b"KVDSNAP\0";
 /// The highest version of the format that this program reads.
 pub const SNAPSHOT_VERSION: u32 = Feature::ALL.snapshot;
 const FIRST_VERSION: u32 = Feature::BASE.snapshot;
+/// The [`SnapshotHeader::cluster_version`] that stands for [`Feature::ACCOUNT`]. Releases ignore
+/// that field, so they still read such a backup.
+const ACCOUNT_CLUSTER_VERSION: u32 = 2;
 
 const PRELUDE_BYTES: usize = 16;
 const BLOCK_HEADER_BYTES: usize = 16;

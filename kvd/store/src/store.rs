@@ -16,6 +16,8 @@ use kvd_api::limits::{self, LimitError, StoreLimits};
 use kvd_api::members::MemberRefusal;
 use kvd_api::protocol::Refusal;
 
+#[doc(hidden)]
+pub use self::{memory::DataSizes, relief::Repacking};
 pub use super::custom::MachineRefusal;
 use super::custom::{self, MachineStates};
 use super::data::Data;
@@ -36,6 +38,7 @@ mod leases;
 pub(crate) mod memory;
 mod put;
 mod refusals;
+mod relief;
 mod size;
 #[cfg(test)]
 mod tests;
@@ -209,6 +212,8 @@ pub struct Store {
     pub(super) rights: Arc<Rights>,
     /// `None` until the first [`Command::Clock`].
     pub(super) clock_offset_ms: Option<i64>,
+    /// A [`Command::EndSessions`] was applied, so all members know its feature. No result depends on this.
+    pub(super) knows_account: bool,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -219,6 +224,8 @@ pub struct Store {
     programs: Machines,
     /// Digest of the writes of a state machine in the present entry; 0 if there were none.
     machine_digest: u64,
+    /// Shared by all clones. It is the last field, so it outlasts their contents.
+    family: Arc<()>,
 }
 
 impl Store {
@@ -239,11 +246,13 @@ impl Store {
             etcd: None,
             rights: Arc::default(),
             clock_offset_ms: None,
+            knows_account: false,
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
             programs: Machines::default(),
             machine_digest: 0,
+            family: Arc::default(),
         }
     }
 
@@ -457,6 +466,12 @@ impl Store {
             Instruction::Nested(txn) => self.run_nested(&txn),
             Instruction::Etcd(change) => (self.change_etcd(change), Undo::new()),
             Instruction::Rights(changes) => (self.change_rights(who, changes), Undo::new()),
+            Instruction::EndSessions { keep } => {
+                self.knows_account = true;
+                let limits = &self.limits.sessions;
+                self.sessions.end_oldest(keep, self.log_time_ms, limits);
+                (self.without_results(), Undo::new())
+            }
             Instruction::Clock { unix_ms } => {
                 self.set_clock(unix_ms);
                 (self.without_results(), Undo::new())
@@ -621,6 +636,7 @@ impl Store {
     #[doc(hidden)]
     pub fn feature(&self) -> Feature {
         let parts = [
+            (Feature::ACCOUNT, self.knows_account),
             (Feature::AUTHORS, self.clock_offset_ms.is_some()),
             (Feature::RIGHTS, self.rights.changed_at() > 0),
             (Feature::ETCD, self.etcd.is_some()),

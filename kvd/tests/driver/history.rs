@@ -16,7 +16,10 @@ use crate::driver::world::{ET, World, Write, put};
 
 /// A cluster of three nodes of this release.
 pub fn cluster() -> World {
-    let mut world = World::new(3);
+    cluster_of(World::new(3))
+}
+
+pub fn cluster_of(mut world: World) -> World {
     for id in world.ids() {
         for other in world.ids().into_iter().filter(|other| *other != id) {
             world.handle(id, present_peer_up(other));

@@ -1,8 +1,8 @@
 //! User-defined state machines: every node returns their answers, and a node without the machine
 //! neither proposes nor applies its commands.
 
-use kvd::driver::SnapshotOrder;
-use kvd::kv::command::{Command, Custom, OpResult};
+use kvd::driver::{Note, SnapshotOrder};
+use kvd::kv::command::{Command, Custom, KeyRange, OpResult};
 use kvd::machine::{Machines, Never, State, StateMachine, View};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use raft_core::{LogIndex, Storage as _, Term};
@@ -210,4 +210,69 @@ fn machines_stay_when_a_snapshot_takes_the_place_of_the_store() {
     let local = ask(&mut world, 3, Consistency::Local);
     world.turn(3);
     assert_eq!(replied(&world, local), 114);
+}
+
+/// Pushes a job of this many KiB, or removes the oldest one for 0.
+struct Queue;
+
+impl StateMachine for Queue {
+    const NAME: &'static str = Counter::NAME;
+    type Command = u8;
+    type Answer = ();
+    type Rejection = Never;
+    type Question = ();
+    type Reply = ();
+
+    fn apply(&self, state: &mut State<'_>, kib: u8) -> Result<(), Never> {
+        let oldest = state
+            .range(&KeyRange::All)
+            .next()
+            .map(|(key, _)| key.to_vec());
+        match oldest.filter(|_| kib == 0) {
+            Some(oldest) => _ = state.delete(oldest),
+            None => state.put(
+                format!("{:08}", state.index()),
+                vec![0; usize::from(kib) << 10],
+            ),
+        }
+        Ok(())
+    }
+
+    fn query(&self, _: &View<'_>, (): ()) {}
+}
+
+#[test]
+#[expect(deprecated, reason = "the drivers exist already")]
+fn machine_shrinks_while_the_memory_or_the_disks_are_full() {
+    let mut world = crate::driver::history::cluster();
+    for id in world.ids() {
+        world.node_mut(id).driver.set_machines(Queue.into());
+    }
+    let run = |world: &mut World, kib| {
+        let write = world.write(2, Write::bare(count(kib)));
+        world.settle();
+        match world.answer(write).unwrap() {
+            Response::Refused(refusal) => Some(refusal.clone()),
+            _ => None,
+        }
+    };
+    let (budget_bytes, is_exhausted) = (1 << 20, false);
+    world.handle(
+        1,
+        Note::Memory {
+            budget_bytes,
+            is_exhausted,
+        }
+        .into(),
+    );
+    assert!(
+        (0..100)
+            .find_map(|_| run(&mut world, 50))
+            .unwrap()
+            .is_out_of_memory()
+    );
+    assert_eq!(run(&mut world, 0), None);
+    crate::driver::full_disk::fill(&mut world, &[1, 2, 3]);
+    assert_eq!(run(&mut world, 1), Some(Refusal::NoSpace));
+    assert_eq!(run(&mut world, 0), None);
 }

@@ -1,5 +1,7 @@
 //! The leader keeps the state within the smallest memory budget of the members.
 
+mod account;
+
 use kvd::driver::{Note, TICK_MS};
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, KeyRange, Op, RangeQuery};
@@ -84,7 +86,7 @@ fn writes_that_are_not_applied_yet_count_against_the_smallest_budget() {
 
     let refusal = Refusal::out_of_memory(SMALL);
     assert_eq!(refusal.outcome(), Outcome::Definite);
-    assert!(refusal.to_string().contains("1 MiB (limits.memory_bytes)"));
+    assert!(refusal.to_string().ends_with("a budget of 1 MiB"));
     assert!(warnings(&mut world, 3).contains("n3: its memory is full: the data takes"));
     assert_eq!(warnings(&mut world, 2), "");
 }
@@ -279,16 +281,21 @@ fn kept_result_adds_next_to_nothing_to_the_memory_that_a_node_needs() {
 }
 
 #[test]
-fn exhausted_member_stops_puts_only_while_it_runs() {
+fn exhausted_member_holds_puts_while_it_runs_and_deletes_of_others_pass() {
     let mut world = with_small_n3();
     assert_eq!(put_all(&mut world, 1, 0..1), 1);
     tell(&mut world, 3, SMALL, true);
-    assert_eq!(put_all(&mut world, 1, 0..1), 0);
+    let held = world.write(1, Write::named(5, 1, large_put(0)));
+    let behind = world.write(1, Write::named(5, 2, delete_all()));
     assert!(warnings(&mut world, 3).contains("uses nearly all"));
     let delete = run_as_admin(&mut world, delete_all());
+    world.run(1);
     world.written(delete);
+    assert!(world.is_unanswered(held) && world.is_unanswered(behind));
     world.isolate(3);
-    assert_eq!(put_all(&mut world, 1, 0..1), 1);
+    world.run(1);
+    world.written(held);
+    world.written(behind);
 }
 
 #[test]

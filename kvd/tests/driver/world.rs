@@ -243,7 +243,7 @@ impl World {
             }
             Output::SendSnapshot { to, envelope } => member.outgoing_snapshots.push((to, envelope)),
             Output::SnapshotTaken { ticket } => member.taken.push(ticket),
-            Output::Observe(_) => {}
+            Output::Observe(_) | Output::Vacated { .. } => {}
             Output::Quarantine(suspect) => member.quarantines.push(suspect),
             Output::EndQuarantine(id) => member.ended_quarantines.push(id),
             Output::Halt { index, .. } => member.halted.push(index),

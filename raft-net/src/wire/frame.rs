@@ -51,6 +51,8 @@ pub enum FrameError {
 pub struct FrameBuffer {
     bytes: BytesMut,
     limit: usize,
+    /// A long frame has made the buffer grow.
+    has_grown: bool,
 }
 
 impl FrameBuffer {
@@ -59,6 +61,7 @@ impl FrameBuffer {
     pub fn new(limit: usize) -> FrameBuffer {
         FrameBuffer {
             bytes: BytesMut::new(),
+            has_grown: false,
             limit,
         }
     }
@@ -69,6 +72,7 @@ impl FrameBuffer {
     pub fn space(&mut self) -> &mut BytesMut {
         if self.bytes.capacity() - self.bytes.len() < SPARE_BYTES_MIN {
             let have = self.bytes.len();
+            self.has_grown |= have > 2 * READ_BYTES;
             self.bytes.reserve(READ_BYTES.max(self.missing().min(have)));
         }
         &mut self.bytes
@@ -103,6 +107,14 @@ impl FrameBuffer {
     pub(crate) fn shrink(&mut self) {
         if self.bytes.len() <= READ_BYTES {
             self.bytes = BytesMut::from(&self.bytes[..]);
+            self.has_grown = false;
+        }
+    }
+
+    /// Gives up a grown buffer once the frames are short again.
+    pub(crate) fn shrink_after(&mut self, frame: &Bytes) {
+        if self.has_grown && frame.len() < READ_BYTES && self.is_empty() {
+            self.shrink();
         }
     }
 

@@ -14,6 +14,9 @@ use crate::error::{CloseReason, frame_error};
 /// Bytes of scratch memory that a sender keeps between calls. Memory for a larger batch is freed.
 const SCRATCH_BYTES_KEPT: usize = 1 << 20;
 
+/// The most that a sender allocates ahead after it has released its memory.
+const RETAKEN_BYTES_MAX: usize = 32 << 10;
+
 /// Reads frames.
 #[derive(Debug)]
 pub struct FrameReceiver<R = StreamReader> {
@@ -99,6 +102,7 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
     pub(crate) async fn drain(&mut self, frames: &mut Vec<Bytes>) -> Result<bool, FrameError> {
         let more = self.fill().await?;
         while let Some(frame) = self.buffer.next_frame()? {
+            self.buffer.shrink_after(&frame);
             frames.push(frame);
         }
         if !more {
@@ -114,6 +118,8 @@ pub struct FrameSender<W = StreamWriter> {
     writer: W,
     /// The queued frames, each after its prefix.
     queued: Vec<u8>,
+    /// The capacity that was last released. The next batch takes it in one step, instead of growing.
+    released_bytes: usize,
     limit: usize,
 }
 
@@ -123,6 +129,7 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
         FrameSender {
             writer,
             queued: Vec::new(),
+            released_bytes: 0,
             limit: frame_bytes_max,
         }
     }
@@ -152,6 +159,8 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
     ///
     /// If the frame is too large. It is not queued then, and the sender can still be used.
     pub fn queue(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), FrameError> {
+        self.queued
+            .reserve(std::mem::take(&mut self.released_bytes));
         let start = self.queued.len();
         let body = start + PREFIX_BYTES;
         self.queued.resize(body, 0);
@@ -176,15 +185,44 @@ impl<W: AsyncWrite + Unpin> FrameSender<W> {
     ///
     /// If the stream failed.
     pub async fn send_queued(&mut self) -> Result<(), FrameError> {
+        self.send_queued_with(|_| {}).await
+    }
+
+    /// As [`send_queued`](FrameSender::send_queued), and tells `on_sent` the length of each part that
+    /// the stream has taken.
+    ///
+    /// # Errors
+    ///
+    /// If the stream failed.
+    pub async fn send_queued_with(
+        &mut self,
+        mut on_sent: impl FnMut(usize),
+    ) -> Result<(), FrameError> {
         // Taken, so that nothing is sent twice after a cancellation.
         let mut queued = std::mem::take(&mut self.queued);
-        let written = self.writer.write_all(&queued).await;
+        let mut rest = &queued[..];
+        while !rest.is_empty() {
+            match self
+                .writer
+                .write_buf(&mut rest)
+                .await
+                .map_err(frame_error)?
+            {
+                0 => return Err(frame_error(io::ErrorKind::WriteZero.into())),
+                bytes => on_sent(bytes),
+            }
+        }
         if queued.capacity() <= SCRATCH_BYTES_KEPT {
             queued.clear();
             self.queued = queued;
         }
-        written.map_err(frame_error)?;
         self.writer.flush().await.map_err(frame_error)
+    }
+
+    /// Releases the memory that the sender keeps for its next frames.
+    pub fn shrink(&mut self) {
+        self.released_bytes = self.queued.capacity().min(RETAKEN_BYTES_MAX);
+        self.queued.shrink_to_fit();
     }
 
     /// Number of bytes that `frames` take on the stream.

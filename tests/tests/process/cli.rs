@@ -6,6 +6,7 @@ mod contexts;
 mod examples;
 mod first_steps;
 mod formats;
+mod memory;
 mod pages;
 mod prompt;
 mod resume;

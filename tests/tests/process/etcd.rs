@@ -5,6 +5,7 @@ mod calls;
 mod door;
 mod import;
 mod keys;
+mod neighbours;
 mod operation;
 mod shared;
 mod slow_clients;

@@ -20,6 +20,7 @@ mod keys;
 mod live_page;
 mod locks;
 mod machines;
+mod memory;
 mod model;
 mod namespaces;
 mod new_keys;

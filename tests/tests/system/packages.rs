@@ -62,12 +62,12 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
     }
 }
 
-/// All libraries, also the one without a first program.
+/// All libraries, also those without a first program.
 fn libraries() -> impl Iterator<Item = &'static str> {
     LIBRARIES
         .map(|(name, _)| name)
         .into_iter()
-        .chain(["kvd-core"])
+        .chain(["kvd-account", "kvd-core"])
 }
 
 fn unpack(name: &str, builds: &Path, dir: &Path) {

@@ -12,7 +12,6 @@ use super::progress::Progress;
 use super::store::{Connection, Connections};
 use super::tally::Round;
 use super::work::Work;
-use crate::fault::Fault;
 
 /// How often the progress is shown, and a signal is noticed.
 const TICK: Duration = Duration::from_millis(100);
@@ -34,15 +33,15 @@ impl Clients {
     }
 
     /// Writes every key once. Returns the keys per second.
-    pub(super) async fn fill(&self, progress: &Progress) -> Result<f64, Fault> {
+    pub(super) async fn fill(&self, progress: &Progress) -> f64 {
         let filling = Filling::start(&self.work);
-        let ends = self.run(
+        self.run(
             self.work.plan.fill_clients(),
             |connection| filling.clone().client(connection),
             || filling.show(progress),
-        );
-        ends.await.into_iter().collect::<Result<(), Fault>>()?;
-        Ok(filling.per_second())
+        )
+        .await;
+        filling.per_second()
     }
 
     /// Warms up, and then measures one round.
@@ -71,14 +70,9 @@ impl Clients {
     }
 
     /// Runs this many clients to their end, and calls `tick` meanwhile.
-    async fn run<F>(
-        &self,
-        count: u32,
-        client: impl Fn(Connection) -> F,
-        tick: impl Fn(),
-    ) -> Vec<F::Output>
+    async fn run<F>(&self, count: u32, client: impl Fn(Connection) -> F, tick: impl Fn())
     where
-        F: Future<Output: Send> + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
     {
         let connections = self.connections.all.iter().cycle().take(count as usize);
         let tasks: JoinSet<_> = connections.cloned().map(client).collect();
@@ -86,7 +80,7 @@ impl Clients {
         let mut ticks = interval(TICK);
         loop {
             tokio::select! {
-                ends = &mut ends => return ends,
+                _ = &mut ends => return,
                 _ = ticks.tick() => tick(),
             }
         }

@@ -9,15 +9,13 @@ use tokio::time::sleep;
 
 use super::progress::Progress;
 use super::store::{Connection, Failure};
-use super::work::{PAUSE, Stop, Work};
-use crate::fault::Fault;
+use super::work::{PAUSE, Work};
 
 pub(super) struct Filling {
     work: Arc<Work>,
     began: Instant,
     /// How often a client has asked for a key.
     taken: AtomicU64,
-    has_failed: Stop,
 }
 
 impl Filling {
@@ -26,7 +24,6 @@ impl Filling {
             work: work.clone(),
             began: Instant::now(),
             taken: AtomicU64::new(0),
-            has_failed: Stop::default(),
         })
     }
 
@@ -43,19 +40,15 @@ impl Filling {
         self.taken.load(Relaxed).min(self.work.keys.count) as f64
     }
 
-    pub(super) async fn client(self: Arc<Filling>, connection: Connection) -> Result<(), Fault> {
+    pub(super) async fn client(self: Arc<Filling>, connection: Connection) {
         let Work { keys, stop, .. } = &*self.work;
         let mut buffer = BytesMut::new();
-        let goes_on = || !stop.is_set() && !self.has_failed.is_set();
-        while goes_on() && self.taken.fetch_add(1, Relaxed) < keys.count {
+        while !stop.is_set() && self.taken.fetch_add(1, Relaxed) < keys.count {
             if let Err(failure) = self.put(&connection, keys.next_to_put(&mut buffer)).await {
-                self.has_failed.set();
-                return Err(failure
-                    .fault()
-                    .with_known("this happened while filling the keys"));
+                let fault = failure.end_of_run();
+                stop.set(fault.with_known("this happened while filling the keys"));
             }
         }
-        Ok(())
     }
 
     /// Repeats a put while the store is overloaded, because the gets need every key.

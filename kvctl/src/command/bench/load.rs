@@ -48,7 +48,7 @@ impl Load {
     }
 
     pub(super) async fn client(self: Arc<Load>, connection: Connection) {
-        let Work { plan, keys, .. } = &*self.work;
+        let Work { plan, keys, stop } = &*self.work;
         let mut buffer = BytesMut::new();
         while let Some((kind, since)) = self.next_request().await {
             let answer = match kind {
@@ -60,6 +60,8 @@ impl Load {
             };
             match answer {
                 Ok(()) => self.count_answer(kind, since),
+                // The cluster refuses the writes of its applications too.
+                Err(failure) if failure.is_out_of_memory() => stop.set(failure.end_of_run()),
                 Err(failure) => {
                     self.counts().0.fail(kind, failure.reason(kind, keys), 1);
                     // A rate bounds the attempts already.

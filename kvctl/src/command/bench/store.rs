@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
+use kvd_api::cause::Phrase;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::ClientError;
 use kvd_etcd_proto::client::tonic::Status;
@@ -14,6 +15,7 @@ use super::keys::Keys;
 use super::native;
 use super::plan::{Kind, Plan};
 use super::progress::Progress;
+use super::room;
 use super::tally::Reason;
 use crate::cli::{BenchArgs, EtcdAccessArgs, Global};
 use crate::command::shown;
@@ -103,6 +105,11 @@ impl<'a> Store<'a> {
             keys: Arc::new(keys),
             protocol,
         })
+    }
+
+    /// Whether it is known to be the cluster of this command.
+    pub(super) fn is_cluster(&self) -> bool {
+        [KVD, KVD_AS_ETCD].contains(&self.name)
     }
 
     /// Makes this many connections, to the leader if possible.
@@ -221,8 +228,18 @@ impl Connection {
 }
 
 impl Failure {
+    pub(super) fn is_out_of_memory(&self) -> bool {
+        match self {
+            Failure::Native(ClientError::Refused(refusal)) => refusal.is_out_of_memory(),
+            Failure::Etcd(status) => Phrase::OutOfMemory.matches(status.message()),
+            _ => false,
+        }
+    }
+
+    /// Whether the same request may pass in a moment.
     pub(super) fn is_overload(&self) -> bool {
         match self {
+            _ if self.is_out_of_memory() => false,
             Failure::Native(error) => {
                 matches!(error, ClientError::Refused(Refusal::Overloaded { .. }))
             }
@@ -244,6 +261,17 @@ impl Failure {
         Reason {
             is_definite: kind == Kind::Get || self.is_definite(),
             text: keys.without_numbers(&self.fault().what),
+        }
+    }
+
+    /// The error of a run that has written keys before this failure.
+    pub(super) fn end_of_run(self) -> Fault {
+        match self.is_out_of_memory() {
+            true => self
+                .fault()
+                .among_other_writes()
+                .with_own_remedy(room::HELP),
+            false => self.fault().among_other_writes(),
         }
     }
 

@@ -1,11 +1,11 @@
 //! What all clients of a store share.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::keys::Keys;
 use super::plan::Plan;
+use crate::fault::Fault;
 
 /// The pause of a client after a failure. A store that refuses at once would keep it spinning.
 pub(super) const PAUSE: Duration = Duration::from_millis(10);
@@ -18,14 +18,19 @@ pub(super) struct Work {
 
 /// Tells clients to send nothing more.
 #[derive(Default)]
-pub(super) struct Stop(AtomicBool);
+pub(super) struct Stop(OnceLock<Fault>);
 
 impl Stop {
-    pub(super) fn set(&self) {
-        self.0.store(true, Relaxed);
+    /// The first cause counts.
+    pub(super) fn set(&self, cause: Fault) {
+        self.0.get_or_init(|| cause);
+    }
+
+    pub(super) fn cause(&self) -> Option<Fault> {
+        self.0.get().cloned()
     }
 
     pub(super) fn is_set(&self) -> bool {
-        self.0.load(Relaxed)
+        self.0.get().is_some()
     }
 }

@@ -1,5 +1,7 @@
 //! `kvctl lease`: keys that disappear with their owner.
 
+mod keyless;
+
 use std::time::Duration;
 
 use kvd_api::lease::LeaseInfo;
@@ -9,7 +11,7 @@ use kvd_client::client::{Client, ClientError};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::cli::LeaseVerb;
+use crate::cli::{Global, LeaseVerb};
 use crate::command::confirm::name_cluster;
 use crate::command::table::table;
 use crate::command::{Answer, all_leases};
@@ -28,7 +30,11 @@ const RENEWALS_PER_TTL: u32 = 3;
 /// Pause before a renewal is repeated that has failed.
 const PAUSE: Duration = Duration::from_millis(200);
 
-pub(crate) async fn run(verb: LeaseVerb, session: &Session) -> Result<Answer, Fault> {
+pub(crate) async fn run(
+    verb: LeaseVerb,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
     let client = session.client();
     let answer = match verb {
         LeaseVerb::Grant { ttl } => grant(&client, ttl).await,
@@ -38,8 +44,12 @@ pub(crate) async fn run(verb: LeaseVerb, session: &Session) -> Result<Answer, Fa
             let failed = signals.interrupt(keep_alive(&client, id, session)).await;
             failed.map_or(Ok(Answer::printed()), Err)
         }
-        LeaseVerb::Revoke { id, dry_run: true } => preview_revoke(&client, id).await,
-        LeaseVerb::Revoke { id, .. } => revoke(&client, id, session).await,
+        LeaseVerb::Revoke { id, dry_run, .. } => match (id, dry_run) {
+            (Some(id), true) => preview_revoke(&client, id).await,
+            (Some(id), false) => revoke(&client, id, session).await,
+            (None, true) => keyless::preview(&client).await,
+            (None, false) => keyless::revoke(&client, global, &session.printer).await,
+        },
         LeaseVerb::List => list(&client).await,
         LeaseVerb::Show { id } => find(&client, id)
             .await

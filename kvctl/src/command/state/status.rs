@@ -1,8 +1,10 @@
 //! `kvctl status`: shows the state of all nodes and judges the health of the cluster.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvd_api::health::{Health, Survey, grouped};
+use kvd_api::memory::MemoryStatus;
 use kvd_api::status::{NodeStatus, StorageState};
 use kvd_client::client::{Client, ClusterHealth, ClusterStatus, NodeReport};
 use serde_json::Value;
@@ -16,7 +18,7 @@ use crate::command::trust::Trust;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::cluster::{
-    ClusterName, ClusterReport, ClusterSummary, NodeState, NodeStorage,
+    ClusterName, ClusterReport, ClusterSummary, MemberMemory, NodeState, NodeStorage,
 };
 use crate::escape::escape;
 use crate::fault::{Fault, MAJORITY_LOST};
@@ -62,6 +64,7 @@ pub(crate) struct Status {
     pub(crate) health: Health,
     pub(crate) survey: Survey,
     pub(crate) cluster_status: ClusterStatus,
+    pub(crate) memory: BTreeMap<String, MemoryStatus>,
 }
 
 const COLUMNS: [&str; 10] = [
@@ -80,6 +83,7 @@ impl Status {
             health: cluster.health,
             survey: cluster.survey,
             cluster_status: cluster.status,
+            memory: cluster.memory,
         }
     }
 
@@ -96,6 +100,7 @@ impl Status {
         self.health.problems.retain(|member, _| member == name);
         self.health.slow.retain(|member, _| member == name);
         self.survey.notes.retain(|note| note.member == name);
+        self.memory.retain(|member, _| member == name);
         Ok(self)
     }
 
@@ -191,6 +196,14 @@ impl Status {
         warnings
     }
 
+    /// The lines below the table.
+    fn footer(&self) -> String {
+        let memory = MemberMemory::scarcest(self).map(|it| format!("{it}\n"));
+        let warnings = self.warnings().into_iter();
+        let warnings = warnings.map(|it| format!("warning: {it}\n"));
+        memory.into_iter().chain(warnings).collect()
+    }
+
     /// The status that the node reported, or an empty one with its name, id and address.
     fn node_state(&self, node: &NodeReport) -> NodeState {
         let status = match &node.status {
@@ -230,6 +243,7 @@ impl Status {
             health: self.health.clone(),
             nodes: nodes.map(|node| self.node_state(node)).collect(),
             warnings: self.warnings(),
+            memory: MemberMemory::scarcest(self),
         }
     }
 }
@@ -250,9 +264,7 @@ impl View for OneNode {
         });
         let cells = |(name, value): (String, Vec<u8>)| vec![name, escape(&value)];
         text.push_str(&columns(&rows.into_iter().map(cells).collect::<Vec<_>>()));
-        for warning in self.status.warnings() {
-            text.push_str(&format!("warning: {warning}\n"));
-        }
+        text.push_str(&self.status.footer());
         text.into_bytes()
     }
 
@@ -274,9 +286,7 @@ impl View for Status {
         let (id, name) = self.cluster();
         let mut text = format!("cluster {name} ({id}) {}\n\n", self.health);
         text.push_str(&table(&COLUMNS, &self.rows()));
-        for warning in self.warnings() {
-            text.push_str(&format!("warning: {warning}\n"));
-        }
+        text.push_str(&self.footer());
         text.into_bytes()
     }
 
@@ -348,6 +358,7 @@ mod tests {
         let json = status.json();
         assert_eq!(json["cluster"]["healthy"], true);
         assert_eq!(json["cluster"]["state"], "degraded");
+        assert_eq!(json["memory"], Value::Null);
         assert_eq!(json["nodes"][2]["reachable"], false);
         assert_eq!(json["nodes"][0]["reachable"], true);
     }

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use kvd_api::cause::Phrase;
+use kvd_api::health::grouped;
 use kvd_timeline::{Change, Explanation, Story};
 use serde_json::Value;
 
 use super::records::{Window, collect, entry_line, recorded};
 use crate::cli::WhyVerb;
-use crate::command::Answer;
+use crate::command::{Answer, budget};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::records::{Explained, LeaderExplained, WhyLeader, WhySlow};
@@ -24,6 +26,9 @@ pub(crate) async fn run(
     printer: &Printer,
 ) -> Result<Answer, Fault> {
     let (WhyVerb::Leader { since, source } | WhyVerb::Slow { since, source }) = &verb;
+    if let (WhyVerb::Slow { .. }, Ok(session)) = (&verb, &session) {
+        warn_of_full_memory(session).await;
+    }
     let story = collect(session, printer, source, Window::last(*since)).await?;
     for note in &story.notes {
         printer.note(format_args!("note: {note}"));
@@ -41,6 +46,15 @@ pub(crate) async fn run(
             Answer::done(Slowness { story, told })
         }
     })
+}
+
+/// To an application that retries, refused writes look slow. The records do not show them.
+async fn warn_of_full_memory(session: &Session) {
+    let mut notes = budget::ask(session).await.survey.notes;
+    notes.retain(|note| Phrase::MemoryFull.matches(&note.text));
+    for line in grouped(&notes) {
+        session.printer.note(format_args!("warning: {line}"));
+    }
 }
 
 /// The present state, and the latest changes of the leader.

@@ -74,7 +74,7 @@ fn sentences_name_the_unit_and_the_setting() {
     );
     assert_eq!(
         Limit::Memory.overloaded(8 << 20).to_string(),
-        "no memory left for more data: a member has a budget of 8 MiB (limits.memory_bytes)"
+        "no memory left for more data: a member has a budget of 8 MiB"
     );
 }
 

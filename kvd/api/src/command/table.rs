@@ -65,6 +65,9 @@ pub enum Instruction {
     Clock {
         unix_ms: u64,
     },
+    EndSessions {
+        keep: u64,
+    },
 }
 
 /// What a read does if it does not fit into the answer.
@@ -81,7 +84,7 @@ impl Command {
     /// The row of this command. It allocates nothing.
     pub fn row(&self) -> Row<'_> {
         use Operation::{
-            AgreeOnState, Compact, EditMembers, ManageRights, Operate, SetClock, Write,
+            AgreeOnState, Compact, EditMembers, EndSessions, ManageRights, Operate, SetClock, Write,
         };
         let write = |feature, parts| Row::new(feature, Write, parts);
         let keyless = |feature, operation| Row::new(feature, operation, Parts::One(Part::Other));
@@ -124,6 +127,8 @@ impl Command {
                 .cluster_only("only the cluster may propose a state hash"),
             Command::Clock { .. } => keyless(Feature::AUTHORS, SetClock)
                 .cluster_only("only the cluster may set its clock"),
+            Command::EndSessions { .. } => keyless(Feature::ACCOUNT, EndSessions)
+                .cluster_only("only the cluster may end idle sessions"),
         }
     }
 
@@ -143,6 +148,7 @@ impl Command {
             Command::Etcd(change) => Instruction::Etcd(change),
             Command::Rights(changes) => Instruction::Rights(changes),
             Command::Clock { unix_ms } => Instruction::Clock { unix_ms },
+            Command::EndSessions { keep } => Instruction::EndSessions { keep },
         }
     }
 }

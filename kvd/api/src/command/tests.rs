@@ -238,8 +238,8 @@ fn what_cannot_be_decoded_is_told_apart() {
     assert_eq!(Command::decode(b""), Err(DecodeError::Empty));
     assert_eq!(Command::decode(&[0, 0]), Err(DecodeError::Malformed));
     assert_eq!(
-        Command::decode(&[7, 0]),
-        Err(DecodeError::NewerVersion { found: 7, known: 6 })
+        Command::decode(&[8, 0]),
+        Err(DecodeError::NewerVersion { found: 8, known: 7 })
     );
     assert_eq!(Command::decode(&[1, 99]), Err(DecodeError::Malformed));
 }

@@ -51,7 +51,8 @@ OwnRights        Status  5 ClusterState Driver       Other false 0
 WatchAuthors     Read    5 ClusterState Driver       Long  false 1
 TrustOnly        Operate 5 Nothing      Certificates Other true  0
 Allow            Operate 5 Nothing      Certificates Other true  0
-SeenClients      Operate 5 Nothing      Certificates Other false 0";
+SeenClients      Operate 5 Nothing      Certificates Other false 0
+Memory           Status  6 Nothing      Driver       Other false 0";
 
 fn write(command: &Command) -> Request {
     Request::Write {

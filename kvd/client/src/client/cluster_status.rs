@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_api::health::Vitals;
+use kvd_api::memory::MemoryStatus;
 use kvd_api::protocol::{
     Concern, LINE_PROTOCOL, MemberAddress, Request, Response, SCAN_PROTOCOL, SURVEY_PROTOCOL,
     two_lines,
@@ -241,6 +242,8 @@ pub struct Concerns {
     pub lines: BTreeMap<String, BTreeSet<String>>,
     /// The vitals of the nodes by their names. Nodes of older releases are missing.
     pub vitals: BTreeMap<String, Vitals>,
+    /// The memory of the nodes by their names. Nodes of older releases are missing.
+    pub memory: BTreeMap<String, MemoryStatus>,
 }
 
 impl Concerns {
@@ -277,6 +280,7 @@ pub(crate) async fn concerns(
     let mut notes = Vec::new();
     let mut lines: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut vitals = BTreeMap::new();
+    let mut memory = BTreeMap::new();
     while let Some(told) = tasks.join_next().await {
         let told = told.expect("asking a node does not panic");
         let told = told.ok().flatten().unwrap_or_default();
@@ -285,6 +289,7 @@ pub(crate) async fn concerns(
         }
         notes.extend(told.notes);
         vitals.extend(told.vitals);
+        memory.extend(told.memory);
         for (line, nodes) in told.lines {
             lines.entry(line).or_default().extend(nodes);
         }
@@ -297,6 +302,7 @@ pub(crate) async fn concerns(
         notes,
         lines,
         vitals,
+        memory,
     }
 }
 
@@ -321,7 +327,13 @@ async fn ask_concerns(
     if link.protocol >= SURVEY_PROTOCOL
         && let Ok(Response::Vitals(told)) = ask(&mut link, Request::Vitals).await
     {
-        vitals.insert(greeting.node, *told);
+        vitals.insert(greeting.node.clone(), *told);
+    }
+    let mut memory = BTreeMap::new();
+    if link.protocol >= Request::Memory.row().protocol
+        && let Ok(Response::Memory(told)) = ask(&mut link, Request::Memory).await
+    {
+        memory.insert(greeting.node, *told);
     }
     link.close().await;
     let Response::Concerns { concerns, notes } = answer else {
@@ -332,6 +344,7 @@ async fn ask_concerns(
         notes,
         lines,
         vitals,
+        memory,
     })
 }
 

@@ -1,6 +1,9 @@
 //! The health of a cluster, as a client sees it.
 
+use std::collections::BTreeMap;
+
 use kvd_api::health::{Contact, Health, Survey, assess};
+use kvd_api::memory::MemoryStatus;
 use kvd_api::protocol::{Request, Response};
 
 use super::dial::is_socket;
@@ -16,6 +19,8 @@ pub struct ClusterHealth {
     pub survey: Survey,
     /// The address and the status of each node.
     pub status: ClusterStatus,
+    /// The memory of the nodes by their names. Nodes of older releases are missing.
+    pub memory: BTreeMap<String, MemoryStatus>,
 }
 
 impl ClusterHealth {
@@ -26,6 +31,7 @@ impl ClusterHealth {
             health: assess(&survey),
             survey,
             status,
+            memory: BTreeMap::new(),
         }
     }
 }
@@ -88,7 +94,8 @@ impl Client {
     /// for the other nodes; then its node asks them.
     pub async fn cluster_health(&self) -> ClusterHealth {
         let mut status = self.cluster_status().await;
-        let mut survey = status.survey(&self.concerns(&status).await);
+        let told = self.concerns(&status).await;
+        let mut survey = status.survey(&told);
         let has_only_sockets = self.options.endpoints.iter().all(|it| is_socket(it));
         if has_only_sockets && status.nodes.iter().any(is_unasked) {
             if let Some(relayed) = self.relayed_survey(&status).await {
@@ -99,7 +106,10 @@ impl Client {
                 let _ = self.count_linked(&mut survey).await;
             }
         }
-        ClusterHealth::new(status, survey)
+        ClusterHealth {
+            memory: told.memory,
+            ..ClusterHealth::new(status, survey)
+        }
     }
 
     /// The survey of a node that answered. Nodes of older releases make none.

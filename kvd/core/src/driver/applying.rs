@@ -15,11 +15,15 @@ use kvd_api::command::HashAt;
 use kvd_store::store::Applied;
 use raft_core::{Entry, EntryKind, LogIndex};
 
+use super::memory::Budgets;
 use super::{ApplyOutcome, Driver, Output};
 
 /// Bytes of committed entries that one turn applies: about 4 ms of work. The rest follows in later
 /// turns, see [`Driver::has_more`]. So a node with a long backlog still answers its peers.
 pub const TURN_APPLY_BYTES: u64 = 512 << 10;
+
+/// About what a write copies of a tree that it shares with a view.
+const COPIED_NODE_BYTES: u64 = 1 << 10;
 
 /// The progress of applying.
 #[derive(Debug, Default)]
@@ -86,7 +90,12 @@ impl Driver {
     }
 
     fn may_apply(&self) -> bool {
-        !self.halted && !self.quarantine.is_frozen()
+        let replica = &self.replica;
+        // The snapshot keeps every replaced value. A leader holds new writes back instead.
+        let lacks_memory = self.snapshots.is_writing()
+            && !replica.is_leader()
+            && Budgets::of(replica).is_critical();
+        !self.halted && !self.quarantine.is_frozen() && !replica.is_vacant && !lacks_memory
     }
 
     /// Applies an entry unless it must wait. Returns whether the driver is done with it.
@@ -168,6 +177,7 @@ impl Driver {
 
     fn count_applied(&mut self, entry: &Entry) {
         self.applying.turn_bytes += entry.payload.len() as u64;
+        self.replica.memory.turnover += entry.payload.len() as u64 + COPIED_NODE_BYTES;
         if !self.halted {
             self.applying.unreported = Some(entry.index);
         }

@@ -36,7 +36,7 @@ pub(super) struct History {
 impl History {
     /// Proposes an entry if one is due and this node leads. Returns whether it did.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
-        if self.proposed.is_some() || !replica.is_leader() || replica.is_quarantined {
+        if self.proposed.is_some() || !replica.is_leader() || replica.lacks_state() {
             return false;
         }
         if self.drop_newest_changes(replica) {

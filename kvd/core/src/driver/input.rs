@@ -82,6 +82,14 @@ pub enum Input {
     SnapshotWritten(Option<WrittenSnapshot>),
     /// A snapshot from the leader is complete, verified and durable in the snapshot directory.
     SnapshotStaged(Box<StagedSnapshot>),
+    /// A snapshot from a peer is durable, but does not fit into memory beside the present state. The
+    /// answer is [`Output::Vacated`].
+    Vacate {
+        /// The caller's number for the snapshot.
+        ticket: u64,
+        /// The last entry that it covers.
+        index: LogIndex,
+    },
     /// An answer to [`Output::SendSnapshot`].
     SnapshotSent {
         /// The receiver.
@@ -177,6 +185,16 @@ pub enum Note {
         /// The process uses nearly all of that, whatever the size of the state.
         is_exhausted: bool,
     },
+    /// A measurement of the memory in use.
+    Usage(super::Usage),
+    /// The bytes of answers that the next turn may build. Without room only small ones are built.
+    AnswerRoom(usize),
+    /// Ends the paged reads that began before this [turnover](super::Driver::turnover).
+    EndViews(u64),
+    /// The memory is fragmented: all records are to be moved, a few at each tick.
+    Repack,
+    /// The number of watchers that other parts of the node serve. They count against the limit.
+    OtherWatchers(usize),
     /// The most bytes that the log has room for between two snapshots. Without this note, a large
     /// state is written as often as a small one.
     LogBytesBetweenSnapshots(u64),

@@ -101,8 +101,7 @@ impl Leases {
 
     /// Proposes the entries that are due, if this node leads. Returns whether it proposed any.
     pub(super) fn advance(&mut self, replica: &mut Replica) -> bool {
-        if !replica.is_leader() || replica.is_quarantined || !replica.space.has_room_for_internal()
-        {
+        if !replica.is_leader() || replica.lacks_state() || !replica.space.has_room_for_internal() {
             return false;
         }
         self.propose_renewals(replica) || self.propose_ends(replica)

@@ -216,7 +216,7 @@ impl Members {
         if !replica.is_leader() {
             return self.take_asked(replica);
         }
-        if replica.is_quarantined {
+        if replica.lacks_state() {
             return leave_joint(replica); // Everything else needs the table, which may be wrong.
         }
         self.take_asked(replica)

@@ -5,18 +5,24 @@
 
 pub(super) mod admission;
 mod learners;
+mod status;
+pub(super) mod vacancy;
 mod warnings;
 
 use std::collections::BTreeMap;
 
+use kvd_api::command::Command;
 use kvd_api::feature::Feature;
 use kvd_api::history::HistoryChange;
-use kvd_store::store::Store;
+use kvd_api::memory::BudgetSource;
+use kvd_store::store::{Repacking, Store};
 use raft_core::NodeId;
 
 use super::Driver;
 use super::replica::Replica;
-use crate::budget::Budget;
+use super::versions::met_without;
+use super::writes::Writes;
+use crate::budget::{Budget, StateShare};
 use crate::peers::wire::memory::MemoryReport;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_cache::CACHE_BYTES;
@@ -25,11 +31,24 @@ use crate::tick::TICK_MS;
 /// Ticks after which a report is repeated, because messages may be lost.
 const REPORT_TICKS: u64 = 1_000 / TICK_MS;
 
+/// The records that one tick repacks: about a millisecond of work.
+const REPACK_BYTES: usize = 512 << 10;
+
 /// What this node knows of the memory of the members.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     /// The last report of each member, this node included. Release `b645346` reports nothing.
     reports: BTreeMap<NodeId, MemoryReport>,
+    /// All members can do without a second copy of the state, and can end idle sessions.
+    pub(super) all_have_account: bool,
+    pub(super) usage: Usage,
+    /// The room in the history for which a write has waited in this tick.
+    pub(super) wanted_bytes: u64,
+    /// See [`Driver::turnover`].
+    pub(super) turnover: u64,
+    /// The size of the state at the last tick.
+    state_bytes: u64,
+    pub(super) repacking: Option<Repacking>,
 }
 
 /// The budgets of the members, against the present state.
@@ -39,22 +58,22 @@ pub(super) struct Budgets<'a> {
     replica: &'a Replica,
 }
 
-/// The size of the state, and what the smallest budget allows.
+/// What the caller knows of the memory of this node.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct MemoryUse {
-    /// The smallest budget of a member.
-    pub budget_bytes: u64,
-    /// What the data takes.
-    pub data_bytes: u64,
-    /// What the data may take.
-    pub data_bytes_max: u64,
-    /// What the history takes.
-    pub history_bytes: u64,
+pub struct Usage {
+    /// Where the budget comes from.
+    pub source: BudgetSource,
+    /// What connections, requests and answers take.
+    pub client_bytes: u64,
+    /// What the whole node takes.
+    pub used_bytes: u64,
+    /// Whether anybody keeps a view of the state.
+    pub has_views: bool,
 }
 
-/// The part of the state that no compaction frees.
+/// The part of the state that stays until a client removes it.
 fn data_bytes(store: &Store) -> u64 {
-    store.budgeted_bytes() - store.history_bytes()
+    store.data_sizes().total()
 }
 
 impl Memory {
@@ -101,17 +120,63 @@ impl Budgets<'_> {
     }
 
     /// The budget of a running member whose memory is exhausted.
-    fn exhausted(&self) -> Option<Budget> {
+    pub(super) fn exhausted(&self) -> Option<Budget> {
         let mut reports = self.counted_reports();
         let (_, report) = reports.find(|(id, it)| it.is_exhausted && self.replica.reaches(*id))?;
         Some(Budget(report.budget_bytes))
     }
 
+    /// The share of the state in a budget of this cluster.
+    fn share(&self, budget: Budget) -> StateShare {
+        if self.replica.memory.all_have_account {
+            budget.share()
+        } else {
+            budget.small_share()
+        }
+    }
+
+    /// The most sessions. A budget lowers that only if the leader can end the idle ones.
+    pub(super) fn sessions_max(&self) -> usize {
+        if self.replica.memory.all_have_account {
+            self.smallest().0.sessions_max()
+        } else {
+            Budget::UNLIMITED.sessions_max()
+        }
+    }
+
+    /// For the writes that wait at this node. Those that wait for memory must not keep it exhausted.
+    pub(super) fn waiting_bytes(&self) -> u64 {
+        let own = self.own();
+        if self.replica.memory.usage.used_bytes > own.exhausted_bytes() {
+            own.intake_bytes()
+        } else {
+            own.waiting_bytes()
+        }
+    }
+
+    /// The history uses what the data leaves, unless a member needs that for its clients.
+    fn history_room(&self) -> u64 {
+        let store = &self.replica.store;
+        let share = self.share(self.smallest().0);
+        let reserved = self.exhausted().map_or(0, |_| share.data_bytes());
+        share.history_bytes(reserved.max(data_bytes(store) + store.session_bytes()))
+    }
+
+    /// Whether this node is about to exceed its budget.
+    pub(super) fn is_critical(&self) -> bool {
+        self.replica.memory.usage.used_bytes > self.own().critical_bytes()
+    }
+
     /// The compaction that the smallest budget needs. It begins when the history takes seven
     /// eighths of its room, so that writes rarely wait for it, and keeps five eighths.
     pub(super) fn compaction(&self) -> Option<HistoryChange> {
+        self.compaction_for(self.replica.memory.wanted_bytes)
+    }
+
+    /// The same if a write needs this much of the room.
+    fn compaction_for(&self, wanted_bytes: u64) -> Option<HistoryChange> {
         let store = &self.replica.store;
-        let room = self.smallest().0.history_bytes(data_bytes(store));
+        let room = self.history_room().saturating_sub(wanted_bytes);
         if store.history_bytes() <= room / 8 * 7 {
             return None;
         }
@@ -125,6 +190,8 @@ impl Budgets<'_> {
 
 /// Takes a measurement of this node.
 pub(super) fn note_own(budget_bytes: u64, is_exhausted: bool, replica: &mut Replica) {
+    // A single node leads before its first tick.
+    follow_versions(replica);
     let report = MemoryReport {
         budget_bytes,
         is_exhausted,
@@ -137,10 +204,57 @@ pub(super) fn note_own(budget_bytes: u64, is_exhausted: bool, replica: &mut Repl
     }
 }
 
-pub(super) fn tick(replica: &mut Replica) {
+pub(super) fn tick(writes: &mut Writes, replica: &mut Replica) {
+    follow_versions(replica);
+    let bytes = replica.store.memory_bytes();
+    let before = std::mem::replace(&mut replica.memory.state_bytes, bytes);
+    replica.memory.turnover += before.saturating_sub(bytes);
+    replica.memory.wanted_bytes = 0;
+    repack(replica);
     if replica.now.0.is_multiple_of(REPORT_TICKS) {
         send_report(replica.links.clone(), replica);
+        ask_for_compaction(writes, replica);
     }
+}
+
+fn follow_versions(replica: &mut Replica) {
+    replica.memory.all_have_account = replica.cluster_knows(Feature::ACCOUNT)
+        && met_without(Feature::ACCOUNT, replica).is_empty();
+}
+
+fn repack(replica: &mut Replica) {
+    let (budgets, usage) = (Budgets::of(replica), replica.memory.usage);
+    if replica.memory.repacking.is_none() || replica.helper.is_busy() || budgets.is_critical() {
+        return;
+    }
+    // Views would keep the old records beside the new ones. They age all the same, so that they end.
+    let must_wait = usage.has_views && usage.used_bytes > budgets.own().short_bytes();
+    replica.memory.turnover += REPACK_BYTES as u64;
+    if let Some(from) = replica.memory.repacking.take_if(|_| !must_wait) {
+        replica.memory.repacking = replica.store.repack(from, REPACK_BYTES);
+    }
+}
+
+/// Drops revisions that this node cannot hold, because the log was written for larger budgets.
+pub(super) fn shed_history(replica: &mut Replica) {
+    let (own, store) = (Budgets::of(replica).own(), &mut replica.store);
+    if own.check(store.needed_bytes()).is_err() && own.check(store.needed_data_bytes()).is_ok() {
+        store.shed_history(own.share().history_bytes(store.needed_data_bytes()));
+    }
+}
+
+/// Has the other members drop the revisions that this one has shed, so that the states are equal.
+fn ask_for_compaction(writes: &mut Writes, replica: &mut Replica) {
+    if !replica.store.has_shed_history() || replica.lacks_state() {
+        return;
+    }
+    let (first, newest) = (replica.store.oldest_change(), replica.store.revision());
+    let change = if first <= newest {
+        HistoryChange::Compact { revision: first }
+    } else {
+        HistoryChange::CompactThrough { revision: newest }
+    };
+    writes.take_own(&Command::History(change), replica);
 }
 
 pub(super) fn send_report(peers: impl IntoIterator<Item = NodeId>, replica: &mut Replica) {
@@ -158,14 +272,39 @@ pub(super) fn send_report(peers: impl IntoIterator<Item = NodeId>, replica: &mut
 }
 
 impl Driver {
-    /// The size of the state, and its limits.
-    pub fn memory_use(&self) -> MemoryUse {
-        let replica = &self.replica;
-        MemoryUse {
-            budget_bytes: Budgets::of(replica).own().0,
-            data_bytes: data_bytes(&replica.store),
-            data_bytes_max: Budgets::of(replica).smallest().0.data_bytes(),
-            history_bytes: replica.store.history_bytes(),
+    /// A count of bytes that grows at least as fast as parts of the state are replaced. A view keeps
+    /// no more alive than this has grown since it was taken.
+    pub fn turnover(&self) -> u64 {
+        self.replica.memory.turnover
+    }
+
+    /// The memory that must stay free, because a delete of all keys needs it before it frees any.
+    pub fn reserved_bytes(&self) -> u64 {
+        let store = &self.replica.store;
+        if self.replica.helper.is_busy() {
+            0
+        } else {
+            store.budgeted_bytes() - store.memory_bytes()
         }
+    }
+
+    /// Whether a snapshot is being written from a view.
+    pub fn is_writing_snapshot(&self) -> bool {
+        self.snapshots.is_writing()
+    }
+
+    /// Whether a snapshot or a reader of pages keeps a view.
+    pub fn has_views(&self) -> bool {
+        self.snapshots.is_writing() || !self.reads.views.is_empty()
+    }
+
+    /// Whether large answers wait for [room](super::Note::AnswerRoom).
+    pub fn needs_room(&self) -> bool {
+        self.reads.needs_room() || self.watches.needs_room()
+    }
+
+    /// The watchers that wait for changes.
+    pub fn watcher_count(&self) -> usize {
+        self.watches.count()
     }
 }

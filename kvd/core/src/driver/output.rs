@@ -18,6 +18,14 @@ use crate::storage::snapshots::Divergence;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Output {
+    /// The answer to [`Input::Vacate`](super::Input::Vacate).
+    Vacated {
+        /// The caller's number for the snapshot.
+        ticket: u64,
+        /// It is dead when the old state is freed. The caller must then stage the snapshot, or end the
+        /// node. `None` if the snapshot is not needed, and the state stays.
+        family: Option<std::sync::Weak<()>>,
+    },
     /// Send to a peer; may be lost.
     Send {
         /// The receiver.

@@ -69,7 +69,7 @@ pub(super) struct Reads {
     /// A round was refused; no new round starts before this tick.
     not_before: Tick,
     /// The views that are kept for paged reads.
-    views: Views,
+    pub(super) views: Views,
     /// Pieces of backups that the caller has not taken yet.
     pub(super) backups: Vec<BackupOrder>,
 }
@@ -115,7 +115,11 @@ impl Reads {
 
     /// Whether the next turn has reads to answer.
     pub(super) fn has_more(&self, replica: &Replica) -> bool {
-        self.due.has_more(&replica.slow_clients)
+        self.due.has_more(&replica.readers)
+    }
+
+    pub(super) fn needs_room(&self) -> bool {
+        self.due.needs_room()
     }
 
     pub(super) fn forget_client(&mut self, client: ClientId) {
@@ -198,13 +202,13 @@ impl Reads {
             wanted,
             is_local,
         };
-        if let Some(read) = self.due.admit(read.by.client, read, &replica.slow_clients) {
-            self.answer_from_store(&read, replica);
+        if let Some(read) = self.due.admit(read.by.client, read, &replica.readers) {
+            self.answer_from_store(read, replica);
         }
     }
 
     /// Answers from this node's store as it is now.
-    fn answer_from_store(&mut self, read: &Due, replica: &mut Replica) {
+    fn answer_from_store(&mut self, read: Due, replica: &mut Replica) {
         if let Err(refusal) = read.by.authorize(read.wanted.range(), replica) {
             return read.by.refuse(refusal, replica);
         }
@@ -219,6 +223,10 @@ impl Reads {
                 local,
             },
             Wanted::FirstPage(query) => self.views.first_page(client, query, local, replica),
+            // The last page ends its view, so it cannot be built twice.
+            Wanted::NextPage(_) if replica.readers.room == 0 => {
+                return self.due.push_large(client, read);
+            }
             Wanted::NextPage(query) => self.views.next_page(client, query, replica),
             Wanted::Reply(question) => match replica.store.query_machine(question) {
                 Ok(reply) => Response::Replied {
@@ -238,7 +246,11 @@ impl Reads {
             Wanted::Past(revision, query) => past(*revision, query, replica),
             Wanted::Leases { after, limit } => leases::list(who, *after, *limit, replica),
         };
-        self.due.spend(answer_bytes(&response));
+        let bytes = answer_bytes(&response);
+        self.due.spend(bytes);
+        if !replica.readers.take_room(bytes) {
+            return self.due.push_large(client, read);
+        }
         read.by.answer(response, replica);
     }
 
@@ -290,8 +302,12 @@ impl Reads {
             }
         }
         self.due.begin_portion();
-        while let Some(read) = self.due.next(&replica.slow_clients) {
-            self.answer_from_store(&read, replica);
+        while let Some(read) = self.due.next_large(&replica.readers) {
+            self.answer_from_store(read, replica);
+        }
+        self.due.begin_portion();
+        while let Some(read) = self.due.next(&replica.readers) {
+            self.answer_from_store(read, replica);
         }
         self.due.begin_portion();
     }

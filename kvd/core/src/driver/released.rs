@@ -228,6 +228,9 @@ fn effect_of(output: Output) -> Effect {
         Output::UseReserve | Output::View { .. } | Output::Backup(_) | Output::Dial { .. } => {
             unreachable!("only Driver::run_turn adds orders")
         }
-        Output::Apply(_) | Output::Discard(_) => unreachable!("no released caller has a helper"),
+        Output::Vacated { .. } => unreachable!("no released event asks for it"),
+        Output::Apply(_) | Output::Discard(_) => {
+            unreachable!("no released caller has a helper")
+        }
     }
 }

@@ -19,6 +19,7 @@ use raft_core::{
 use super::applying::heavy::Helper;
 use super::members::voters::Laggards;
 use super::memory::Memory;
+use super::reads::paced::Readers;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::time::{Tick, Time};
@@ -70,8 +71,7 @@ pub(crate) struct Replica {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) time: Time,
-    /// Clients with many unread answers.
-    pub(super) slow_clients: BTreeSet<ClientId>,
+    pub(super) readers: Readers,
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
     pub(super) versions: Versions,
@@ -81,6 +81,8 @@ pub(crate) struct Replica {
     pub(super) told_removed: bool,
     /// The state of this node has diverged from that of the majority, and is being rebuilt.
     pub(super) is_quarantined: bool,
+    /// The store only stands in for a snapshot that is being loaded.
+    pub(super) is_vacant: bool,
     /// An administrator wants other nodes to lead and to take the clients.
     pub(super) is_drained: bool,
     /// The text of the alarm, if a leader contradicts an entry that is committed here.
@@ -116,12 +118,13 @@ impl Replica {
             role: node.role(),
             term: node.term(),
             time: Time::default(),
-            slow_clients: BTreeSet::new(),
+            readers: Readers::default(),
             links: BTreeSet::new(),
             versions: Versions::default(),
             outsiders: Outsiders::default(),
             told_removed: false,
             is_quarantined: false,
+            is_vacant: false,
             is_drained: false,
             second_history: None,
             line: None,
@@ -145,19 +148,28 @@ impl Replica {
         self.role == Role::Leader
     }
 
+    /// Whether nothing may be derived from the data of this node.
+    pub(super) fn lacks_state(&self) -> bool {
+        self.is_quarantined || self.is_vacant
+    }
+
     /// Tells the core whether this node should lead.
     pub(super) fn report_fit(&mut self) {
         self.node
-            .report_fit(!self.is_quarantined && !self.is_drained);
+            .report_fit(!self.lacks_state() && !self.is_drained);
     }
 
     /// Replaces the state by that of a snapshot.
     pub(super) fn replace_store(&mut self, store: Store, term: Term) {
         let store = store.with_machines(self.store.programs().clone());
         let before = std::mem::replace(&mut self.store, store);
+        self.memory.turnover += before.memory_bytes();
         self.helper.discard(before);
         self.helper.note_other_store();
         self.applied_term = term;
+        if std::mem::take(&mut self.is_vacant) {
+            self.report_fit();
+        }
     }
 }
 

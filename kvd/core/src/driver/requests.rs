@@ -69,8 +69,8 @@ impl Driver {
     ) {
         let origin = Origin::Peer { node, request };
         let replica = &mut self.replica;
-        let diverged = self.quarantine.text(replica);
-        if let Some(why) = diverged.or(replica.second_history.clone()) {
+        let no_state = self.quarantine.why_no_state(replica);
+        if let Some(why) = no_state.or(replica.second_history.clone()) {
             origin.answer(Response::Refused(replica.elsewhere(why)), replica);
         } else if !replica.is_leader() {
             // Two nodes that each consider the other the leader would forward it for ever.
@@ -219,6 +219,10 @@ impl Driver {
             Request::Status => {
                 let status = Box::new(self.status());
                 self.replica.answer(client, id, Response::Status(status));
+            }
+            Request::Memory => {
+                let memory = Box::new(self.memory_status());
+                self.replica.answer(client, id, Response::Memory(memory));
             }
             Request::Health => self.replica.answer(client, id, self.health()),
             Request::Line => {

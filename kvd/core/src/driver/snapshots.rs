@@ -134,6 +134,10 @@ impl Snapshots {
         self.wants_room = true;
     }
 
+    pub(super) fn has_accepted(&self) -> bool {
+        self.accepted.is_some()
+    }
+
     pub(super) fn is_writing(&self) -> bool {
         matches!(self.state, State::Writing(_))
     }
@@ -184,7 +188,7 @@ impl Snapshots {
     fn watch_memory(&mut self, replica: &Replica) {
         let present = replica.store.needed_bytes();
         self.replay_bytes = self.replay_bytes.max(present);
-        let limit = Budgets::of(replica).own().replay_bytes_max(present);
+        let limit = Budgets::of(replica).smallest().0.replay_bytes_max(present);
         if present <= limit && limit < self.replay_bytes {
             self.want();
         }
@@ -196,8 +200,11 @@ impl Snapshots {
     /// exception is a full log, because nothing else makes room; see `docs/dev/design/008`.
     pub(super) fn maybe_write(&mut self, replica: &mut Replica) {
         let applied = LogIndex(replica.store.applied_index());
-        // The state has diverged; or it was rebuilt, and is ahead of what is committed here.
-        if replica.is_quarantined || applied > replica.node.commit_index() {
+        // The state has diverged or is not whole; or it was rebuilt, and is ahead of what is committed here.
+        if replica.lacks_state()
+            || replica.store.has_shed_history()
+            || applied > replica.node.commit_index()
+        {
             return;
         }
         let state_bytes = replica.store.snapshot_bytes();

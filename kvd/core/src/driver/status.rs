@@ -215,7 +215,7 @@ impl Driver {
         if let Some(repair) = replica.repair_progress() {
             reasons.push(repair.to_string());
         }
-        reasons.extend(self.quarantine.text(replica));
+        reasons.extend(self.quarantine.why_no_state(replica));
         reasons.extend(replica.second_history.clone());
         if replica.stopping.is_some() {
             reasons.push("the node is stopping".into());

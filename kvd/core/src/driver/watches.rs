@@ -7,7 +7,6 @@
 //! requests read the history, from the first revision of the turn on, and [a portion at a
 //! time](super::reads::paced).
 
-mod changed;
 mod progress;
 mod views;
 
@@ -19,15 +18,14 @@ use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_store::history::WatchIndex;
+use kvd_store::history::{ChangedKeys, WatchIndex};
 use raft_core::{ReadId, ReadState};
 
-pub(super) use self::changed::ChangedKeys;
 use self::progress::Progress;
 use self::views::AwaitedViews;
 use super::ClientId;
 use super::history;
-use super::reads::paced::{Paced, answer_bytes};
+use super::reads::paced::{Paced, SMALL_ANSWER_BYTES, answer_bytes};
 use super::reads::requester::Requester;
 use super::replica::Replica;
 use super::time::{Tick, Uptime};
@@ -102,6 +100,8 @@ pub(super) struct Watches {
     led_at: Tick,
     progress: Progress,
     views: AwaitedViews,
+    /// The watchers that other parts of the node serve.
+    pub(super) others: usize,
 }
 
 impl Watches {
@@ -129,10 +129,7 @@ impl Watches {
             deadline: replica.deadline(timeout_ms),
         };
         self.wake(replica);
-        if let Some(request) = self
-            .due
-            .admit(request.by.client, request, &replica.slow_clients)
-        {
+        if let Some(request) = self.due.admit(request.by.client, request, &replica.readers) {
             self.look(request, replica);
         }
     }
@@ -168,7 +165,7 @@ impl Watches {
         let response = match found {
             Ok((changes, _)) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
-            Ok(_) if self.waiting.len() >= replica.watchers_max => {
+            Ok(_) if self.count() + self.others >= replica.watchers_max => {
                 Response::Refused(Limit::Watchers.overloaded(replica.watchers_max as u64))
             }
             Ok((changes, _)) => {
@@ -176,7 +173,11 @@ impl Watches {
                 return self.add(request);
             }
         };
-        self.due.spend(answer_bytes(&response));
+        let bytes = answer_bytes(&response);
+        self.due.spend(bytes);
+        if !replica.readers.take_room(bytes) {
+            return self.due.push_large(request.by.client, request);
+        }
         request.by.answer(response, replica);
     }
 
@@ -202,7 +203,11 @@ impl Watches {
         self.end_without_right(replica);
         self.wake(replica);
         self.due.begin_portion();
-        while let Some(request) = self.due.next(&replica.slow_clients) {
+        while let Some(request) = self.due.next_large(&replica.readers) {
+            self.look(request, replica);
+        }
+        self.due.begin_portion();
+        while let Some(request) = self.due.next(&replica.readers) {
             self.look(request, replica);
         }
         self.due.begin_portion();
@@ -229,7 +234,7 @@ impl Watches {
 
     /// Whether the next turn has requests to answer.
     pub(super) fn has_more(&self, replica: &Replica) -> bool {
-        self.due.has_more(&replica.slow_clients)
+        self.due.has_more(&replica.readers)
     }
 
     /// Queues the requests that match the new revisions of the store.
@@ -286,6 +291,14 @@ impl Watches {
         self.by_client.remove(&(waiting.by.client, wait));
         self.index.remove(&waiting.query.range, wait);
         waiting
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn needs_room(&self) -> bool {
+        self.due.needs_room()
     }
 
     pub(super) fn forget_client(&mut self, client: ClientId) {
@@ -382,9 +395,11 @@ fn changes(query: &WatchQuery, replica: &Replica) -> Result<(Changes, usize), Re
     if let Some(refusal) = history::without_history(replica) {
         return Err(refusal);
     }
+    // With little memory, many watchers get short answers instead of waiting for each other.
+    let bytes = (replica.readers.room / 16).max(SMALL_ANSWER_BYTES / 4);
     replica
         .store
-        .changes_and_visits(query)
+        .changes_within(query, bytes)
         .map_err(|kept| Refusal::NoSuchRevision {
             asked: query.from.revision,
             oldest: kept.oldest,

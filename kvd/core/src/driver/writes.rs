@@ -25,7 +25,8 @@ mod times;
 
 use std::sync::Arc;
 
-use kvd_api::auth::Principal;
+use kvd_api::auth::{Principal, Role};
+use kvd_api::cause::Limit;
 use kvd_api::command::{Command, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::lease::LeaseChange;
@@ -40,6 +41,7 @@ use ticket::{Ticket, Traits, unknown};
 use times::Stopwatch;
 pub use times::WriteTimes;
 
+use super::memory::Budgets;
 use super::memory::admission::Pending;
 use super::replica::Replica;
 use super::space::making_room;
@@ -48,6 +50,8 @@ use crate::peers::wire::peer::ForwardedWrite;
 
 /// The timeout for opening a session. The request carries none.
 const OPEN_SESSION_TIMEOUT_MS: u32 = 5_000;
+
+const OWN_TIMEOUT_MS: u32 = 1_000;
 
 /// Each start of a node has 2^40 ticket ids, which leaves room for sixteen million starts.
 const TICKETS_PER_START_BITS: u32 = 40;
@@ -61,6 +65,10 @@ pub(super) struct Writes {
     /// The number of tickets, and their size in the log.
     count: usize,
     bytes: u64,
+    /// Their memory, with the results that they will have.
+    memory_bytes: u64,
+    /// Tickets that may register a session.
+    new_sessions: usize,
     /// Tickets that create a lease. They count against the limit of leases.
     grants: usize,
     /// Tickets that may register the session of an `Idempotency-Key`.
@@ -133,6 +141,13 @@ impl Writes {
         self.take(origin, principal, write, replica);
     }
 
+    /// Sends a command of this node to the leader. The caller repeats it until it has its effect.
+    pub(super) fn take_own(&mut self, command: &Command, replica: &mut Replica) {
+        let principal = Principal::new(Role::Admin, replica.options.name.clone());
+        let write = unnumbered(SessionRef::None, command, OWN_TIMEOUT_MS);
+        self.take(Origin::Nobody, principal.into(), write, replica);
+    }
+
     /// Takes a write, or refuses it before anything is sent.
     pub(super) fn take(
         &mut self,
@@ -171,6 +186,8 @@ impl Writes {
         };
         self.count += 1;
         self.bytes += ticket.bytes();
+        self.memory_bytes += ticket.memory_bytes();
+        self.new_sessions += usize::from(ticket.opens_session());
         self.grants += usize::from(traits.is_grant);
         self.new_keys += usize::from(keyed::opens_session(&ticket.write));
         self.first_deadline = self.first_deadline.min(ticket.deadline);
@@ -181,6 +198,8 @@ impl Writes {
     fn finish(&mut self, ticket: Ticket, response: Response, replica: &mut Replica) {
         self.count -= 1;
         self.bytes -= ticket.bytes();
+        self.memory_bytes -= ticket.memory_bytes();
+        self.new_sessions -= usize::from(ticket.opens_session());
         self.grants -= usize::from(ticket.traits.is_grant);
         self.new_keys -= usize::from(keyed::opens_session(&ticket.write));
         ticket.origin.answer(ticket.honest(response), replica);
@@ -277,8 +296,12 @@ impl Writes {
         }
     }
 
-    /// Answers the writes whose time is over.
+    /// Answers the writes whose time is over, and keeps deletes and renewals from waiting so long.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
+        let is_held = self.is_held_for_memory() && Budgets::of(replica).exhausted().is_some();
+        if is_held || self.is_forwarding_full() {
+            self.waiting.let_light_writes_pass();
+        }
         let now = replica.uptime();
         if now < self.first_deadline {
             return;
@@ -287,6 +310,9 @@ impl Writes {
         for ticket in self.take_if(|ticket| ticket.deadline <= now) {
             let response = if ticket.in_doubt {
                 unknown("no quorum has confirmed it in time; it may still take effect")
+            } else if is_held {
+                let share = Budgets::of(replica).smallest().0.waiting_bytes();
+                Response::Refused(Limit::RequestMemory.overloaded(share))
             } else if was_full {
                 Response::Refused(forwarding::no_room_to_forward())
             } else {

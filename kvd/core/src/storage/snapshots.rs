@@ -407,7 +407,7 @@ impl<F: Fs> SnapshotDir<F> {
         let known = self.state().known.get(&name).copied();
         let result = match known {
             Some(known) => read_back(&self.fs, &name.path(&self.dir), known).map(|()| known),
-            None => self.load(name).map(|(_, _, known)| known),
+            None => self.scan(name),
         };
         match &result {
             Ok(known) => self.note_good(name, *known),

@@ -21,7 +21,7 @@ use tonic::{Code, Status};
 
 use crate::call::{Call, RETRY_PAUSE, User};
 use crate::refusals;
-use crate::wire::{Answer, Field, Incoming, List, Lister, Out, Sink};
+use crate::wire::{Answer, Field, Incoming, List, Out, Sink};
 
 const KEYS: Field = Field::repeated(5, "keys");
 const LEASES: Field = Field::repeated(2, "leases");
@@ -138,7 +138,7 @@ pub(crate) async fn time_to_live(
         return Ok(answer);
     }
     let keys = KeysOfLease { view, id };
-    Ok(answer.with_list(Lister::new(call.encoding).list(KEYS, keys).await?))
+    Ok(answer.with_list(call.lister().list(KEYS, keys).await?))
 }
 
 pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
@@ -150,7 +150,7 @@ pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
     });
     let user = call.user.clone();
     let leases = Leases { view, user };
-    Ok(answer.with_list(Lister::new(call.encoding).list(LEASES, leases).await?))
+    Ok(answer.with_list(call.lister().list(LEASES, leases).await?))
 }
 
 /// Rounds down, so that no client counts on more time than it has.

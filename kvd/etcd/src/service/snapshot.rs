@@ -13,6 +13,9 @@ use crate::{ETCD_VERSION, refusals};
 /// The content is filled with zeros to a multiple of this size. Its SHA-256 follows.
 const BLOCK_BYTES: usize = 512;
 
+/// About the size of a piece of a backup.
+const PIECE_BYTES: usize = 512 << 10;
+
 /// The state is that of this node, which has caught up for the check of the [rule](crate::rules).
 pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(), Status> {
     let estimate = call.view(true).await?.store.snapshot_bytes();
@@ -24,6 +27,7 @@ pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(
     };
     let (mut digest, mut sent) = (Context::new(&SHA256), 0);
     loop {
+        sink.reserve(PIECE_BYTES).await?;
         let response = connection
             .ask(std::mem::replace(&mut request, Request::BackupOn))
             .await;
@@ -37,10 +41,10 @@ pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(
         let remaining = estimate
             .saturating_sub(sent as u64)
             .max(SHA256.output_len() as u64);
-        sink.send_soon(part(call, piece, remaining)).await?;
+        sink.send(part(call, piece, remaining)).await?;
         if !more {
             let checksum = Bytes::copy_from_slice(digest.finish().as_ref());
-            return sink.send_soon(part(call, checksum, 0)).await;
+            return sink.send(part(call, checksum, 0)).await;
         }
     }
 }

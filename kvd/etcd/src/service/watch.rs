@@ -10,6 +10,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use kvd_account::Kind;
 use kvd_etcd_proto::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -22,6 +23,9 @@ use crate::wire::{Answer, Encoding, Incoming, Sink};
 
 /// The time after which quiet watchers with `progress_notify` hear of the revision.
 const NOTIFY_AFTER: Duration = Duration::from_secs(5);
+
+/// The memory of a watcher in all tables, without its keys.
+const WATCHER_BYTES: usize = 768;
 
 /// The id in answers that are about no single watcher.
 const NO_WATCHER: i64 = -1;
@@ -178,6 +182,11 @@ impl Stream<'_> {
             drop(view);
             let added = allowed.and_then(|()| {
                 watcher.name = self.name_for(&create, &watcher)?;
+                let bytes = WATCHER_BYTES + 2 * (create.key.len() + create.range_end.len());
+                let charge = self.call.holder.try_charge(Kind::Watcher, bytes);
+                watcher.charge = Some(
+                    charge.ok_or("kvd: the memory budget of this node allows no more watchers")?,
+                );
                 self.add(watcher)
             });
             return self.send(self.created(added, present)).await;

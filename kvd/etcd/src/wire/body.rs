@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use http_body::{Frame, SizeHint};
+use kvd_account::Charge;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -32,6 +33,7 @@ struct Source {
     encoding: Encoding,
     pieces: mpsc::Receiver<Piece>,
     task: AbortHandle,
+    _charge: Charge,
 }
 
 impl Body {
@@ -53,12 +55,14 @@ impl Body {
         encoding: Encoding,
         pieces: mpsc::Receiver<Piece>,
         task: AbortHandle,
+        charge: Charge,
     ) -> Body {
         Body {
             source: Some(Source {
                 encoding,
                 pieces,
                 task,
+                _charge: charge,
             }),
             ..Body::default()
         }

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::{Body as _, Frame};
 use http_body_util::BodyExt;
+use kvd_account::Charge;
 use kvd_api::cause::Phrase;
 use kvd_etcd_proto::{Error, json};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -39,6 +41,8 @@ pub(crate) struct Incoming {
     /// When the message that has begun must be complete.
     complete_by: Option<Instant>,
     is_write: bool,
+    /// The memory of the call. It grows by the request, which the call keeps.
+    of_call: Option<Arc<Mutex<Charge>>>,
     /// Takes the place of the charge.
     large_write: Option<Box<LargeWrite>>,
 }
@@ -58,8 +62,14 @@ impl Incoming {
             charge: None,
             complete_by: None,
             is_write: false,
+            of_call: None,
             large_write: None,
         }
+    }
+
+    pub(crate) fn charged_to(mut self, call: Arc<Mutex<Charge>>) -> Incoming {
+        self.of_call = Some(call);
+        self
     }
 
     /// The request of a call that has one. In JSON an empty body is the empty request.
@@ -84,6 +94,10 @@ impl Incoming {
         });
         match (whole.await.map_err(|_| late())??, self.encoding) {
             (Some(bytes), _) => {
+                if let Some(mut charge) = self.of_call.as_ref().map(|it| it.lock()) {
+                    // The decoded request, and its command.
+                    charge.grow(2 * bytes.len());
+                }
                 if bytes.len() > SHORT_BYTES {
                     pace::next_slice().await;
                 }

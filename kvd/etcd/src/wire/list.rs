@@ -1,18 +1,28 @@
 //! Lists that may be too long to hold in memory.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kvd_account::{Charge, Holder, Kind};
 use kvd_etcd_proto::json::Json;
 use kvd_etcd_proto::{Event, KeyValue, LeaseId};
 use prost::Message;
 use tonic::Status;
 
-use super::sink::Slices;
+use super::Sink;
 use super::{Encoding, Field};
 use crate::pace::Pace;
 
 /// The bytes of lists that one answer may hold encoded. Also the size of a slice.
 pub(super) const SLICE_BYTES: usize = 48 << 10;
+
+/// The same while there is no room for answers.
+pub(crate) const SHORT_BYTES: usize = 8 << 10;
+
+/// The items of an [`Event`].
+const KV: Field = Field::single(2, "kv");
+const PREV_KV: Field = Field::single(3, "prev_kv");
 
 /// The value of a [`KeyValue`].
 const VALUE: Field = Field::single(5, "value");
@@ -31,45 +41,71 @@ pub(crate) trait Element: Json + Sync {
 
     fn write_protobuf(&self, out: &mut Vec<u8>);
 
-    /// If the element has a value that fills a slice: its protobuf without that value, which comes
-    /// last, and the value.
-    fn split_protobuf(&self) -> Option<(Vec<u8>, Bytes)> {
-        None
+    /// If the element has a value that fills a slice: its protobuf as pairs of encoded bytes and a
+    /// value. Otherwise nothing.
+    fn split_protobuf(&self) -> Vec<(Vec<u8>, Bytes)> {
+        Vec::new()
     }
 }
 
-macro_rules! elements {
-    ($($message:ty),*) => {$(
-        impl Element for $message {
-            fn size(&self) -> usize {
-                self.encoded_len()
-            }
-
-            fn write_protobuf(&self, out: &mut Vec<u8>) {
-                self.encode(out).expect("a vector grows");
-            }
+macro_rules! encoded_by_prost {
+    () => {
+        fn size(&self) -> usize {
+            self.encoded_len()
         }
-    )*};
+
+        fn write_protobuf(&self, out: &mut Vec<u8>) {
+            self.encode(out).expect("a vector grows");
+        }
+    };
 }
 
-elements!(Event, LeaseId);
+impl Element for LeaseId {
+    encoded_by_prost!();
+}
 
 impl Element for KeyValue {
-    fn size(&self) -> usize {
-        self.encoded_len()
-    }
+    encoded_by_prost!();
 
-    fn write_protobuf(&self, out: &mut Vec<u8>) {
-        self.encode(out).expect("a vector grows");
+    fn split_protobuf(&self) -> Vec<(Vec<u8>, Bytes)> {
+        Vec::from_iter((self.value.len() >= SLICE_BYTES).then(|| split(self, Vec::new())))
     }
+}
 
-    fn split_protobuf(&self) -> Option<(Vec<u8>, Bytes)> {
-        let mut rest = (self.value.len() >= SLICE_BYTES).then(|| self.clone())?;
-        let value = std::mem::take(&mut rest.value);
-        let mut head = rest.encode_to_vec();
+impl Element for Event {
+    encoded_by_prost!();
+
+    fn split_protobuf(&self) -> Vec<(Vec<u8>, Bytes)> {
+        let fields = [(KV, &self.kv), (PREV_KV, &self.prev_kv)].into_iter();
+        let items = fields.filter_map(|(field, item)| Some((field, item.as_ref()?)));
+        if items
+            .clone()
+            .all(|(_, item)| item.value.len() < SLICE_BYTES)
+        {
+            return Vec::new();
+        }
+        let mut head = Event {
+            kind: self.kind,
+            ..Event::default()
+        }
+        .encode_to_vec();
+        let pair = |(field, item): (Field, &KeyValue)| {
+            field.announce(item.encoded_len(), &mut head);
+            split(item, std::mem::take(&mut head))
+        };
+        items.map(pair).collect()
+    }
+}
+
+/// Appends an item to `head` without its value, which comes last.
+fn split(item: &KeyValue, mut head: Vec<u8>) -> (Vec<u8>, Bytes) {
+    let mut rest = item.clone();
+    let value = std::mem::take(&mut rest.value);
+    rest.write_protobuf(&mut head);
+    if !value.is_empty() {
         VALUE.announce(value.len(), &mut head);
-        Some((head, value))
     }
+    (head, value)
 }
 
 impl Element for Bytes {
@@ -85,8 +121,30 @@ impl Element for Bytes {
 /// Measures the lists of one answer, and encodes them as long as they are short.
 pub(crate) struct Lister {
     encoding: Encoding,
-    room: usize,
+    room: Room,
     pub(crate) pace: Pace,
+}
+
+/// The memory for the encoded lists of one answer.
+pub(super) struct Room {
+    holder: Arc<Holder>,
+    used: usize,
+    /// Taken when the lists cease to be short.
+    slice: Option<Charge>,
+}
+
+impl Room {
+    fn take(&mut self, bytes: usize) -> bool {
+        let used = self.used + bytes;
+        if (SHORT_BYTES..=SLICE_BYTES).contains(&used) && self.slice.is_none() {
+            self.slice = self.holder.try_charge(Kind::Answer, SLICE_BYTES);
+        }
+        let fits = used < SHORT_BYTES || used <= SLICE_BYTES && self.slice.is_some();
+        if fits {
+            self.used = used;
+        }
+        fits
+    }
 }
 
 /// A list whose size is known.
@@ -104,26 +162,27 @@ pub(super) enum Content {
 }
 
 impl Lister {
-    pub(crate) fn new(encoding: Encoding) -> Lister {
+    pub(crate) fn new(encoding: Encoding, holder: Arc<Holder>) -> Lister {
         Lister {
             encoding,
-            room: SLICE_BYTES,
+            room: Room {
+                holder,
+                used: 0,
+                slice: None,
+            },
             pace: Pace::new(),
         }
     }
 
     pub(crate) async fn list(&mut self, field: Field, list: impl List) -> Result<Listed, Status> {
         let mut encoded = Vec::new();
-        let target = Target::Measure { room: self.room };
+        let target = Target::Encode(&mut self.room);
         let mut out = Out::new(self.encoding, field, &mut encoded, target, &mut self.pace);
         let is_cut = list.write(&mut out).await?;
         let Out { count, bytes, .. } = out;
-        let content = match self.room.checked_sub(bytes) {
-            Some(left) => {
-                self.room = left;
-                Content::Encoded(encoded)
-            }
-            None => Content::Measured(Box::new(list), bytes),
+        let content = match out.target {
+            Target::Count => Content::Measured(Box::new(list), bytes),
+            _ => Content::Encoded(encoded),
         };
         self.pace.step().await;
         Ok(Listed {
@@ -150,10 +209,9 @@ pub(crate) struct Out<'a> {
 
 pub(super) enum Target<'a> {
     /// Elements are encoded until they exceed the room, and then only counted.
-    Measure {
-        room: usize,
-    },
-    Send(&'a Slices<'a>),
+    Encode(&'a mut Room),
+    Count,
+    Send(&'a mut Sink),
 }
 
 impl<'a> Out<'a> {
@@ -178,29 +236,56 @@ impl<'a> Out<'a> {
     pub(crate) async fn push(&mut self, element: &impl Element) -> Result<(), Status> {
         let size = element.size();
         let announced = [self.field.key(), size].map(prost::length_delimiter_len);
-        self.bytes += announced.iter().sum::<usize>() + size;
+        let bytes = announced.iter().sum::<usize>() + size;
+        self.bytes += bytes;
         self.count += 1;
-        match self.target {
-            Target::Measure { room } if self.bytes > room => return Ok(()),
-            // A slice ends before an element, never after one. So a message with one large element
-            // is one chunk of HTTP/1.1, which some clients of the gateway count on.
-            Target::Send(slices) if self.buffer.len() >= SLICE_BYTES => {
-                slices.send(std::mem::take(self.buffer)).await?;
+        match &mut self.target {
+            Target::Count => {}
+            Target::Encode(room) => {
+                if room.take(bytes) {
+                    self.encode(element, size);
+                } else {
+                    (self.target, *self.buffer) = (Target::Count, Vec::new());
+                }
+            }
+            Target::Send(sink) => {
+                // A slice ends before an element, never after one. So a message with one large element
+                // is one chunk of HTTP/1.1, which some clients of the gateway count on.
+                let must_wait = self.count > 1 && size > SLICE_BYTES && !sink.has_room();
+                if self.buffer.len() >= SLICE_BYTES || must_wait {
+                    sink.send_slice(std::mem::take(self.buffer)).await?;
+                    self.pace.long_step().await;
+                }
+                sink.reserve(SLICE_BYTES + size).await?;
+                let pairs = match self.encoding {
+                    Encoding::Protobuf => element.split_protobuf(),
+                    Encoding::Json => Vec::new(),
+                };
+                if pairs.is_empty() {
+                    self.encode(element, size);
+                    return Ok(());
+                }
+                self.field.announce(size, self.buffer);
+                for (head, value) in pairs {
+                    self.buffer.extend_from_slice(&head);
+                    sink.send_shared(std::mem::take(self.buffer), value).await?;
+                }
                 self.pace.long_step().await;
             }
-            Target::Measure { .. } | Target::Send(_) => {}
         }
-        if let (Encoding::Protobuf, Target::Send(slices)) = (self.encoding, &self.target)
-            && let Some((head, value)) = element.split_protobuf()
-        {
-            // The value is shared with the store, so many readers cost no more than one.
-            self.field.announce(size, self.buffer);
-            self.buffer.extend_from_slice(&head);
-            slices.send(std::mem::take(self.buffer)).await?;
-            slices.send(value).await?;
-            self.pace.long_step().await;
-            return Ok(());
-        }
+        Ok(())
+    }
+
+    /// Charges the client with the elements that wait for it. Returns false if nothing is being sent.
+    pub(crate) fn charge_batch(&mut self, bytes: usize) -> bool {
+        let Target::Send(sink) = &mut self.target else {
+            return false;
+        };
+        sink.batch.resize(bytes);
+        true
+    }
+
+    fn encode(&mut self, element: &impl Element, size: usize) {
         match self.encoding {
             Encoding::Protobuf => {
                 self.buffer.reserve(size + 16);
@@ -212,6 +297,5 @@ impl<'a> Out<'a> {
                 element.write(self.buffer);
             }
         }
-        Ok(())
     }
 }

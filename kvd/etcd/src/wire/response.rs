@@ -4,17 +4,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
+use kvd_account::{Charge, Kind};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
 use super::body::Piece;
-use super::{Answer, Body, Bounds, Encoding, Sink, take_place};
+use super::{Answer, Body, Bounds, Encoding, PIECE_BYTES, Sink, unless_ended};
+
+/// The memory of a task that fills a body, with its channel.
+const STREAM_BYTES: usize = 12 << 10;
 
 /// A response whose body a task will fill.
 pub(crate) struct Unfilled {
     encoding: Encoding,
     pieces: mpsc::Receiver<Piece>,
+    charge: Charge,
 }
 
 impl Unfilled {
@@ -23,29 +28,39 @@ impl Unfilled {
         task: impl Future<Output = ()> + Send + 'static,
     ) -> Response<Body> {
         let task = tokio::spawn(task).abort_handle();
-        let body = Body::of_task(self.encoding, self.pieces, task);
+        let body = Body::of_task(self.encoding, self.pieces, task, self.charge);
         respond(StatusCode::OK, content_type(self.encoding), body)
     }
 }
 
-pub(crate) fn stream(encoding: Encoding, bounds: Arc<Bounds>) -> (Sink, Unfilled) {
+pub(crate) fn stream(encoding: Encoding, bounds: Arc<Bounds>, kind: Kind) -> (Sink, Unfilled) {
     let (sender, pieces) = mpsc::channel(1);
-    (Sink::new(sender, bounds), Unfilled { encoding, pieces })
+    let charge = bounds.holder.charge(kind, STREAM_BYTES);
+    (
+        Sink::new(sender, bounds),
+        Unfilled {
+            encoding,
+            pieces,
+            charge,
+        },
+    )
 }
 
 /// The response with the only answer of a call.
-pub(crate) async fn unary(answer: Answer, bounds: &Arc<Bounds>) -> Result<Response<Body>, Status> {
+pub(crate) fn unary(answer: Answer, bounds: &Arc<Bounds>) -> Result<Response<Body>, Status> {
     let framed = answer.framed(false)?;
     let encoding = framed.encoding;
     if framed.lists.is_empty() {
         bounds.metrics.sent_bytes.inc_by(framed.tail.len() as u64);
-        let body = Body::of_answer(encoding, framed.tail.into());
+        let charge = bounds
+            .holder
+            .charge(Kind::Answer, PIECE_BYTES + framed.tail.len());
+        let body = Body::of_answer(encoding, charge.attach(framed.tail));
         return Ok(respond(StatusCode::OK, content_type(encoding), body));
     }
-    let place = take_place(&bounds.large_answers).await?;
-    let (mut sink, response) = stream(encoding, bounds.clone());
+    let (mut sink, response) = stream(encoding, bounds.clone(), Kind::Request);
     Ok(response.filled_by(async move {
-        let sent = sink.send_large(framed, place).await;
+        let sent = unless_ended(&sink.holder.clone(), sink.send_large(framed)).await;
         sink.end(sent).await;
     }))
 }

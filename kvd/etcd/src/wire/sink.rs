@@ -1,85 +1,138 @@
 //! Sends the answers of a call at the pace of its client.
+//!
+//! A client may take any time. What it has not read is charged to its call, which the node ends if
+//! others need that memory.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use kvd_account::{Charge, Holder, Kind};
+use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::body::Piece;
-use super::list::{Out, Target};
-use super::{Answer, Bounds, STALL_MAX, take_place};
+use super::list::{SHORT_BYTES, Target};
+use super::{Answer, Bounds, Out, PIECE_BYTES};
 use crate::pace::Pace;
 
 /// The way to the body of a response.
 pub(crate) struct Sink {
     pieces: mpsc::Sender<Piece>,
     bounds: Arc<Bounds>,
+    pub(crate) holder: Arc<Holder>,
+    /// The memory for the piece that is being built.
+    reserved: Option<Charge>,
+    /// The memory of sorted keys that wait to be sent.
+    pub(super) batch: Charge,
     /// Only a part of a message was sent, so nothing can follow.
     is_torn: bool,
 }
 
 impl Sink {
     pub(super) fn new(pieces: mpsc::Sender<Piece>, bounds: Arc<Bounds>) -> Sink {
+        let holder = bounds.holder.stream();
         Sink {
             pieces,
+            batch: holder.charge(Kind::Answer, 0),
+            holder,
             bounds,
+            reserved: None,
             is_torn: false,
         }
     }
 
     /// Waits until the next short message can be sent at once. Call it before taking a view.
     pub(crate) async fn ready(&self) -> Result<(), Status> {
-        self.pieces.reserve().await.map(drop).map_err(|_| gone())
+        drop(self.pieces.reserve().await.map_err(|_| gone())?);
+        if self.holder.held(Kind::Answer) > SHORT_BYTES && !self.has_room() {
+            drop(self.holder.reserve(0).await);
+        }
+        Ok(())
     }
 
-    /// Sends a message of a stream. The client may take any time for a short one.
+    pub(super) fn has_room(&self) -> bool {
+        self.holder.may_take(Kind::Answer, 0)
+    }
+
+    /// Waits for the client, and for the memory to build a piece of about this size.
+    pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
+        if self.reserved.is_none() {
+            drop(self.pieces.reserve().await.map_err(|_| gone())?);
+            // A batch must not wait for the room that only its own end can make.
+            self.reserved = Some(match self.batch.bytes() >= bytes {
+                true => self.holder.charge(Kind::Answer, bytes),
+                false => self.holder.reserve(bytes).await,
+            });
+        }
+        if let Some(reserved) = &mut self.reserved {
+            reserved.resize(bytes.max(reserved.bytes()));
+        }
+        Ok(())
+    }
+
+    /// Sends a message of a stream.
     pub(crate) async fn send(&mut self, answer: Answer) -> Result<(), Status> {
         let framed = answer.framed(true)?;
         if !framed.lists.is_empty() {
-            let place = take_place(&self.bounds.large_answers).await?;
-            return self.send_large(framed, place).await;
+            return self.send_large(framed).await;
         }
-        self.send_piece(framed.tail.into()).await
+        self.send_piece(framed.tail).await
     }
 
-    /// As [`Sink::send`], for a caller that holds a view or much memory meanwhile.
-    pub(crate) async fn send_soon(&mut self, answer: Answer) -> Result<(), Status> {
-        let ready = tokio::time::timeout(STALL_MAX, self.ready()).await;
-        ready.map_err(|_| stalled())??;
-        let place = take_place(&self.bounds.large_answers).await?;
-        self.send_large(answer.framed(true)?, place).await
-    }
-
-    pub(super) async fn send_large(
-        &mut self,
-        framed: Answer,
-        place: OwnedSemaphorePermit,
-    ) -> Result<(), Status> {
-        self.is_torn = true;
-        let place = Arc::new(place);
-        let slices = Slices { sink: self, place };
+    pub(super) async fn send_large(&mut self, framed: Answer) -> Result<(), Status> {
+        let _view = self.holder.keep_view();
         let (mut buffer, mut pace) = (Vec::new(), Pace::new());
         for (before, field, list) in framed.lists {
             buffer.extend_from_slice(&before);
-            let target = Target::Send(&slices);
+            let target = Target::Send(self);
             let mut out = Out::new(framed.encoding, field, &mut buffer, target, &mut pace);
             list.write(&mut out).await?;
         }
         buffer.extend_from_slice(&framed.tail);
-        slices.send(buffer).await?;
+        self.send_slice(buffer).await?;
         self.is_torn = false;
         Ok(())
     }
 
-    async fn send_piece(&self, bytes: Bytes) -> Result<(), Status> {
-        self.bounds.metrics.sent_bytes.inc_by(bytes.len() as u64);
-        let sent = self.pieces.send(Piece::Data(bytes)).await;
-        sent.map_err(|_| gone())
+    /// Sends a part of a message.
+    pub(super) async fn send_slice(&mut self, mut bytes: Vec<u8>) -> Result<(), Status> {
+        self.is_torn = true;
+        bytes.shrink_to_fit();
+        self.send_piece(bytes).await
+    }
+
+    /// Sends a part of a message, and a value that it shares with the store. The value is charged,
+    /// because it may outlast its key.
+    pub(super) async fn send_shared(
+        &mut self,
+        before: Vec<u8>,
+        value: Bytes,
+    ) -> Result<(), Status> {
+        let reserved = self.reserved.take();
+        self.send_slice(before).await?;
+        self.reserved = reserved;
+        self.send_piece(value).await
+    }
+
+    async fn send_piece(&mut self, piece: impl AsRef<[u8]> + Send + 'static) -> Result<(), Status> {
+        let bytes = piece.as_ref().len();
+        let charge = self.holder.charge(Kind::Answer, PIECE_BYTES + bytes);
+        self.reserved = None;
+        if bytes > 0 {
+            self.bounds.metrics.sent_bytes.inc_by(bytes as u64);
+            self.pieces
+                .send(Piece::Data(charge.attach(piece)))
+                .await
+                .map_err(|_| gone())?;
+            self.holder.note_sent(bytes);
+        }
+        Ok(())
     }
 
     /// Ends the call. After a torn message the stream is reset.
-    pub(crate) async fn end(self, ended: Result<(), Status>) {
+    pub(crate) async fn end(mut self, ended: Result<(), Status>) {
+        self.reserved = None;
+        self.batch.resize(0);
         if !self.is_torn {
             // The send fails if the client has left.
             let _ = self.pieces.send(Piece::End(ended)).await;
@@ -87,46 +140,21 @@ impl Sink {
     }
 }
 
-/// Sends the slices of one large message.
-pub(super) struct Slices<'a> {
-    sink: &'a Sink,
-    place: Arc<OwnedSemaphorePermit>,
-}
-
-/// A slice keeps the place of its message until the connection has written it. So a client that
-/// never reads runs out of places, however often its calls are ended.
-struct Slice<B> {
-    bytes: B,
-    _place: Arc<OwnedSemaphorePermit>,
-}
-
-impl<B: AsRef<[u8]>> AsRef<[u8]> for Slice<B> {
-    fn as_ref(&self) -> &[u8] {
-        self.bytes.as_ref()
-    }
-}
-
-impl Slices<'_> {
-    pub(super) async fn send(
-        &self,
-        bytes: impl AsRef<[u8]> + Send + 'static,
-    ) -> Result<(), Status> {
-        if bytes.as_ref().is_empty() {
-            return Ok(());
-        }
-        let _place = self.place.clone();
-        let sending = self
-            .sink
-            .send_piece(Bytes::from_owner(Slice { bytes, _place }));
-        let sent = tokio::time::timeout(STALL_MAX, sending).await;
-        sent.map_err(|_| stalled())?
+/// Runs the work of a call until the node needs its memory. Clients repeat a read, and resume a
+/// watch, after this status.
+pub(crate) async fn unless_ended(
+    holder: &Holder,
+    work: impl Future<Output = Result<(), Status>>,
+) -> Result<(), Status> {
+    tokio::select! {
+        biased;
+        done = work => done,
+        () = holder.ended() => Err(Status::unavailable(
+            "kvd: memory is short, and the answer to this call was read too slowly",
+        )),
     }
 }
 
 fn gone() -> Status {
     Status::cancelled("context canceled")
-}
-
-fn stalled() -> Status {
-    Status::unavailable("kvd: the client does not read a large answer")
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
+use kvd_account::Kind;
 use kvd_api::cause::Limit;
 use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_client::backup::BackupHeader;
@@ -37,6 +38,8 @@ struct Stream {
     asked: Sender<u64>,
     /// Dead once the thread has ended.
     thread: Weak<()>,
+    /// The turnover when its view was taken.
+    taken_at: u64,
 }
 
 impl BackupStreams {
@@ -53,8 +56,21 @@ impl BackupStreams {
         self.open.remove(&client);
     }
 
+    /// Drops the backups that began before this turnover.
+    pub(crate) fn end_before(&mut self, turnover: u64) {
+        self.open.retain(|_, stream| stream.taken_at >= turnover);
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.open.values().any(|it| it.thread.strong_count() > 0)
+    }
+
     /// Passes a request to the thread of its backup. A refusal is returned, for the loop to answer.
-    pub(crate) fn follow(&mut self, order: BackupOrder) -> Result<(), (ClientId, ResponseFrame)> {
+    pub(crate) fn follow(
+        &mut self,
+        order: BackupOrder,
+        turnover: u64,
+    ) -> Result<(), (ClientId, ResponseFrame)> {
         let BackupOrder { client, id, begins } = order;
         let refuse = |refusal| {
             let body = Response::Refused(refusal);
@@ -67,7 +83,7 @@ impl BackupStreams {
             if self.open.len() >= STREAMS_MAX {
                 return refuse(Limit::Backups.overloaded(STREAMS_MAX as u64));
             }
-            let stream = self.begin(client, *state);
+            let stream = self.begin(client, *state, turnover);
             self.open.insert(client, stream);
         }
         let stream = self.open.get(&client);
@@ -75,11 +91,17 @@ impl BackupStreams {
             return Ok(());
         }
         self.open.remove(&client);
-        let why = "unknown backup: its state is kept for 60 s without a request; begin a new one";
+        let why = "unknown backup: its state is kept for 60 s without a request, and only \
+                   while the node has the memory; begin a new one";
         refuse(Refusal::BadRequest { why: why.into() })
     }
 
-    fn begin(&self, client: ClientId, (store, context): (Store, SnapshotContext)) -> Stream {
+    fn begin(
+        &self,
+        client: ClientId,
+        (store, context): (Store, SnapshotContext),
+        taken_at: u64,
+    ) -> Stream {
         let (asked, questions) = channel();
         let (cluster_name, node) = self.names.clone();
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -95,14 +117,23 @@ impl BackupStreams {
         let alive = Arc::new(());
         let thread = Arc::downgrade(&alive);
         tokio::task::spawn_blocking(move || {
-            let _alive = alive;
+            let holder = inbox.account.own();
+            let _kept = (
+                alive,
+                holder.keep_view(),
+                holder.charge(Kind::Request, 2 * PIECE_BYTES),
+            );
             let pieces = Pieces {
                 waiting: header.encode()[..].into(),
                 blocks: SnapshotWriter::new(store, context),
             };
             answer(client, pieces, &questions, &inbox);
         });
-        Stream { asked, thread }
+        Stream {
+            asked,
+            thread,
+            taken_at,
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use kvd_account::{Account, Holder};
 use kvd_api::auth::Principal;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response, ResponseFrame};
 use kvd_store::view::{Freshness, View};
@@ -29,7 +30,18 @@ pub(in crate::node) struct Connector {
 impl Connector {
     /// Opens a connection whose requests have the rights of `principal`.
     pub(in crate::node) fn open(&self, principal: Principal) -> Connection {
-        let (outlet, answers) = Outlet::new();
+        self.open_for(principal, self.account().own(), 1)
+    }
+
+    /// As [`open`](Connector::open), on behalf of a client whose answers become up to `growth` times
+    /// larger when they are encoded.
+    pub(in crate::node) fn open_for(
+        &self,
+        principal: Principal,
+        holder: Arc<Holder>,
+        growth: usize,
+    ) -> Connection {
+        let (outlet, answers) = Outlet::new(holder, growth);
         let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         let requests = RequestSender {
             client: self.ids.next(),
@@ -65,6 +77,10 @@ impl Connector {
         let sent = self.inbox.send_with_viewer(request, reply).await;
         sent.map_err(|Stopped| Refusal::Stopping)?;
         answer.await.unwrap_or(Err(Refusal::Stopping))
+    }
+
+    pub(in crate::node) fn account(&self) -> &Arc<Account> {
+        &self.inbox.account
     }
 
     /// For those who read a large request before they send it here.

@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use kvd_account::Kind;
 use kvd_api::auth::Principal;
 use kvd_api::cause::Limit;
 use kvd_api::codec::DecodeError;
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Semaphore;
 
+use super::in_flight::InFlight;
 use crate::node::inbox::Inbox;
 use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, WeakOutlet};
@@ -18,6 +19,9 @@ use kvd_core::driver::{ClientId, Input};
 
 /// The most requests that follow another one into the inbox, where they share its place.
 const FOLLOWING_MAX: usize = 255;
+
+/// A stream does not keep the buffer of a longer batch.
+const KEPT_BYTES: usize = 16 << 10;
 
 /// Why a stream is not read any further.
 enum Ended {
@@ -34,11 +38,11 @@ pub(super) async fn read_requests<R: AsyncRead + Unpin>(
     mut receiver: FrameReceiver<R>,
     outlet: &WeakOutlet,
     inbox: &Inbox,
-    permits: &Semaphore,
+    in_flight: &InFlight,
 ) {
     let ended = loop {
         if let Err(ended) =
-            read_batch(client, &principal, &mut receiver, outlet, inbox, permits).await
+            read_batch(client, &principal, &mut receiver, outlet, inbox, in_flight).await
         {
             break ended;
         }
@@ -59,15 +63,34 @@ async fn read_batch<R: AsyncRead + Unpin>(
     receiver: &mut FrameReceiver<R>,
     outlet: &WeakOutlet,
     inbox: &Inbox,
-    permits: &Semaphore,
+    in_flight: &InFlight,
 ) -> Result<(), Ended> {
-    let frame = next_request(receiver, outlet, &inbox.intake).await?;
+    in_flight.wait_for_memory(outlet).await;
+    let permits = &in_flight.permits;
+    let (frame, bytes) = next_request(receiver, outlet, &inbox.intake).await?;
     permits.acquire().await.map_err(|_| Ended::Closed)?.forget();
     let mut following = Vec::new();
-    let room = permits.available_permits().min(FOLLOWING_MAX);
+    let most = if in_flight.has_memory_for(FOLLOWING_MAX) {
+        FOLLOWING_MAX
+    } else {
+        0
+    };
+    let room = permits.available_permits().min(most);
+    let buffered = receiver.buffered_bytes();
     let read = take_arrived(receiver, room, &mut following);
     // Only this task takes permits, so they are still there.
     permits.forget_permits(following.len());
+    in_flight.add(
+        1 + following.len(),
+        bytes + buffered - receiver.buffered_bytes(),
+    );
+    let is_admitted = in_flight.admit(&frame, outlet);
+    following.retain(|it| in_flight.admit(it, outlet));
+    let frame = match is_admitted {
+        true => frame,
+        false if following.is_empty() => return read,
+        false => following.remove(0),
+    };
     let first = Input::Request {
         client,
         principal: principal.clone(),
@@ -77,18 +100,19 @@ async fn read_batch<R: AsyncRead + Unpin>(
     sent.map_err(|_| Ended::Closed).and(read)
 }
 
+/// The next request, and its length.
 async fn next_request<R: AsyncRead + Unpin>(
     receiver: &mut FrameReceiver<R>,
     outlet: &WeakOutlet,
     intake: &Intake,
-) -> Result<RequestFrame, Ended> {
+) -> Result<(RequestFrame, usize), Ended> {
     let received = intake.recv(receiver, outlet).await.map_err(Ended::Broken)?;
     let (bytes, share) = received.ok_or(Ended::Closed)?;
     let mut frame = RequestFrame::decode(&bytes).map_err(Ended::Invalid)?;
     if let Some(share) = share {
         share.attach_to_write(&mut frame);
     }
-    Ok(frame)
+    Ok((frame, bytes.len()))
 }
 
 /// Decodes at most `room` requests that have been read already. They need no share of the intake,
@@ -110,32 +134,46 @@ fn take_arrived<R: AsyncRead + Unpin>(
 pub(super) async fn write_answers<W: AsyncWrite + Unpin>(
     mut sender: FrameSender<W>,
     mut answers: Answers,
-    permits: Arc<Semaphore>,
+    in_flight: Arc<InFlight>,
 ) {
-    if let Err(error) = write_all(&mut sender, &mut answers, &permits).await {
+    let written = tokio::select! {
+        biased;
+        () = in_flight.holder.ended() => Ok(()),
+        written = write_all(&mut sender, &mut answers, &in_flight) => written,
+    };
+    if let Err(error) = written {
         tracing::debug!(%error, "client went away before its answers");
     }
     // No permit comes back. Without this the reader could wait for one for ever, and the
     // node would never learn that the client has disconnected.
-    permits.close();
+    in_flight.permits.close();
 }
 
 async fn write_all<W: AsyncWrite + Unpin>(
     sender: &mut FrameSender<W>,
     answers: &mut Answers,
-    permits: &Semaphore,
+    in_flight: &InFlight,
 ) -> Result<(), FrameError> {
     while let Some(first) = answers.recv().await {
         let mut count = permits_of(&first);
-        queue(sender, first)?;
+        in_flight.note_answer(first.id);
+        queue(sender, &first)?;
         while sender.queued_bytes() < BATCH_BYTES
             && let Some(answer) = answers.try_recv()
         {
             count += permits_of(&answer);
-            queue(sender, answer)?;
+            in_flight.note_answer(answer.id);
+            queue(sender, &answer)?;
         }
-        sender.send_queued().await?;
-        permits.add_permits(count);
+        let holder = &in_flight.holder;
+        let encoded = holder.charge(Kind::Answer, sender.queued_bytes());
+        sender
+            .send_queued_with(|bytes| holder.note_sent(bytes))
+            .await?;
+        if encoded.bytes() > KEPT_BYTES {
+            sender.shrink();
+        }
+        in_flight.remove(count);
     }
     // The node has ended the stream. What was written must arrive before the connection closes.
     sender.finish().await
@@ -150,7 +188,7 @@ fn permits_of(frame: &ResponseFrame) -> usize {
 /// client would ask again for ever.
 fn queue<W: AsyncWrite + Unpin>(
     sender: &mut FrameSender<W>,
-    answer: ResponseFrame,
+    answer: &ResponseFrame,
 ) -> Result<(), FrameError> {
     let queued = sender.queue(|buffer| answer.encode_into(buffer));
     let Err(FrameError::TooLarge { bytes, limit }) = queued else {
@@ -188,6 +226,7 @@ mod tests {
         let (inbox, mut events) = Inbox::new(2 * IN_FLIGHT_MAX);
         let mut clients = Clients::default();
         let client = NewClient {
+            door: kvd_account::Door::Quic,
             principal: Principal::new(Role::Client, "app"),
             receiver: FrameReceiver::new(requests, FRAME_BYTES),
             sender: FrameSender::new(answers, FRAME_BYTES),
@@ -219,24 +258,33 @@ mod tests {
         assert!(matches!(gone, Ok(Some(Input::ClientGone(_)))), "{gone:?}");
     }
 
+    fn in_flight() -> InFlight {
+        InFlight::new(Arc::<kvd_account::Account>::default().own())
+    }
+
     #[tokio::test]
     async fn answers_that_nobody_reads_are_not_encoded_ahead() {
         let (answers, _unread) = tokio::io::duplex(64);
-        let (outlet, mut waiting) = Outlet::new();
+        let (outlet, mut waiting) = Outlet::new(Arc::<kvd_account::Account>::default().own(), 1);
         let why = "x".repeat(BATCH_BYTES / 4);
         for id in 0..100 {
             let why = why.clone();
             let body = Response::Refused(Refusal::BadRequest { why });
             assert!(outlet.send(ResponseFrame { id, body }));
         }
-        let permits = Semaphore::new(0);
+        let in_flight = in_flight();
+        in_flight.permits.forget_permits(usize::MAX);
         let mut sender = FrameSender::new(answers, FRAME_BYTES);
-        let writing = write_all(&mut sender, &mut waiting, &permits);
+        let writing = write_all(&mut sender, &mut waiting, &in_flight);
         let stuck = tokio::time::timeout(Duration::from_millis(50), writing).await;
         assert!(stuck.is_err(), "{stuck:?}");
         let left = std::iter::from_fn(|| waiting.try_recv()).count();
         assert!(left >= 95, "{left} are left");
-        assert_eq!(permits.available_permits(), 0, "nothing was delivered");
+        assert_eq!(
+            in_flight.permits.available_permits(),
+            0,
+            "nothing was delivered"
+        );
     }
 
     #[tokio::test]
@@ -252,14 +300,16 @@ mod tests {
         theirs.send_all(&frames).await.unwrap();
         let principal = Arc::new(Principal::new(Role::Client, "app"));
         let receiver = FrameReceiver::new(requests, FRAME_BYTES);
-        let outlet = Outlet::new().0.downgrade();
+        let outlet = Outlet::new(Arc::<kvd_account::Account>::default().own(), 1)
+            .0
+            .downgrade();
         read_requests(
             ClientId(1),
             principal,
             receiver,
             &outlet,
             &inbox,
-            &Semaphore::new(8),
+            &in_flight(),
         )
         .await;
         let queued = events.try_recv().unwrap();

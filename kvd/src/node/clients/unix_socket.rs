@@ -71,6 +71,7 @@ pub(crate) fn listen(
             if let Some(principal) = principal_of(&stream) {
                 let (read, write) = stream.into_split();
                 let client = NewClient {
+                    door: kvd_account::Door::Socket,
                     principal,
                     receiver: FrameReceiver::new(read, frame_bytes_max),
                     sender: FrameSender::new(write, frame_bytes_max),

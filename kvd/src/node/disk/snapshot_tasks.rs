@@ -1,13 +1,16 @@
 //! Writes, sends and receives snapshots on threads and tasks of their own, so that the loop never
 //! waits for one.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
+use kvd_store::snapshot::SnapshotHeader;
+use kvd_store::store::Store;
 use raft_core::{EntryId, Envelope, NodeId, SnapshotOutcome};
 use raft_log::fs::OsFs;
 use raft_net::{Endpoint, IncomingSnapshot};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::log_thread::FromLog;
 use crate::exit::Failure;
@@ -21,6 +24,8 @@ use kvd_core::storage::snapshots::{Divergence, SnapshotDir, SnapshotDirError};
 /// Chunks that are read ahead of the network, or received ahead of the disk.
 const CHUNKS_AHEAD: usize = 4;
 
+const FREED_CHECK_EVERY: Duration = Duration::from_millis(20);
+
 /// Name of the problem that no snapshot can be written.
 const WRITING: &str = "snapshots";
 
@@ -33,6 +38,8 @@ pub(crate) struct SnapshotTasks {
     pub(crate) failures: mpsc::UnboundedSender<FromLog>,
     pub(crate) cluster: u32,
     pub(crate) problems: KnownProblems,
+    /// The memory has room for one incoming state.
+    pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl SnapshotTasks {
@@ -161,12 +168,14 @@ impl SnapshotTasks {
         &self,
         ticket: u64,
         mut incoming: IncomingSnapshot,
-        taken: tokio::sync::oneshot::Receiver<()>,
+        vacated: oneshot::Receiver<Weak<()>>,
+        taken: oneshot::Receiver<()>,
     ) {
         let tasks = self.clone();
         tokio::spawn(async move {
             let problem = format!("snapshots from {}", incoming.from());
-            match tasks.stage(ticket, &mut incoming).await {
+            let _only = tasks.receiving.lock().await;
+            match tasks.stage(ticket, &mut incoming, vacated).await {
                 Ok(staged) => {
                     tasks.problems.end(&problem);
                     let _ = tasks
@@ -196,6 +205,7 @@ impl SnapshotTasks {
         &self,
         ticket: u64,
         incoming: &mut IncomingSnapshot,
+        vacated: oneshot::Receiver<Weak<()>>,
     ) -> anyhow::Result<StagedSnapshot> {
         let PeerMessage::Raft(envelope) = peer::decode(self.cluster, incoming.header().clone())?
         else {
@@ -209,6 +219,7 @@ impl SnapshotTasks {
         let Some(meta) = envelope.message.snapshot().cloned() else {
             anyhow::bail!("not a snapshot message");
         };
+        let id = meta.id;
         let (chunks, mut waiting) = mpsc::channel::<Bytes>(CHUNKS_AHEAD);
         let dir = self.dir.clone();
         let writing = tokio::task::spawn_blocking(move || {
@@ -227,14 +238,49 @@ impl SnapshotTasks {
         let file = writing
             .await?
             .inspect_err(|error| self.end_if_fatal(error))?;
-        let finished = tokio::task::spawn_blocking(move || file.finish()).await?;
-        let (header, store) = finished.inspect_err(|error| self.end_if_fatal(error))?;
+        let finished = tokio::task::spawn_blocking(move || file.store()).await?;
+        let (header, store) = match finished.inspect_err(|error| self.end_if_fatal(error))? {
+            Some(built) => built,
+            None => self.load_instead(ticket, id, vacated).await?,
+        };
         Ok(StagedSnapshot {
             ticket,
             envelope,
             header,
             store,
         })
+    }
+
+    /// Loads a stored snapshot in place of the present state.
+    async fn load_instead(
+        &self,
+        ticket: u64,
+        id: EntryId,
+        vacated: oneshot::Receiver<Weak<()>>,
+    ) -> anyhow::Result<(SnapshotHeader, Store)> {
+        // The send fails if the loop has ended, and then so does `vacated`.
+        let _ = self
+            .inbox
+            .send(Input::Vacate {
+                ticket,
+                index: id.index,
+            })
+            .await;
+        let Ok(old_state) = vacated.await else {
+            anyhow::bail!("this node does not need the snapshot");
+        };
+        tracing::info!(%id, "freeing the state to load a snapshot");
+        while old_state.strong_count() > 0 {
+            tokio::time::sleep(FREED_CHECK_EVERY).await;
+        }
+        let dir = self.dir.clone();
+        let loaded = tokio::task::spawn_blocking(move || dir.load_stored(id)).await;
+        let loaded = loaded.expect("snapshot loading does not panic");
+        if let Err(error) = &loaded {
+            // Only a new start gives this node a state. The send fails if the loop has ended.
+            let _ = self.failures.send(FromLog::Failed(Failure::from(error)));
+        }
+        Ok(loaded?)
     }
 }
 

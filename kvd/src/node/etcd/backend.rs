@@ -2,8 +2,10 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use kvd_account::Account;
 use kvd_api::auth::Principal;
 use kvd_api::etcd::Alarm;
 use kvd_api::health::assess;
@@ -34,9 +36,17 @@ pub(in crate::node) struct Backend {
 
 /// Where the loop posts the standing of the node, so that a call need not ask for it.
 #[derive(Clone, Default)]
-pub(in crate::node) struct Board(Arc<Mutex<Standing>>);
+pub(in crate::node) struct Board {
+    standing: Arc<Mutex<Standing>>,
+    /// The watchers of the etcd API, which it posts for the loop.
+    watchers: Arc<AtomicUsize>,
+}
 
 impl Board {
+    pub(in crate::node) fn watchers(&self) -> usize {
+        self.watchers.load(Ordering::Relaxed)
+    }
+
     /// Must be called before the answers of a turn leave.
     pub(in crate::node) fn post(&self, cluster: u32, driver: &Driver) {
         let store = driver.store();
@@ -45,7 +55,7 @@ impl Board {
                 .etcd()
                 .is_some_and(|it| it.alarms().any(|(_, alarm)| alarm == kind))
         };
-        let mut standing = self.0.lock();
+        let mut standing = self.standing.lock();
         // Clients take 0 for "not set".
         standing.cluster = u64::from(cluster).max(1);
         standing.member = driver.node().id().0;
@@ -60,7 +70,7 @@ impl Board {
         standing.is_drained = driver.is_drained();
         standing.is_removed = driver.is_removed();
         standing.election_timeout = Duration::from_micros(driver.election_timeout_us());
-        standing.watchers_max = driver.watchers_max();
+        standing.watchers_max = driver.watchers_max().saturating_sub(driver.watcher_count());
         standing.limits = driver.command_limits();
         standing.is_store_prepared = store.etcd().is_some();
     }
@@ -68,7 +78,7 @@ impl Board {
 
 impl kvd_etcd::Node for Backend {
     fn standing(&self) -> Standing {
-        *self.board.0.lock()
+        *self.board.standing.lock()
     }
 
     fn receiving_bytes_max(&self) -> usize {
@@ -77,6 +87,14 @@ impl kvd_etcd::Node for Backend {
 
     fn window_bytes_max(&self) -> u32 {
         u32::try_from(self.budget.client_window_bytes()).unwrap_or(u32::MAX)
+    }
+
+    fn account(&self) -> Arc<Account> {
+        self.asker.connector.account().clone()
+    }
+
+    fn note_watchers(&self, count: usize) {
+        self.board.watchers.store(count, Ordering::Relaxed);
     }
 
     fn share(&self, bytes: usize) -> Box<dyn kvd_etcd::Share> {

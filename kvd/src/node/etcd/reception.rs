@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
+use kvd_account::Account;
 use kvd_api::auth::Principal;
 use kvd_etcd::{Caller, Server};
 use raft_net::{CertificateDer, SecureStream};
@@ -19,6 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use super::users::Users;
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::{LOGIN_STAY, Lobby, Seat};
+use crate::node::memory::pace_connections;
 
 /// The first byte of TLS. No HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -34,6 +36,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 pub(super) struct Reception {
     server: Server,
     users: Users,
+    account: Arc<Account>,
     places: Arc<Semaphore>,
     connections_max: u32,
     problems: KnownProblems,
@@ -56,11 +59,17 @@ enum Opened {
 }
 
 impl Reception {
-    pub(super) fn new(server: Server, users: Users, connections_max: usize) -> Reception {
+    pub(super) fn new(
+        server: Server,
+        users: Users,
+        account: Arc<Account>,
+        connections_max: usize,
+    ) -> Reception {
         let connections_max = u32::try_from(connections_max).unwrap_or(u32::MAX);
         Reception {
             server,
             users,
+            account,
             places: Arc::new(Semaphore::new(connections_max as usize)),
             connections_max,
             problems: KnownProblems::default(),
@@ -70,6 +79,7 @@ impl Reception {
     pub(super) async fn accept_all(self: Arc<Self>, mut socket: TcpListener) {
         let lobby = Lobby::new();
         loop {
+            pace_connections(&self.account).await;
             let (stream, remote) = axum::serve::Listener::accept(&mut socket).await;
             let seat = lobby.enter(remote.ip()).await;
             tokio::spawn(self.clone().receive(stream, Guest { remote, seat }));

@@ -26,7 +26,7 @@ impl EventLoop {
                 // The caller may have stopped waiting.
                 let _ = done.send(self.reconfigure(&config));
             }
-            Some(Control::OwnProcess(release)) => self.memory.release = Some(release),
+            Some(Control::OwnProcess(allocator)) => self.memory.own_process(allocator),
             Some(Control::PassOrders(owner)) => self.owner = Owner::new(owner),
             Some(Control::Shutdown) => {
                 self.observer.recorder.record(kvd_timeline::Event::Stopping);

@@ -37,6 +37,7 @@ impl EventLoop {
                     self.disk.snapshots.send(endpoint, to, envelope);
                 }
                 Output::SnapshotTaken { ticket } => self.disk.snapshot_taken(ticket),
+                Output::Vacated { ticket, family } => self.disk.vacated(ticket, family),
                 Output::Scrub { client, id } => self.disk.scrub(client, id),
                 Output::Quarantine(suspect) => self.disk.snapshots.quarantine(suspect),
                 Output::EndQuarantine(id) => self.disk.snapshots.end_quarantine(id),
@@ -48,7 +49,11 @@ impl EventLoop {
                 }
                 Output::UseReserve => self.disk.use_reserve(&self.shared.driver),
                 Output::Backup(order) => {
-                    if let Err((client, refusal)) = self.backups.streams.follow(order) {
+                    if let Err((client, refusal)) = self
+                        .backups
+                        .streams
+                        .follow(order, self.shared.driver.turnover())
+                    {
                         self.answer(client, refusal);
                     }
                 }

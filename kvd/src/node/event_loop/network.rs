@@ -68,6 +68,7 @@ impl EventLoop {
             return tracing::warn!(remote = %stream.remote, "client stream of a node refused");
         };
         let client = NewClient {
+            door: kvd_account::Door::Quic,
             principal,
             receiver: stream.receiver,
             sender: stream.sender,

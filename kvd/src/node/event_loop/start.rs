@@ -65,7 +65,7 @@ impl EventLoop {
         let memory = Memory::start(
             config.memory_bytes,
             found,
-            inbox.intake.clone(),
+            &inbox,
             booted.snapshots.clone(),
             &mut booted.driver,
         );
@@ -130,8 +130,15 @@ impl EventLoop {
             failures: tell_reports,
             cluster,
             problems: problems.clone(),
+            receiving: Arc::default(),
         };
-        let disk = Disk::start(data, clients.add(), booted.worker, booted.reader, snapshots);
+        let disk = Disk::start(
+            data,
+            clients.add(inbox.account.own()),
+            booted.worker,
+            booted.reader,
+            snapshots,
+        );
         let disk = disk.map_err(no_thread)?;
         let certificates = Certificates::keep(config, booted.certificate_files, endpoint.clone());
         let backups = Backups::start(config, inbox.clone(), connector).map_err(no_thread)?;

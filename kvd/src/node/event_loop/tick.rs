@@ -21,7 +21,9 @@ impl EventLoop {
         if ticks.is_multiple_of(FACTS_TICKS) {
             self.measure();
         }
-        self.memory.tick(&mut self.shared.driver);
+        self.memory
+            .tick(&mut self.shared.driver, &mut self.backups.streams);
+        self.replies.follow(self.memory.budget());
         self.observer.record_writes(&mut self.shared);
         self.links.begin_tick(&mut self.shared);
         if ticks.is_multiple_of(OUTSIDERS_TICKS) {

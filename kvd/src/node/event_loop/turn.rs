@@ -50,8 +50,12 @@ impl EventLoop {
         self.revocations.follow(&mut self.shared);
         if let Some(etcd) = &self.etcd {
             etcd.board.post(self.shared.cluster, &self.shared.driver);
+            self.shared
+                .driver
+                .step(Note::OtherWatchers(etcd.board.watchers()).into());
         }
         let done = self.carry_out(effects)?;
+        self.memory.share_room(&mut self.shared.driver);
         self.disk.follow_room(&self.shared.driver);
         let is_over = |limit: tokio::time::Instant| limit <= tokio::time::Instant::now();
         Ok((done || self.stopping.is_some_and(is_over)).then_some(End::Stopped))

@@ -10,11 +10,13 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use axum::serve::IncomingStream;
+use kvd_account::{Holder, Kind};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Response;
 use raft_net::CertificateDer;
 
 use super::authorization::{is_login, login_required, not_logged_in, token};
+use super::charged::charged;
 use super::connections::{Bounded, Place};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
@@ -29,6 +31,7 @@ pub(super) struct Caller {
     chain: Option<Arc<[CertificateDer<'static>]>>,
     pub(super) address: IpAddr,
     pub(super) place: Place,
+    pub(super) holder: Arc<Holder>,
 }
 
 /// What a request tells about its client.
@@ -53,6 +56,7 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
             chain: None,
             address: stream.remote_addr().ip(),
             place: stream.io().place.clone(),
+            holder: stream.io().stream.holder().clone(),
         }
     }
 }
@@ -63,6 +67,7 @@ impl Connected<IncomingStream<'_, Secured>> for Caller {
             chain: Some(stream.io().chain().into()),
             address: stream.remote_addr().ip(),
             place: stream.io().get_ref().place.clone(),
+            holder: stream.io().get_ref().stream.holder().clone(),
         }
     }
 }
@@ -127,10 +132,16 @@ pub(super) async fn admit(
         Err(Unserved::Login(error)) => return not_logged_in(error),
     };
     let may_log_in = principal.borrowed().is_anonymous() && !is_login(&request);
-    let place = proofs.caller.place.clone();
+    let Caller { place, holder, .. } = proofs.caller.clone();
     request.extensions_mut().insert(principal);
     request.extensions_mut().insert(proofs);
-    let response = serve_at(&place, request, next).await;
+    // The result of a write cannot wait for room, so the request does.
+    if !holder.may_take(Kind::Answer, 0) {
+        drop(holder.reserve(0).await);
+    }
+    let response = serve_at(&place, request, next)
+        .await
+        .map(|body| charged(body, holder));
     // The store refuses an anonymous caller only while auth is enabled.
     match may_log_in && response.status() == StatusCode::FORBIDDEN {
         true => in_place_of(&response, login_required()),
@@ -167,7 +178,9 @@ impl FromRequestParts<Arc<Site>> for Endpoint {
     async fn from_request_parts(parts: &mut Parts, site: &Arc<Site>) -> Result<Self, HttpResponse> {
         let principal = Extension::<Principal>::from_request_parts(parts, site).await;
         let Extension(principal) = principal.map_err(|error| error.into_response())?;
-        Ok(Endpoint::new(site.clone(), principal))
+        let caller = ConnectInfo::<Caller>::from_request_parts(parts, site).await;
+        let ConnectInfo(caller) = caller.map_err(|error| error.into_response())?;
+        Ok(Endpoint::new(site.clone(), principal, caller.holder))
     }
 }
 

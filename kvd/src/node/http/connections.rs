@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use axum::serve::Listener;
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
+use kvd_account::{Account, Door, Holder, Metered};
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use parking_lot::Mutex;
@@ -30,6 +31,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::node::lobby::Seat;
+use crate::node::memory::pace_connections;
 
 /// How long a connection may be idle.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -231,13 +233,22 @@ impl Places {
 /// A listener that serves a limited number of connections at a time.
 pub(super) struct Bounded {
     listener: TcpListener,
+    account: Arc<Account>,
     places: Places,
 }
 
 impl Bounded {
-    pub(super) fn new(listener: TcpListener, connections_max: usize) -> Bounded {
+    pub(super) fn new(
+        listener: TcpListener,
+        connections_max: usize,
+        account: Arc<Account>,
+    ) -> Bounded {
         let places = Places::new(connections_max);
-        Bounded { listener, places }
+        Bounded {
+            listener,
+            account,
+            places,
+        }
     }
 }
 
@@ -246,8 +257,11 @@ impl Listener for Bounded {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
+        pace_connections(&self.account).await;
         let (stream, remote) = Listener::accept(&mut self.listener).await;
-        (Connection::new(stream, self.places.find().await), remote)
+        let place = self.places.find().await;
+        let holder = self.account.connect(Door::Http);
+        (Connection::new(stream, place, holder), remote)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -260,7 +274,7 @@ type Dismissal = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// One connection, with its place.
 pub(super) struct Connection {
-    stream: TcpStream,
+    pub(super) stream: Metered<TcpStream>,
     pub(super) place: Place,
     dismissal: Option<Fuse<Dismissal>>,
     /// When something was last read or written.
@@ -269,9 +283,9 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    fn new(stream: TcpStream, place: Place) -> Connection {
+    fn new(stream: TcpStream, place: Place, holder: Arc<Holder>) -> Connection {
         Connection {
-            stream,
+            stream: Metered::new(stream, holder),
             place,
             dismissal: None,
             active: Instant::now(),
@@ -280,15 +294,21 @@ impl Connection {
     }
 
     /// A connection whose reads and writes fail when it loses this seat.
-    pub(super) fn in_lobby(stream: TcpStream, seat: Seat, places: UsualPlaces) -> Connection {
+    pub(super) fn in_lobby(
+        stream: TcpStream,
+        seat: Seat,
+        places: UsualPlaces,
+        account: &Arc<Account>,
+    ) -> Connection {
         let place = Place::new(None, Kind::Lobby);
         place.0.lock().guest = Some(Guest { seat, places });
-        Connection::new(stream, place)
+        Connection::new(stream, place, account.connect(Door::Lobby))
     }
 
     /// Frees the seat of a client that has shown its certificate.
     pub(super) fn leave_lobby(&mut self) {
         self.place.free_seat();
+        self.stream.holder().enter(Door::Http);
     }
 
     /// Lets all reads and writes fail once this future has completed.
@@ -427,7 +447,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
         let address = listener.local_addr().expect("it is bound");
         let router = Router::new().route("/", get(|| async { "here" }));
-        tokio::spawn(async move { axum::serve(Bounded::new(listener, 2), router).await });
+        tokio::spawn(async move {
+            axum::serve(Bounded::new(listener, 2, Arc::default()), router).await
+        });
         let connect = || async { TcpStream::connect(address).await.expect("it listens") };
         let idle = [connect().await, connect().await, connect().await];
         let mut late = connect().await;

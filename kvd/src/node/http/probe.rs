@@ -58,7 +58,7 @@ async fn answer(site: Arc<Site>, caller: Caller, request: Request) -> HttpRespon
         caller.place.stay_in_lobby(LOGIN_STAY);
         return log_in(State(site), ConnectInfo(caller), request).await;
     }
-    let endpoint = Endpoint::new(site, http_principal());
+    let endpoint = Endpoint::new(site, http_principal(), caller.holder);
     let (head, _) = request.into_parts();
     let whole = match (head.method, head.uri.path()) {
         (Method::GET | Method::HEAD, "/livez") => alive(endpoint).await,

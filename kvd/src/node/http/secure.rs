@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::serve::Listener;
+use kvd_account::Account;
 use raft_net::{Endpoint, SecureStream};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -15,6 +16,7 @@ use tokio::sync::mpsc;
 use super::connections::{Connection, Places, UsualPlaces};
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::Lobby;
+use crate::node::memory::pace_connections;
 use crate::node::tls::certified::{certified, dismissal};
 
 /// Health checkers often speak HTTP/1.0.
@@ -35,6 +37,7 @@ pub(super) struct Secured {
 #[derive(Clone)]
 struct Reception {
     endpoint: Arc<Endpoint>,
+    account: Arc<Account>,
     problems: KnownProblems,
     places: UsualPlaces,
     waiting: mpsc::Sender<Accepted>,
@@ -46,6 +49,7 @@ impl Secured {
         listener: TcpListener,
         connections_max: usize,
         endpoint: Arc<Endpoint>,
+        account: Arc<Account>,
     ) -> io::Result<Secured> {
         let address = listener.local_addr()?;
         let (served, accepted) = mpsc::channel(1);
@@ -53,6 +57,7 @@ impl Secured {
         let places = Places::new(connections_max);
         let reception = Reception {
             endpoint,
+            account,
             problems: KnownProblems::default(),
             places: places.usual.clone(),
             waiting,
@@ -68,9 +73,10 @@ impl Reception {
     async fn accept_all(self, mut listener: TcpListener) {
         let lobby = Lobby::new();
         loop {
+            pace_connections(&self.account).await;
             let (stream, remote) = Listener::accept(&mut listener).await;
             let seat = lobby.enter(remote.ip()).await;
-            let connection = Connection::in_lobby(stream, seat, self.places.clone());
+            let connection = Connection::in_lobby(stream, seat, self.places.clone(), &self.account);
             tokio::spawn(self.clone().receive(connection, remote));
         }
     }

@@ -40,6 +40,8 @@ pub(super) enum WriteError {
     Refused(Refusal),
     /// The answer to one attempt of a request with a key. Another attempt may have had an effect.
     Attempt(Refusal),
+    /// The memory is full. The text says what takes it.
+    Full(Refusal, String),
     /// The answer of the node does not fit the request.
     Unexpected,
 }
@@ -56,6 +58,13 @@ impl Writer {
             true => self.endpoint.ask_with_history(request).await,
             false => self.endpoint.ask(request).await,
         };
+        if let Response::Refused(refusal) = &response
+            && refusal.is_out_of_memory()
+            && !self.has_key()
+            && let Response::Memory(memory) = self.endpoint.ask(Request::Memory).await
+        {
+            return Err(WriteError::Full(refusal.clone(), memory.explain(refusal)));
+        }
         let Response::Written { result, .. } = response else {
             return Err(self.error(response));
         };
@@ -193,7 +202,9 @@ impl WriteError {
 
     pub(super) fn refusal(&self) -> Option<&Refusal> {
         match self {
-            WriteError::Refused(refusal) | WriteError::Attempt(refusal) => Some(refusal),
+            WriteError::Refused(refusal)
+            | WriteError::Attempt(refusal)
+            | WriteError::Full(refusal, _) => Some(refusal),
             WriteError::BadRequest(_) | WriteError::Condition(_) | WriteError::Unexpected => None,
         }
     }
@@ -215,6 +226,7 @@ impl IntoResponse for WriteError {
             }
             WriteError::Refused(refusal) => refused(Response::Refused(refusal)),
             WriteError::Attempt(refusal) => refused_attempt(&refusal),
+            WriteError::Full(refusal, text) => explained(&refusal, text + "\n"),
             WriteError::Unexpected => unexpected(),
         }
     }
@@ -226,8 +238,8 @@ fn refused_attempt(refusal: &Refusal) -> HttpResponse {
         return (StatusCode::UNPROCESSABLE_ENTITY, text).into_response();
     }
     if *refusal == Refusal::SequenceDone {
-        let text = "a request with this Idempotency-Key has run, but its answer was too large to \
-                    keep; it was not run again\n";
+        let text = "a request with this Idempotency-Key has run, but there was no room to keep \
+                    its answer; it was not run again\n";
         return (StatusCode::GONE, text).into_response();
     }
     let advice = match refusal.outcome() {

@@ -10,6 +10,7 @@ use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_api::health::{Health, State};
+use kvd_api::memory::{BudgetSource, MemoryStatus};
 use kvd_api::protocol::MemberAddress;
 use kvd_api::status::{NodeRole, NodeStatus};
 use parking_lot::Mutex;
@@ -24,7 +25,7 @@ pub(crate) use self::format::Format;
 use super::process::ProcessFacts;
 use super::tally::{OPS, RESULTS, Sums};
 use crate::node::backup::scheduled::BackupState;
-use kvd_core::driver::{Durations, MemoryUse, WriteTimes};
+use kvd_core::driver::{Durations, WriteTimes};
 
 /// Snapshots take longer than requests: their buckets reach from 10 ms to 22 minutes.
 const SNAPSHOT_UNIT_US: u64 = 100;
@@ -46,7 +47,7 @@ struct Counted {
     /// At the last count, at most about a second ago.
     proposals: u64,
     segments: u64,
-    memory: MemoryUse,
+    memory: MemoryStatus,
     backups: BackupState,
 }
 
@@ -99,7 +100,7 @@ impl Metrics {
         counted.segments = segments;
     }
 
-    pub(crate) fn note_memory(&self, memory: MemoryUse) {
+    pub(crate) fn note_memory(&self, memory: MemoryStatus) {
         self.0.lock().memory = memory;
     }
 
@@ -443,7 +444,7 @@ fn encode_process(process: &ProcessFacts, encoder: &mut DescriptorEncoder<'_>) -
     gauge(encoder, "process_open_fds", help, None, process.open_files)
 }
 
-fn encode_memory(memory: &MemoryUse, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn encode_memory(memory: &MemoryStatus, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     for (name, help, bytes) in [
         (
             "kvd_memory_budget",
@@ -453,22 +454,57 @@ fn encode_memory(memory: &MemoryUse, encoder: &mut DescriptorEncoder<'_>) -> fmt
         (
             "kvd_memory_data",
             "Memory of the data, with the memory needed to delete it",
-            memory.data_bytes,
+            memory.data_bytes(),
         ),
         (
             "kvd_memory_data_limit",
             "Memory that the smallest budget of the members allows for the data",
-            memory.data_bytes_max,
+            memory.data_limit_bytes,
         ),
         (
             "kvd_memory_history",
             "Memory of past revisions",
             memory.history_bytes,
         ),
+        (
+            "kvd_memory_leases",
+            "Memory of leases, a part of the data",
+            memory.lease_bytes,
+        ),
+        (
+            "kvd_memory_machines",
+            "Memory of users' state machines, a part of the data",
+            memory.machine_bytes,
+        ),
+        (
+            "kvd_memory_sessions",
+            "Memory of sessions and their results",
+            memory.session_bytes,
+        ),
+        (
+            "kvd_memory_clients",
+            "Memory of connections, requests and unread answers",
+            memory.client_bytes,
+        ),
+        (
+            "kvd_memory_used",
+            "All memory that counts against the budget",
+            memory.used_bytes,
+        ),
     ] {
         gauge(encoder, name, help, Some(&Unit::Bytes), bytes)?;
     }
-    Ok(())
+    let source = match memory.source {
+        BudgetSource::Setting => "setting",
+        BudgetSource::ControlGroup => "cgroup",
+        _ => "machine",
+    };
+    let help = "What sets the memory budget: setting, cgroup or machine";
+    let mut family =
+        encoder.encode_descriptor("kvd_memory_budget_source", help, None, MetricType::Gauge)?;
+    family
+        .encode_family(&[("source", source)])?
+        .encode_gauge(&1_i64)
 }
 
 fn gauge(

@@ -100,7 +100,7 @@ impl Observer {
 
     /// Passes the counts of about a second to the metrics.
     pub(crate) fn note_counts(&mut self, shared: &Shared, segments: u64) {
-        self.metrics.note_memory(shared.driver.memory_use());
+        self.metrics.note_memory(shared.driver.memory_status());
         let proposals = shared.driver.proposed_count() as u64;
         self.metrics
             .note_counts(&self.tally.take(), proposals, segments);

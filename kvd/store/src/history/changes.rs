@@ -42,6 +42,21 @@ impl Store {
     /// # Errors
     /// As for [`Store::changes`].
     pub fn changes_and_visits(&self, query: &WatchQuery) -> Result<(Changes, usize), NotKept> {
+        self.changes_within(query, usize::MAX)
+    }
+
+    /// As [`Store::changes_and_visits`], for an answer that is full at about `bytes`.
+    #[doc(hidden)]
+    pub fn changes_within(
+        &self,
+        query: &WatchQuery,
+        bytes: usize,
+    ) -> Result<(Changes, usize), NotKept> {
+        let mut limits = self.limits;
+        limits.answer_bytes = limits.answer_bytes.min(bytes);
+        limits.answer_items = limits
+            .answer_items
+            .min(bytes.div_ceil(size_of::<KeyChange>()));
         let refusal = |oldest| NotKept {
             oldest,
             newest: self.revision,
@@ -54,7 +69,7 @@ impl Store {
             store: self,
             history,
             want_previous: query.want_previous,
-            room: Room::new(&self.limits),
+            room: Room::new(&limits),
             changes: Vec::new(),
             visits: 0,
         };

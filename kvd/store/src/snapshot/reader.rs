@@ -1,5 +1,6 @@
 //! Reads a snapshot from bytes that arrive in pieces, and builds a store from it.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use kvd_api::auth::Principal;
@@ -44,6 +45,8 @@ struct Builder {
     /// The revision to which the next changed keys belong.
     change: Option<UnfinishedChange>,
     history_size: HistorySize,
+    /// The number of revisions is divided by this.
+    history_divisor: NonZeroU64,
 }
 
 /// The bytes of the history that has arrived. The store itself knows them only at the end.
@@ -74,6 +77,7 @@ impl SnapshotHeader {
         store.revision = self.revision;
         store.log_time_ms = self.log_time_ms;
         store.hash = self.hash;
+        store.knows_account = self.cluster_version >= super::ACCOUNT_CLUSTER_VERSION;
         store
     }
 }
@@ -87,11 +91,20 @@ impl SnapshotReader {
             machine: None,
             change: None,
             history_size: HistorySize::default(),
+            history_divisor: NonZeroU64::MIN,
         };
         SnapshotReader {
             blocks: Blocks::new(),
             builder,
         }
+    }
+
+    /// Keeps only the newest part of the revisions; see [`Store::has_shed_history`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dividing_history(mut self, divisor: NonZeroU64) -> SnapshotReader {
+        self.builder.history_divisor = divisor;
+        self
     }
 
     /// Reads a complete snapshot.
@@ -267,12 +280,14 @@ impl Builder {
 
     fn take_history(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         let head: HistoryHead = block.only()?;
+        let divisor = self.history_divisor;
         let store = self.store(block)?;
         if store.history.is_some() || !(1..=store.revision + 1).contains(&head.first) {
             return Err(block.malformed());
         }
         let mut history = History::after(store.revision, head.limits);
-        (history.first, history.added_bytes) = (head.first, head.added_bytes);
+        history.first -= (history.first - head.first) / divisor;
+        (history.agreed_first, history.added_bytes) = (head.first, head.added_bytes);
         store.history = Some(history);
         Ok(())
     }
@@ -280,6 +295,9 @@ impl Builder {
     fn take_past(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         for element in block.elements::<PastItem<'_>>() {
             let PastItem { ended, held } = element?;
+            if self.is_shed(ended) {
+                continue;
+            }
             self.history_size.past_keys += CHANGE_BYTES + held.item.key.len() as u64;
             self.history_size.values += held.item.value.len() as u64;
             let history = self.history(block)?;
@@ -312,9 +330,22 @@ impl Builder {
                         None => signer.present = None,
                     }
                 }
+                ChangeElement::Key(_) | ChangeElement::Overwritten(_)
+                    if self
+                        .change
+                        .as_ref()
+                        .is_some_and(|it| self.is_shed(it.revision)) => {}
                 ChangeElement::Key(key) => {
                     let change = self.change.as_mut().ok_or(block.malformed())?;
-                    change.keys.push(Key::bare(key));
+                    let history = self
+                        .built
+                        .as_ref()
+                        .and_then(|(_, store)| store.history.as_ref());
+                    // A key counts once, so it is shared with its past record.
+                    let past = history.and_then(|it| it.past_key(key, change.revision));
+                    change
+                        .keys
+                        .push(past.map_or_else(|| Key::bare(key), Key::clone));
                     self.history_size.changed_keys += CHANGE_BYTES + key.len() as u64;
                 }
                 ChangeElement::Overwritten(held) => {
@@ -332,9 +363,17 @@ impl Builder {
         Ok(())
     }
 
+    fn is_shed(&self, revision: u64) -> bool {
+        let history = self
+            .built
+            .as_ref()
+            .and_then(|(_, store)| store.history.as_ref());
+        history.is_some_and(|it| (it.agreed_first..it.first).contains(&revision))
+    }
+
     /// Adds the revision whose keys have all arrived. Revisions follow each other without a gap.
     fn end_change(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
-        let Some(mut change) = self.change.take() else {
+        let Some(mut change) = self.change.take().filter(|it| !self.is_shed(it.revision)) else {
             return Ok(());
         };
         let history = self.history(block)?;

@@ -66,7 +66,11 @@ impl SnapshotHeader {
     pub fn new(store: &Store, context: SnapshotContext) -> SnapshotHeader {
         SnapshotHeader {
             cluster: context.cluster,
-            cluster_version: context.cluster_version,
+            cluster_version: if store.knows_account {
+                super::ACCOUNT_CLUSTER_VERSION
+            } else {
+                context.cluster_version
+            },
             index: store.applied,
             term: context.term,
             configuration: context.configuration,

@@ -113,17 +113,17 @@ impl Store {
                 *history = Some(History::after(self.revision, *limits));
             }
             (HistoryChange::Compact { revision }, Some(history))
-                if (history.first..=self.revision).contains(revision) =>
+                if (history.agreed_first..=self.revision).contains(revision) =>
             {
                 history.compact(*revision);
             }
             (HistoryChange::CompactThrough { revision }, Some(history))
-                if (history.first..=self.revision).contains(revision) =>
+                if (history.agreed_first..=self.revision).contains(revision) =>
             {
                 history.compact(revision + 1);
             }
             (HistoryChange::Compact { .. } | HistoryChange::CompactThrough { .. }, _) => {
-                let (oldest, newest) = (self.oldest_revision(), self.revision);
+                let (oldest, newest) = (self.agreed_oldest_revision(), self.revision);
                 return self.without_change(OpResult::NoSuchRevision { oldest, newest });
             }
             _ => crate::unknown_variant(),

@@ -2,8 +2,12 @@
 //!
 //! The figures follow from the replicated state alone, so a leader knows them for every member.
 
-use kvd_api::command::Command;
-use kvd_api::command::parts::Part;
+use std::ops::Bound;
+
+use kvd_api::access::Keys;
+use kvd_api::command::parts::{Part, Parts};
+use kvd_api::command::{Command, Custom};
+use kvd_api::limits::CommandLimits;
 
 use super::Store;
 use crate::data::TREE_BYTES;
@@ -22,17 +26,51 @@ const DELETE_BYTES: u64 = 64;
 pub(crate) const PAST_EXCESS_BYTES: u64 = 88;
 /// The longest decimal 64-bit integer.
 const NUMBER_BYTES: usize = 20;
+/// The memory of a key in a result, beside its bytes.
+const ITEM_BYTES: u64 = 128;
+
+/// The memory of the data, in bytes.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct DataSizes {
+    /// Keys and values, with the room to delete them.
+    pub keys: u64,
+    /// Leases.
+    pub leases: u64,
+    /// The states of users' state machines.
+    pub machines: u64,
+}
+
+impl DataSizes {
+    /// The sum.
+    pub fn total(self) -> u64 {
+        self.keys + self.leases + self.machines
+    }
+}
 
 impl Store {
     /// The approximate memory of this state, past revisions included. It takes the same time for
     /// any number of keys.
     pub fn memory_bytes(&self) -> u64 {
-        let keys = self.data.memory_bytes();
-        let leases = self.leases.len() as u64 * LEASE_BYTES
-            + self.leases.all_keys() as u64 * LEASED_KEY_BYTES;
-        let sessions = self.sessions.len() as u64 * SESSION_BYTES + self.sessions.kept_bytes();
+        self.budgeted_bytes() - self.data.len() as u64 * DELETE_BYTES
+    }
+
+    /// The parts of [`Store::budgeted_bytes`] that stay until a client removes them.
+    #[doc(hidden)]
+    pub fn data_sizes(&self) -> DataSizes {
         let machines = self.machines.iter().map(|(_, it)| it.data.memory_bytes());
-        keys + leases + sessions + machines.sum::<u64>() + self.history_bytes()
+        DataSizes {
+            keys: self.data.memory_bytes()
+                + self.data.len() as u64 * DELETE_BYTES
+                + self.leases.all_keys() as u64 * LEASED_KEY_BYTES,
+            leases: self.leases.len() as u64 * LEASE_BYTES,
+            machines: machines.sum(),
+        }
+    }
+
+    /// The memory of the sessions and their results.
+    pub fn session_bytes(&self) -> u64 {
+        self.sessions.len() as u64 * SESSION_BYTES + self.sessions.kept_bytes()
     }
 
     /// The part of [`Store::memory_bytes`] that a compaction can free.
@@ -43,7 +81,7 @@ impl Store {
     /// What this state takes of a memory budget: [`Store::memory_bytes`], and room to delete its
     /// keys.
     pub fn budgeted_bytes(&self) -> u64 {
-        self.memory_bytes() + self.data.len() as u64 * DELETE_BYTES
+        self.data_sizes().total() + self.session_bytes() + self.history_bytes()
     }
 
     /// The memory without which a node cannot hold this state. Unlike [`Store::budgeted_bytes`], it
@@ -68,6 +106,14 @@ impl Store {
         self.sum_of_puts(command, Store::put_cost)
     }
 
+    /// [`Store::memory_cost`] in any later state. A put without a value repeats the one that it finds.
+    #[doc(hidden)]
+    pub fn memory_cost_max(&self, command: &Command) -> u64 {
+        let repeats = |part| matches!(part, Part::Put { value: None, .. }).into();
+        let repeated = command.row().parts.sum(u64::MAX, repeats);
+        self.memory_cost(command) + repeated * CommandLimits::CEILING.value_bytes as u64
+    }
+
     /// [`Store::memory_cost`] of a command that sets one key.
     pub fn put_cost(key: &[u8], value_bytes: usize) -> u64 {
         new_key_bytes(key, value_bytes) + LEASED_KEY_BYTES + CHANGE_BYTES + key.len() as u64
@@ -86,10 +132,79 @@ impl Store {
         })
     }
 
+    /// What a command adds to the table of leased keys, beside [`Store::memory_growth`].
+    #[doc(hidden)]
+    pub fn attachment_bytes(&self, command: &Command) -> u64 {
+        let is_free = |key| self.data.get(key).is_none_or(|it| it.numbers().lease == 0);
+        let attaches =
+            |part| matches!(part, Part::Put { key, lease: 1.., .. } if is_free(key)).into();
+        command.row().parts.sum(u64::MAX, attaches) * LEASED_KEY_BYTES
+    }
+
+    /// Whether a command only sets keys that exist.
+    #[doc(hidden)]
+    pub fn only_overwrites(&self, command: &Command) -> bool {
+        self.sum_of_puts(command, |key, _| self.data.get(key).is_none().into()) == 0
+    }
+
+    /// By how much the state of a machine would grow if it ran this command next.
+    #[doc(hidden)]
+    pub fn machine_growth(&self, custom: &Custom) -> Option<i64> {
+        let mut trial = self.clone();
+        trial.applied += 1;
+        trial.run_machine(custom).ok()?;
+        trial
+            .data_sizes()
+            .machines
+            .checked_signed_diff(self.data_sizes().machines)
+    }
+
+    /// About the size of the keys and values in the result, if the command ran next.
+    #[doc(hidden)]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "only these parts return keys"
+    )]
+    pub fn result_bytes(&self, command: &Command) -> u64 {
+        let parts = command.row().parts;
+        // Its answer is read from a view.
+        if let Parts::Nested(_) = parts {
+            return 0;
+        }
+        let ceiling = self.limits.answer_bytes as u64;
+        let of_keys = |keys: Keys<'_>, limit: usize| {
+            let items = keys.with_bounds(|first, _| self.data.iter_from(Bound::Included(first)));
+            let items = items.take(limit.min(count(&self.data, keys, None) as usize));
+            let bytes = items.map(|(_, record)| ITEM_BYTES + record.bytes() as u64);
+            bytes.sum::<u64>().min(ceiling)
+        };
+        let items_max = self.limits.answer_items;
+        parts.sum(ceiling, |part| match part {
+            Part::Read(query) if query.count_only => 0,
+            Part::Read(query) if query.limit > 0 => {
+                of_keys((&query.range).into(), items_max.min(query.limit as usize))
+            }
+            Part::Read(query) => of_keys((&query.range).into(), items_max),
+            Part::Delete {
+                keys,
+                want_previous: true,
+            } => of_keys(keys, items_max),
+            Part::Put {
+                key,
+                want_previous: true,
+                ..
+            } => of_keys(Keys::Key(key), 1),
+            _ => 0,
+        })
+    }
+
     /// Whether a command may be stored on full disks: it removes something and adds nothing. With
-    /// `looks_up`, a deletion counts only if it finds a key.
+    /// `looks_up`, a deletion counts only if it finds a key, and a state machine is tried.
     #[doc(hidden)]
     pub fn frees_space(&self, command: &Command, looks_up: bool) -> bool {
+        if let Command::Custom(custom) = command {
+            return looks_up && self.machine_growth(custom).is_some_and(|it| it < 0);
+        }
         let row = command.row();
         let finds = |keys| !looks_up || count(&self.data, keys, None) > 0;
         let deletes = |part| matches!(part, Part::Delete { keys, .. } if finds(keys));

@@ -20,6 +20,7 @@ mod machines;
 mod operations;
 mod puts;
 mod random_commands;
+mod relief;
 mod replay;
 mod rights;
 mod sessions;

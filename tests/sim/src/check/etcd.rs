@@ -89,7 +89,10 @@ impl Model {
             Command::Etcd(change) => self.change_etcd(change),
             Command::Lease(change) => self.change_leases(change, now_ms),
             Command::History(change) => self.change_history(change),
-            Command::KeepAlive | Command::Members(_) | Command::StateHash(_) => DONE,
+            Command::KeepAlive
+            | Command::EndSessions { .. }
+            | Command::Members(_)
+            | Command::StateHash(_) => DONE,
             other => panic!("the model does not know {other:?}"),
         };
         if let Some(event) = self.events.last().filter(|it| it.revision > self.revision) {

@@ -181,7 +181,7 @@ fn the_prefix_is_named_after_a_put_with_unknown_outcome() {
 #[test]
 fn a_signal_ends_the_load_and_the_keys_are_removed() {
     let cluster = one_node();
-    for flags in ["--keys 1000000", "--keys 1000000000 --fill", "--rate 1"] {
+    for flags in ["--keys 1000000", "--keys 1000000 --fill", "--rate 1"] {
         let mut bench = start(
             &cluster,
             &format!("bench --duration 10m --timeout 60s {flags}"),
@@ -286,7 +286,7 @@ fn an_impossible_load_is_refused_before_it_begins() {
         ("--clients 1 --connections 2", 2, "1 client cannot use"),
         ("--clients 2000 --value-bytes 1MiB", 2, "in flight"),
         ("--key-bytes 8", 2, "at least 23"),
-        ("--value-bytes 2MiB", 7, "[limits]"),
+        ("--keys 1 --value-bytes 2MiB", 7, "[limits]"),
         ("--etcd-ca secrets/ca.pem", 2, "--etcd <ADDR"),
         ("--svg secrets/admin.key", 70, "cannot be written"),
         ("--svg missing/b.svg", 70, "cannot be written"),

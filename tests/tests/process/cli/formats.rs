@@ -112,6 +112,8 @@ const LINES: &[&str] = &[
     "compact --dry-run",
     "compact",
     "lease revoke LEASE --dry-run",
+    "lease revoke --without-keys --dry-run",
+    "lease revoke --without-keys",
     "lock job -- true",
     "shell",
     "node reload",

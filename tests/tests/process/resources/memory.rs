@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvd_etcd_proto::{Method, PutRequest, PutResponse};
-use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, http_request, open_runtime};
+use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, http_request, open_runtime, wait_for};
 use serde_json::Value;
 use test_tier::long;
 
@@ -38,13 +38,24 @@ fn peak_bytes(cluster: &Cluster, work: impl FnOnce() + Send) -> u64 {
     })
 }
 
+fn discard_log(cluster: &Cluster, node: usize) {
+    let name = &cluster.nodes[node].name;
+    cluster
+        .kvctl(&["node", "discard-log", name, "--timeout", "120s"])
+        .ok();
+}
+
 fn set_budget(cluster: &Cluster, node: usize, budget: &str) {
     cluster.nodes[node].configure(&[("limits", "memory_bytes", budget.into())]);
 }
 
 /// Adds keys of 1 MB over HTTP until one is refused, and returns the text.
 fn add_until_refused(cluster: &Cluster, prefix: &str) -> String {
-    let body = vec![b'v'; 1_000_000];
+    add_sized_until_refused(cluster, prefix, 1_000_000)
+}
+
+fn add_sized_until_refused(cluster: &Cluster, prefix: &str, value_bytes: usize) -> String {
+    let body = vec![b'v'; value_bytes];
     for key in 0..200 {
         let path = format!("/set/{prefix}{key}");
         let answer = http_request(cluster.nodes[0].http, "PUT", &path, &[], &body);
@@ -69,12 +80,11 @@ fn clients_that_overwrite_or_add_large_values_stay_within_the_budget() {
     let peak = peak_bytes(&cluster, || {
         let overwritten = bench(&cluster, &format!("{load} --keys {clients}"));
         assert_eq!(overwritten["failures"], Value::Array(Vec::new()));
-        // On a busy machine an attempt may time out, which leaves the outcome of its write unknown.
-        eventually("definite refusals", || {
-            let added = bench(&cluster, &format!("{load} --keys 1000000000"));
-            let failures = added["failures"].as_array().expect("a list");
-            failures.iter().all(|it| it["definite"] == true)
-                && added["failures"].to_string().contains("no memory left")
+        std::thread::scope(|scope| {
+            for client in 0..clients {
+                let cluster = &cluster;
+                scope.spawn(move || add_until_refused(cluster, &format!("{client}/")));
+            }
         });
     });
     println!("peak: {} MiB", peak / MIB);
@@ -90,10 +100,7 @@ fn every_api_names_the_small_member_until_a_delete_or_a_reload_makes_room() {
     cluster.start_all();
     cluster.leader();
     let refusal = add_until_refused(&cluster, "a/");
-    assert!(
-        refusal.contains("96 MiB (limits.memory_bytes)"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("a budget of 96 MiB"), "{refusal}");
 
     let large = vec![b'v'; 1_000_000];
     let set = || cluster.kvctl_with(&["set", "more", "--timeout", "60s"], &large);
@@ -154,9 +161,7 @@ fn node_that_is_too_small_stops_in_replay_at_a_snapshot_and_at_its_start() {
     cluster.leader();
 
     for node in [0, 1] {
-        let words = ["node", "discard-log", &cluster.nodes[node].name];
-        let words = [&words[..], &["--timeout", "120s"]].concat();
-        cluster.kvctl(&words).ok();
+        discard_log(&cluster, node);
     }
     assert_too_small(&mut cluster, 2);
     cluster.nodes[1].stop();
@@ -238,7 +243,7 @@ fn idle_node_returns_the_memory_of_deleted_values() {
 
 #[test]
 #[ignore = "slow"]
-fn history_of_a_snapshot_is_not_loaded_beyond_the_budget() {
+fn node_starts_with_less_history_than_its_snapshot_has() {
     let mut cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
     cluster.leader();
     let value = vec![b'v'; 1_000_000];
@@ -246,19 +251,21 @@ fn history_of_a_snapshot_is_not_loaded_beyond_the_budget() {
         let words = ["set", "one", "-", "--timeout", "60s"];
         cluster.kvctl_with(&words, &value).ok();
     }
-    let name = &cluster.nodes[0].name;
-    cluster
-        .kvctl(&["node", "discard-log", name, "--timeout", "120s"])
-        .ok();
-    let node = &mut cluster.nodes[0];
-    node.stop();
-    node.start_with(&["--limits-memory-bytes", "64MiB"]);
-    assert_eq!(node.wait_exit(PATIENCE).code(), Some(78));
-    // The message tells how much was loaded.
-    let line = node.last_log_line();
-    let (_, loaded) = line.split_once("needs at least ").expect(&line);
-    let loaded: u64 = loaded.split(' ').next().unwrap().parse().unwrap();
-    assert!((41..=44).contains(&loaded), "{line}");
+    discard_log(&cluster, 0);
+    cluster.nodes[0].stop();
+    set_budget(&cluster, 0, "64MiB");
+    cluster.start_all();
+    assert_eq!(
+        cluster
+            .kvctl_line("get one --rev 59 --timeout 60s")
+            .ok()
+            .trim()
+            .len(),
+        value.len()
+    );
+    cluster.kvctl_line("set later 1 --timeout 60s").ok();
+    // A snapshot shows that the state is whole again.
+    discard_log(&cluster, 0);
 }
 
 #[test]
@@ -268,8 +275,7 @@ fn full_store_is_degraded_until_keys_are_deleted() {
     let mut cluster = builder.set("limits", "memory_bytes", "64MiB").build();
     cluster.leader();
     add_until_refused(&cluster, "a/");
-    let small = "bench --fill --keep --prefix b/ --keys 100000 --value-bytes 1000 --timeout 8s";
-    assert_ne!(cluster.kvctl_line(small).code, 0);
+    add_sized_until_refused(&cluster, "b/", 10_000);
     let health = cluster.kvctl_line("health").ok();
     assert!(health.starts_with("degraded"), "{health}");
     assert!(health.contains("the memory is full"), "{health}");
@@ -303,4 +309,29 @@ fn config_shows_the_budget_and_refuses_a_tiny_one() {
     }
     let refused = config("check", "1MiB").expect_code(78);
     assert!(refused.stderr.contains("at least 64MiB"), "{refused:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn larger_share_outlasts_a_restart_while_a_member_is_away() {
+    let mut cluster = Cluster::builder()
+        .set("limits", "memory_bytes", "512MiB")
+        .build();
+    let has_larger_share = |cluster: &Cluster| {
+        let metrics = cluster.nodes[0].get("/metrics");
+        let line = format!("kvd_memory_data_limit_bytes {}", 280 << 20);
+        metrics
+            .is_some_and(|it| it.text().contains(&line))
+            .then_some(())
+    };
+    cluster.wait_converged();
+    wait_for("the larger share", PATIENCE, || has_larger_share(&cluster));
+    bench(
+        &cluster,
+        "--fill --keys 24 --value-bytes 1MB --clients 1 --duration 1s",
+    );
+    discard_log(&cluster, 0);
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.nodes[..2].iter_mut().for_each(|node| node.start());
+    wait_for("the same share", PATIENCE, || has_larger_share(&cluster));
 }

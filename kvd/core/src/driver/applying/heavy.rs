@@ -12,13 +12,13 @@ use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op, command_crc};
 use kvd_api::envelope::CommandEnvelope;
 use kvd_api::transaction::Step;
+use kvd_store::history::ChangedKeys;
 use kvd_store::store::{Applied, Store};
 use raft_core::{Entry, LogIndex};
 
 use crate::driver::Output;
 use crate::driver::replica::Replica;
 use crate::driver::time::Uptime;
-use crate::driver::watches::ChangedKeys;
 
 /// Keys that the entries of one turn may change or compare: about 10 ms of work.
 pub const TURN_APPLY_KEYS: u64 = 4096;

@@ -157,7 +157,10 @@ impl Checkpoints {
     /// Remembers the hash of this node's state if the entry at `index`, which was just applied, is
     /// a checkpoint.
     pub(crate) fn note_applied(&mut self, index: u64, replica: &Replica) {
-        if !index.is_multiple_of(self.every) || replica.is_quarantined {
+        if !index.is_multiple_of(self.every)
+            || replica.is_quarantined
+            || replica.store.has_shed_history()
+        {
             return;
         }
         let own = HashAt {
@@ -284,8 +287,8 @@ impl Checkpoints {
                 self.proposed = agreed.index;
                 Ok(true)
             }
-            // The core refuses during a transfer, or while too much is uncommitted. The reports are
-            // kept.
+            // Refused beside an older member, during a transfer, or while too much is uncommitted.
+            // The reports are kept.
             Err(_) => Ok(false),
         }
     }

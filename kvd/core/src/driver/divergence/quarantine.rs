@@ -18,6 +18,7 @@ use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;
 use raft_core::{EntryId, LogIndex, Message, NodeId, Term};
 
+use crate::driver::memory::vacancy::LOADING;
 use crate::driver::replica::Replica;
 use crate::driver::time::Tick;
 use crate::driver::{Output, StagedSnapshot};
@@ -108,13 +109,19 @@ impl Quarantine {
 
     /// The refusal of a request that needs the state of this node; `None` if it can be answered.
     pub(crate) fn refusal(&self, needs: Needs, replica: &Replica) -> Option<Refusal> {
-        let text = self.text(replica)?;
+        let text = self.why_no_state(replica)?;
         if needs == Needs::OwnState {
             // The client wants this node and no other.
             return Some(Refusal::NoLeader { detail: text });
         }
         let is_answered = matches!(needs, Needs::Nothing | Needs::Cluster);
         (!is_answered).then(|| replica.elsewhere(text))
+    }
+
+    /// Why this node answers nothing from its state, if that is so.
+    pub(crate) fn why_no_state(&self, replica: &Replica) -> Option<String> {
+        self.text(replica)
+            .or_else(|| replica.is_vacant.then(|| LOADING.to_owned()))
     }
 
     /// The problem and the progress of the rebuild, for people; `None` outside of a quarantine.

@@ -28,15 +28,16 @@ impl Budgets<'_> {
     /// The budget of a learner, if it does not allow the present data.
     pub(super) fn too_small_to_vote(&self, id: NodeId) -> Option<Budget> {
         let budget = Budget(self.report_of_small_learner(id)?.budget_bytes);
-        (data_bytes(&self.replica.store) > budget.data_bytes()).then_some(budget)
+        (data_bytes(&self.replica.store) > self.share(budget).data_bytes()).then_some(budget)
     }
 
     pub(super) fn why_no_vote(&self, budget: Budget) -> String {
         format!(
             "it stays a learner, because the data takes {} of memory and its budget of {budget} \
-             allows {}; raise its limits.memory_bytes, or remove it",
+             allows {}; give it more memory (limits.memory_bytes, or its control group), or \
+             remove it",
             mebibytes(data_bytes(&self.replica.store)),
-            mebibytes(budget.data_bytes())
+            mebibytes(self.share(budget).data_bytes())
         )
     }
 

@@ -2,12 +2,12 @@
 //!
 //! An answer may have a thousand keys, and thousands of requests may become due at once. So each
 //! turn builds only a portion of the answers, taking the clients in turn, and none for a client that
-//! has not read the earlier ones.
+//! has not read the earlier ones. Large answers also wait for memory.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
-use kvd_api::command::{KeyValue, RangeResult};
+use kvd_api::command::{KeyValue, OpResult, RangeResult};
 use kvd_api::history::KeyChange;
 use kvd_api::protocol::Response;
 
@@ -16,29 +16,74 @@ use crate::driver::ClientId;
 /// The work of one portion, as the [size](answer_bytes) of its answers. It takes a few milliseconds.
 const PORTION_BYTES: usize = 2 << 20;
 
+/// The same while there is no memory for large answers.
+const SHORT_PORTION_BYTES: usize = 128 << 10;
+
+/// An answer up to this size never waits for memory.
+pub(crate) const SMALL_ANSWER_BYTES: usize = 16 << 10;
+
 /// The memory overhead of an answer, or of one key in it.
 const ITEM_BYTES: usize = 256;
+
+/// What the clients can take.
+#[derive(Debug)]
+pub(crate) struct Readers {
+    /// Clients with many unread answers.
+    pub(crate) slow: BTreeSet<ClientId>,
+    /// The memory for further answers in this turn.
+    pub(crate) room: usize,
+}
+
+impl Readers {
+    /// Takes the memory for an answer, unless it must wait. Any room is enough, so that no answer is
+    /// too large ever to be sent.
+    pub(crate) fn take_room(&mut self, bytes: usize) -> bool {
+        let may_send = self.room > 0 || bytes <= SMALL_ANSWER_BYTES;
+        self.room = self.room.saturating_sub(bytes);
+        may_send
+    }
+
+    fn portion_bytes(&self) -> usize {
+        if self.room > 0 {
+            PORTION_BYTES
+        } else {
+            SHORT_PORTION_BYTES
+        }
+    }
+}
+
+impl Default for Readers {
+    fn default() -> Readers {
+        Readers {
+            slow: BTreeSet::new(),
+            room: usize::MAX,
+        }
+    }
+}
 
 /// Requests that could be answered, by client and in order.
 #[derive(Debug)]
 pub(crate) struct Paced<T> {
-    queues: BTreeMap<ClientId, VecDeque<T>>,
+    ready: Queues<T>,
+    /// Requests whose answers were too large for the memory.
+    large: Queues<T>,
+    spent: usize,
+}
+
+#[derive(Debug)]
+struct Queues<T> {
+    by_client: BTreeMap<ClientId, VecDeque<T>>,
     /// The client that was served last.
     last: ClientId,
-    spent: usize,
 }
 
 impl<T> Paced<T> {
     /// Returns the request if it can be answered at once, and queues it otherwise.
-    pub(crate) fn admit(
-        &mut self,
-        client: ClientId,
-        request: T,
-        slow: &BTreeSet<ClientId>,
-    ) -> Option<T> {
-        if self.spent < PORTION_BYTES
-            && !self.queues.contains_key(&client)
-            && !slow.contains(&client)
+    pub(crate) fn admit(&mut self, client: ClientId, request: T, readers: &Readers) -> Option<T> {
+        if self.spent < readers.portion_bytes()
+            && !self.needs_room()
+            && !self.ready.by_client.contains_key(&client)
+            && !readers.slow.contains(&client)
         {
             return Some(request);
         }
@@ -47,7 +92,16 @@ impl<T> Paced<T> {
     }
 
     pub(crate) fn push(&mut self, client: ClientId, request: T) {
-        self.queues.entry(client).or_default().push_back(request);
+        self.ready.push(client, request);
+    }
+
+    /// Keeps a request until there is memory for its answer.
+    pub(crate) fn push_large(&mut self, client: ClientId, request: T) {
+        self.large.push(client, request);
+    }
+
+    pub(crate) fn needs_room(&self) -> bool {
+        !self.large.by_client.is_empty()
     }
 
     /// Begins a portion. In each turn, new requests and queued requests get separate portions, so
@@ -61,43 +115,67 @@ impl<T> Paced<T> {
         self.spent += bytes;
     }
 
+    /// The next large request to answer in this portion.
+    pub(crate) fn next_large(&mut self, readers: &Readers) -> Option<T> {
+        (readers.room > 0 && self.spent < PORTION_BYTES).then(|| self.large.next(readers))?
+    }
+
     /// The next request to answer in this portion.
-    pub(crate) fn next(&mut self, slow: &BTreeSet<ClientId>) -> Option<T> {
-        if self.spent >= PORTION_BYTES {
-            return None;
-        }
-        let after = self.queues.range((Excluded(self.last), Unbounded));
-        let mut clients = after
-            .chain(self.queues.range(..=self.last))
-            .map(|(client, _)| *client);
-        self.last = clients.find(|client| !slow.contains(client))?;
-        let queue = self.queues.get_mut(&self.last)?;
-        let request = queue.pop_front();
-        if queue.is_empty() {
-            self.queues.remove(&self.last);
-        }
-        request
+    pub(crate) fn next(&mut self, readers: &Readers) -> Option<T> {
+        (self.spent < readers.portion_bytes()).then(|| self.ready.next(readers))?
     }
 
     /// Whether the next portion has something to answer.
-    pub(crate) fn has_more(&self, slow: &BTreeSet<ClientId>) -> bool {
-        self.queues.keys().any(|client| !slow.contains(client))
+    pub(crate) fn has_more(&self, readers: &Readers) -> bool {
+        self.ready.has_next(readers) || readers.room > 0 && self.large.has_next(readers)
     }
 
     pub(crate) fn forget(&mut self, client: ClientId) {
-        self.queues.remove(&client);
+        self.ready.by_client.remove(&client);
+        self.large.by_client.remove(&client);
     }
 
     pub(crate) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
-        std::mem::take(&mut self.queues).into_values().flatten()
+        let both = [&mut self.large, &mut self.ready].map(|it| std::mem::take(&mut it.by_client));
+        both.into_iter().flat_map(BTreeMap::into_values).flatten()
+    }
+}
+
+impl<T> Queues<T> {
+    fn push(&mut self, client: ClientId, request: T) {
+        self.by_client.entry(client).or_default().push_back(request);
+    }
+
+    fn has_next(&self, readers: &Readers) -> bool {
+        self.by_client
+            .keys()
+            .any(|client| !readers.slow.contains(client))
+    }
+
+    fn next(&mut self, readers: &Readers) -> Option<T> {
+        let after = self.by_client.range((Excluded(self.last), Unbounded));
+        let mut clients = after
+            .chain(self.by_client.range(..=self.last))
+            .map(|(client, _)| *client);
+        self.last = clients.find(|client| !readers.slow.contains(client))?;
+        let queue = self.by_client.get_mut(&self.last)?;
+        let request = queue.pop_front();
+        if queue.is_empty() {
+            self.by_client.remove(&self.last);
+        }
+        request
     }
 }
 
 impl<T> Default for Paced<T> {
     fn default() -> Paced<T> {
-        Paced {
-            queues: BTreeMap::new(),
+        let empty = || Queues {
+            by_client: BTreeMap::new(),
             last: ClientId(0),
+        };
+        Paced {
+            ready: empty(),
+            large: empty(),
             spent: 0,
         }
     }
@@ -126,8 +204,15 @@ pub fn answer_bytes(response: &Response) -> usize {
         items.iter().map(of_item).sum()
     } else if let Response::Leases { leases, .. } = response {
         leases.len() * ITEM_BYTES
-    } else if let Response::Replied { reply, .. } = response {
-        reply.len()
+    } else if let Response::Replied { reply: bytes, .. } | Response::Backup { piece: bytes, .. } =
+        response
+    {
+        bytes.len()
+    } else if let Response::Written { result, .. } = response {
+        let of_step = |it: &OpResult| {
+            it.text_bytes() as usize + it.items().iter().map(of_item).sum::<usize>()
+        };
+        result.results.iter().map(of_step).sum()
     } else {
         0
     };

@@ -34,12 +34,23 @@ struct View {
     store: Store,
     local: bool,
     used_at: Uptime,
+    /// The turnover when it was taken.
+    taken_at: u64,
 }
 
 impl Views {
     pub(crate) fn forget(&mut self, client: ClientId) {
         let view = self.kept.remove(&client);
         self.ended.extend(view.map(|view| view.store));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.kept.is_empty()
+    }
+
+    pub(crate) fn end_before(&mut self, turnover: u64) {
+        let old = self.kept.extract_if(.., |_, view| view.taken_at < turnover);
+        self.ended.extend(old.map(|(_, view)| view.store));
     }
 
     pub(crate) fn expire(&mut self, replica: &mut Replica) {
@@ -72,6 +83,7 @@ impl Views {
             store: replica.store.clone(),
             local,
             used_at: replica.uptime(),
+            taken_at: replica.memory.turnover,
         };
         self.kept.insert(client, view);
         let ended = self.ended.len();
@@ -92,7 +104,7 @@ impl Views {
             return Response::Refused(error.into());
         }
         let Some(view) = self.kept.get_mut(&client) else {
-            let why = "the state that was read is kept for a minute without a question: read again from the beginning";
+            let why = "the state that was read is kept for a minute without a question, and only while the node has the memory: read again from the beginning";
             return Response::Refused(Refusal::BadRequest { why: why.into() });
         };
         view.used_at = replica.uptime();

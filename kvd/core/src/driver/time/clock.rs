@@ -26,7 +26,7 @@ impl Clock {
         let offset_ms = unix_ms.wrapping_sub(replica.log_time().0).cast_signed();
         let stated = self.proposed_offset_ms.or(replica.store.clock_offset_ms());
         if stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
-            || replica.is_quarantined
+            || replica.lacks_state()
             || !replica.can_renew()
         {
             return;

@@ -12,9 +12,15 @@ impl Writes {
     pub(super) fn refuse_for_want_of_memory(&mut self, replica: &mut Replica) {
         while let Some(next) = self.waiting.in_order().front() {
             let mut admission = self.pending.admission(replica);
-            let verdict = admission.judge(next.traits.memory_cost, &next.write.command, replica);
-            let Verdict::Refuse(refusal) = verdict else {
-                return;
+            let verdict =
+                admission.judge(next.traits.cost, &next.write.command, next.arrived, replica);
+            let refusal = match verdict {
+                Verdict::Admit | Verdict::Wait => return,
+                Verdict::Compact(bytes) => {
+                    replica.memory.wanted_bytes = bytes;
+                    return;
+                }
+                Verdict::Refuse(refusal) => refusal,
             };
             let ticket = self.waiting.in_order().pop_front().expect("just seen");
             let envelope = ticket.envelope(replica.log_time());
@@ -32,8 +38,12 @@ impl Writes {
         replica: &Replica,
     ) -> usize {
         let held = self.waiting.in_order().range(..count).position(|ticket| {
-            admission.judge(ticket.traits.memory_cost, &ticket.write.command, replica)
-                != Verdict::Admit
+            admission.judge(
+                ticket.traits.cost,
+                &ticket.write.command,
+                ticket.arrived,
+                replica,
+            ) != Verdict::Admit
         });
         self.is_held_for_memory = held.is_some();
         held.unwrap_or(count)

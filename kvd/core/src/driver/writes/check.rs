@@ -4,8 +4,9 @@ use kvd_api::auth::Principal;
 use kvd_api::cause::Limit;
 use kvd_api::command::parts::{Part, Parts};
 use kvd_api::command::{Command, OpResult, command_crc};
+use kvd_api::envelope::SessionRef;
 use kvd_api::feature::Feature;
-use kvd_api::limits::{self, CommandLimits};
+use kvd_api::limits::{self, CommandLimits, SessionLimits};
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::{Applied, Store};
 
@@ -14,6 +15,7 @@ use super::keyed::check_members;
 use super::ticket::{Ticket, Traits};
 use crate::driver::history;
 use crate::driver::memory::Budgets;
+use crate::driver::memory::admission::Cost;
 use crate::driver::replica::Replica;
 use crate::driver::versions::{met_without, older_members};
 use crate::peers::wire::peer::ForwardedWrite;
@@ -29,21 +31,62 @@ impl Writes {
         if replica.stopping.is_some() && !replica.is_leader() {
             return Err(Refusal::Stopping);
         }
-        let share = Budgets::of(replica).own().waiting_bytes();
-        let limit = replica.options.waiting_bytes.min(share);
-        if self.count >= replica.options.waiting_count || self.bytes >= limit {
-            let what = if limit < replica.options.waiting_bytes {
-                Limit::RequestMemory
-            } else {
-                Limit::WaitingRequests
-            };
-            return Err(what.overloaded(limit));
+        let traits = self.traits_of(principal, write, replica)?;
+        let options = &replica.options;
+        let budgets = Budgets::of(replica);
+        let share = if traits.is_light() {
+            budgets.own().waiting_bytes()
+        } else {
+            budgets.waiting_bytes()
+        };
+        // Deletes and renewals have room that other writes cannot take.
+        let with_extra =
+            |limit: u64| limit.saturating_add(if traits.is_light() { limit / 2 } else { 0 });
+        if self.count as u64 >= with_extra(options.waiting_count as u64)
+            || self.bytes >= with_extra(options.waiting_bytes)
+        {
+            return Err(Limit::WaitingRequests.overloaded(options.waiting_bytes));
         }
+        if self.memory_bytes >= with_extra(share) {
+            return Err(Limit::RequestMemory.overloaded(share));
+        }
+        self.check_sessions(principal, write, replica)?;
+        Ok(traits)
+    }
+
+    /// Refuses a new session while the smallest budget has no room for one.
+    fn check_sessions(
+        &self,
+        principal: &Principal,
+        write: &ForwardedWrite,
+        replica: &Replica,
+    ) -> Result<(), Refusal> {
+        let SessionRef::Named(name) = write.session else {
+            return Ok(());
+        };
+        let sessions = replica.store.sessions();
+        let limit = Budgets::of(replica).sessions_max();
+        // At its own limit, the table makes room by itself.
+        let is_full =
+            limit < SessionLimits::default().count && sessions.len() + self.new_sessions >= limit;
+        let owner = principal.borrowed().without_credential();
+        if is_full && replica.is_leader() && !sessions.has_named(name, owner) {
+            return Err(Refusal::sessions_full(limit as u64));
+        }
+        Ok(())
+    }
+
+    fn traits_of(
+        &self,
+        principal: &Principal,
+        write: &ForwardedWrite,
+        replica: &mut Replica,
+    ) -> Result<Traits, Refusal> {
         if command_crc(&write.command) != write.crc {
             return Err(Refusal::CommandCorrupt);
         }
         // Most writes are puts, which are checked without a copy of key and value.
-        let Some(put) = Command::peek_put(&write.command) else {
+        let Some(put) = Command::peek_put(&write.command).filter(|it| !it.want_previous) else {
             return self.check_command(principal, write, replica);
         };
         check_members(write, replica)?;
@@ -55,7 +98,10 @@ impl Writes {
             feature: Feature::BASE,
             is_grant: false,
             frees_space: false,
-            memory_cost: Store::put_cost(put.key, put.value.len()),
+            cost: Cost {
+                state: Store::put_cost(put.key, put.value.len()),
+                result: 0,
+            },
         })
     }
 
@@ -107,7 +153,10 @@ impl Writes {
             feature: row.feature,
             is_grant,
             frees_space: replica.store.frees_space(&command, looks_up),
-            memory_cost: replica.store.memory_cost(&command),
+            cost: Cost {
+                state: replica.store.memory_cost_max(&command),
+                result: replica.store.result_bytes(&command),
+            },
         })
     }
 

@@ -19,9 +19,7 @@ const FORWARDED_BYTES_MAX: u64 = 4 << 20;
 impl Writes {
     /// Forwards the waiting writes in their order, as far as there is room.
     pub(super) fn forward(&mut self, leader: NodeId, replica: &mut Replica) {
-        while !self.is_forwarding_full()
-            && let Some(ticket) = self.waiting.in_order().pop_front()
-        {
+        while let Some(ticket) = self.next_to_forward() {
             if let Some(refusal) = refusal(&ticket, leader, replica) {
                 self.finish(ticket, Response::Refused(refusal), replica);
                 continue;
@@ -30,6 +28,14 @@ impl Writes {
             replica.send(leader, message);
             self.forwarded.push(leader, ticket);
         }
+    }
+
+    /// Deletes and renewals have room that other writes cannot take.
+    fn next_to_forward(&mut self) -> Option<Ticket> {
+        let bytes = self.forwarded.bytes();
+        self.waiting.in_order().pop_front_if(|it| {
+            bytes < FORWARDED_BYTES_MAX || it.traits.is_light() && bytes < 2 * FORWARDED_BYTES_MAX
+        })
     }
 
     /// Whether further writes must wait for answers of the leader.

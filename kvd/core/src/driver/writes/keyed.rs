@@ -11,6 +11,7 @@ use kvd_api::wording::agreeing;
 
 use super::ticket::envelope;
 use super::{Writes, response_of};
+use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 use crate::driver::time::LogTime;
 use crate::driver::versions::met_without;
@@ -81,7 +82,7 @@ impl Writes {
             return Ok(());
         }
         let limits = SessionLimits::default();
-        let share = limits.count / 4 * 3;
+        let share = Budgets::of(replica).sessions_max() / 4 * 3;
         let newer = share.saturating_sub(self.new_keys + 1);
         let used_at_ms = replica.store.sessions().used_at_ms(newer);
         if used_at_ms.is_some_and(|ms| replica.log_time() < LogTime(ms) + limits.kept_at_least_ms) {

@@ -11,6 +11,7 @@ use crate::peers::wire::peer::PeerMessage;
 /// Who waits for the answer.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::driver) enum Origin {
+    Nobody,
     Client {
         client: ClientId,
         id: u64,
@@ -39,6 +40,7 @@ pub(in crate::driver) enum Origin {
 impl Origin {
     pub(in crate::driver) fn answer(self, response: Response, replica: &mut Replica) {
         match self {
+            Origin::Nobody => {}
             Origin::Client { client, id } => replica.answer(client, id, response),
             Origin::Opening { client, id } => replica.answer(client, id, opened(response)),
             Origin::Renewing { client, id } => replica.answer(client, id, renewed(response)),

@@ -3,11 +3,13 @@
 //! Writes arrive, are proposed and are answered in the same order, so nearly all work happens at the
 //! two ends of a queue. Only a change of the leader or a timeout goes through a whole queue.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
+use kvd_api::envelope::SessionRef;
 use kvd_api::feature::Feature;
 use raft_core::{LogIndex, NodeId, Term};
 
+use super::Origin;
 use super::ticket::Ticket;
 
 /// Tickets to be sent.
@@ -41,6 +43,28 @@ impl Waiting {
             self.tickets.make_contiguous().sort_by_key(|it| it.id);
         }
         &mut self.tickets
+    }
+
+    /// Moves the light writes to the front, unless they follow another write of their session.
+    pub(super) fn let_light_writes_pass(&mut self) {
+        let tickets = self.in_order();
+        if !tickets.iter().any(|it| it.traits.is_light()) {
+            return;
+        }
+        let mut held = BTreeSet::new();
+        let (mut passing, rest): (VecDeque<_>, VecDeque<_>) = tickets.drain(..).partition(|it| {
+            let session = match it.write.session {
+                SessionRef::None => 0,
+                SessionRef::Id(id) => id.into(),
+                SessionRef::Named(name) => name,
+            };
+            if !it.traits.is_light() {
+                held.insert(session);
+            }
+            matches!(it.origin, Origin::Renewing { .. }) || !held.contains(&session)
+        });
+        passing.extend(rest);
+        *tickets = passing;
     }
 
     /// Takes the tickets that match.

@@ -1,4 +1,4 @@
-//! Drops large results that clients have left in their sessions, before they fill the table.
+//! Drops the results and sessions that clients have left, before they exceed their share of memory.
 //!
 //! A client releases a result with its next write, so a finished client never does. The leader
 //! releases it on the client's behalf, with the same keep-alive that the client could send. All
@@ -7,21 +7,22 @@
 
 use kvd_api::command::Command;
 use kvd_api::envelope::SessionRef;
+use kvd_api::feature::Feature;
 use kvd_api::limits::SessionLimits;
 use raft_core::{EntryId, LogIndex};
 
+use crate::budget::Budget;
 use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
-use crate::driver::time::Tick;
+use crate::driver::time::{LogTime, Tick};
 
-/// A session with fewer bytes of results keeps them. A full table of such sessions takes at most a
-/// quarter of the limit.
+/// A session with fewer bytes of results keeps them while any other has more.
 const LARGE_BYTES: u64 = 1 << 10;
 
 /// The most entries of one round.
 const ROUND_ENTRIES_MAX: usize = 1024;
 
-/// Ticks after a round that dropped nothing. Small results alone can fill a small memory budget.
+/// Ticks after a round that dropped nothing.
 const IN_VAIN_TICKS: u64 = 10;
 
 /// The upkeep of the results in the table of sessions.
@@ -34,23 +35,72 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    /// Begins a round if this node leads and more than half of the limit is taken. The round drops
-    /// the oldest results, down to three eighths. Returns whether it has proposed anything.
+    /// Begins a round if this node leads and one is due. Returns whether it has proposed anything.
     pub(crate) fn advance(&mut self, replica: &mut Replica) -> bool {
-        let share = Budgets::of(replica).smallest().0.result_bytes();
-        let limit = share.min(SessionLimits::default().total_result_bytes as u64);
-        let mut kept = replica.store.sessions().kept_bytes();
-        if kept <= limit / 2
-            || self.proposed.is_some()
+        if self.proposed.is_some()
             || replica.now < self.not_before
             || !replica.is_leader()
-            || replica.is_quarantined
+            || replica.lacks_state()
         {
+            return false;
+        }
+        let (budget, _) = Budgets::of(replica).smallest();
+        self.record_account(budget, replica)
+            || self.end_sessions(Budgets::of(replica).sessions_max(), replica)
+            || self.drop_results(budget.result_bytes(), replica)
+    }
+
+    /// Makes the state prove that all members keep the account. Otherwise the limits would change
+    /// with a restart while a member is away. A state far below them stays readable for older releases.
+    fn record_account(&mut self, budget: Budget, replica: &mut Replica) -> bool {
+        let store = &replica.store;
+        let is_large = store.data_sizes().total() > budget.small_share().data_bytes() / 8
+            || budget.sessions_max() < SessionLimits::default().count
+                && store.sessions().len() > budget.sessions_max() / 8;
+        is_large
+            && replica.memory.all_have_account
+            && replica.store.feature().peer < Feature::ACCOUNT.peer
+            && replica.has_applied_earlier_terms()
+            && self.keep_sessions(u64::MAX, replica)
+    }
+
+    /// Ends idle sessions when seven eighths of the limit are taken, down to three quarters. At its own
+    /// limit, the table makes room by itself.
+    fn end_sessions(&mut self, limit: usize, replica: &mut Replica) -> bool {
+        let limits = SessionLimits::default();
+        let is_idle = |ms| LogTime(ms) + limits.kept_at_least_ms <= replica.log_time();
+        let used_at_ms = || replica.store.sessions().used_at_ms(limit / 8 * 7);
+        limit < limits.count
+            && used_at_ms().is_some_and(is_idle)
+            && self.keep_sessions(limit as u64 / 4 * 3, replica)
+    }
+
+    fn keep_sessions(&mut self, keep: u64, replica: &mut Replica) -> bool {
+        if replica.space.has_room_for_internal() {
+            // The core refuses during a transfer, or while too much is uncommitted. The next turn tries again.
+            self.proposed = replica
+                .propose_internal(&Command::EndSessions { keep })
+                .ok();
+        }
+        self.proposed.is_some()
+    }
+
+    /// Drops the oldest results when half of the limit is taken, down to three eighths.
+    fn drop_results(&mut self, limit: u64, replica: &mut Replica) -> bool {
+        let mut kept = replica.store.sessions().kept_bytes();
+        if kept <= limit / 2 {
             return false;
         }
         self.not_before = replica.now + 1;
         let sessions = replica.store.sessions().clone();
-        for results in sessions.large_results(LARGE_BYTES).take(ROUND_ENTRIES_MAX) {
+        let small = sessions
+            .large_results(1)
+            .filter(|it| it.bytes < LARGE_BYTES);
+        for results in sessions
+            .large_results(LARGE_BYTES)
+            .chain(small)
+            .take(ROUND_ENTRIES_MAX)
+        {
             if kept <= limit / 8 * 3 || !replica.space.has_room_for_internal() {
                 break;
             }

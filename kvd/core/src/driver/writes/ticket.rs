@@ -9,6 +9,8 @@ use kvd_api::feature::Feature;
 use kvd_api::protocol::{Outcome, Refusal, Response};
 
 use super::Origin;
+use crate::driver::memory::admission::Cost;
+use crate::driver::reads::paced::SMALL_ANSWER_BYTES;
 use crate::driver::space::ENTRY_OVERHEAD_BYTES;
 use crate::driver::time::{LogTime, Micros, Uptime};
 use crate::peers::wire::peer::ForwardedWrite;
@@ -36,14 +38,30 @@ pub(super) struct Traits {
     pub(super) is_grant: bool,
     /// It is proposed even if no quorum has room.
     pub(super) frees_space: bool,
-    /// The most that it adds to the memory of the state.
-    pub(super) memory_cost: u64,
+    pub(super) cost: Cost,
+}
+
+impl Traits {
+    /// Whether it takes no memory to speak of, like a delete or a renewal.
+    pub(super) fn is_light(&self) -> bool {
+        self.cost.state == 0 && self.cost.result <= SMALL_ANSWER_BYTES as u64
+    }
 }
 
 impl Ticket {
+    /// Its memory, with that of its result. A result cannot wait for room, and is copied on its way
+    /// from the leader and into JSON.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.bytes() + size_of::<Ticket>() as u64 + 4 * self.traits.cost.result
+    }
+
     /// Its size in the log.
     pub(super) fn bytes(&self) -> u64 {
         self.write.command.len() as u64 + ENTRY_OVERHEAD_BYTES
+    }
+
+    pub(super) fn opens_session(&self) -> bool {
+        matches!(self.write.session, SessionRef::Named(_)) && self.write.sequence <= 1
     }
 
     /// Whether a repetition is harmless even if an earlier attempt took effect.

@@ -7,8 +7,7 @@
 //! If a message has log entries, its tail consists of their records, one after the other, exactly
 //! as they are stored in the log. The leader encodes each record once, with checksums that are
 //! seeded with the cluster id. Encoding a message copies no payload. Decoding checks both checksums
-//! of every record, and returns slices of the frame. The tail of a forwarded write is the client's
-//! command.
+//! of every record. The tail of a forwarded write is the client's command.
 
 use bytes::{Bytes, BytesMut};
 use kvd_api::auth::{Principal, PrincipalRef};
@@ -369,7 +368,7 @@ fn record_header(entry: &Entry) -> RecordHeader {
     }
 }
 
-/// Decodes a frame. Payloads and commands in the message are slices of it.
+/// Decodes a frame. A forwarded command is a slice of it.
 ///
 /// # Errors
 /// The frame is not a message of this cluster that this program knows.
@@ -380,7 +379,7 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
     }
     let message = match head {
         Head::Raft(head) => {
-            let entries = decode_entries(cluster, &frame, tail, head.entry_count())?;
+            let entries = decode_entries(cluster, tail, head.entry_count())?;
             return Ok(PeerMessage::Raft(head.into_envelope(entries)?));
         }
         Head::Forward {
@@ -441,12 +440,12 @@ fn no_tail(tail: &[u8]) -> Result<(), DecodeError> {
 }
 
 /// The memory that this allocates is bounded by the size of the frame, whatever `count` says.
-fn decode_entries(
-    cluster: u32,
-    frame: &Bytes,
-    mut tail: &[u8],
-    count: u32,
-) -> Result<Vec<Entry>, WireError> {
+///
+/// The entries share one copy of `tail`. They stay in the cache of the log, where a slice of the
+/// frame would keep the whole receive buffer alive, with the large answers around it.
+fn decode_entries(cluster: u32, tail: &[u8], count: u32) -> Result<Vec<Entry>, WireError> {
+    let records = Bytes::copy_from_slice(tail);
+    let mut tail = &records[..];
     let mut entries = Vec::with_capacity((count as usize).min(tail.len() / record::HEADER_BYTES));
     for position in 0..count {
         let (header, payload, used) =
@@ -459,7 +458,7 @@ fn decode_entries(
             index: LogIndex(header.index),
             term: Term(header.term),
             kind: EntryKind::try_from(header.kind)?,
-            payload: frame.slice_ref(payload),
+            payload: records.slice_ref(payload),
             checksum: header.payload_crc,
         });
         tail = &tail[used..];

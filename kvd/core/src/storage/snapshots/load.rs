@@ -1,7 +1,9 @@
 //! Loads a snapshot into a store.
 
+use std::num::NonZeroU64;
+
 use kvd_api::limits::StoreLimits;
-use kvd_store::snapshot::{SnapshotHeader, SnapshotReader};
+use kvd_store::snapshot::{SnapshotHeader, SnapshotReader, SnapshotScan};
 use kvd_store::store::Store;
 use raft_core::EntryId;
 use raft_log::fs::Fs;
@@ -81,13 +83,48 @@ impl<F: Fs> SnapshotDir<F> {
         })
     }
 
-    pub(super) fn load(
+    /// Loads a snapshot that was [stored](super::Incoming::store) without its state.
+    ///
+    /// # Errors
+    /// The file cannot be read, or its data exceeds the memory budget.
+    pub fn load_stored(&self, id: EntryId) -> Result<(SnapshotHeader, Store), SnapshotDirError> {
+        self.load(Name::of(id))
+            .map(|(header, store, _)| (header, store))
+    }
+
+    /// Checks a file without building its state.
+    pub(super) fn scan(&self, name: Name) -> Result<Known, SnapshotDirError> {
+        let path = name.path(&self.dir);
+        let damaged = |error| SnapshotDirError::damaged(&path, error);
+        let mut scan = SnapshotScan::default();
+        let known = read_whole(&self.fs, &path, |bytes| scan.push(bytes).map_err(damaged))?;
+        self.check_header(&scan.finish().map_err(damaged)?.header, name.id())
+            .map_err(|damage| SnapshotDirError::damaged(&path, damage))?;
+        Ok(known)
+    }
+
+    /// Loads as much of the history as fits: all, a part, or none.
+    fn load(&self, name: Name) -> Result<(SnapshotHeader, Store, Known), SnapshotDirError> {
+        for divisor in [1, 8].into_iter().filter_map(NonZeroU64::new) {
+            match self.load_part(name, divisor) {
+                Err(SnapshotDirError::NoMemory(_)) => {
+                    tracing::warn!(target: "kvd::snapshots", "the snapshot exceeds the memory budget: loading it with less history")
+                }
+                loaded => return loaded,
+            }
+        }
+        self.load_part(name, NonZeroU64::MAX)
+    }
+
+    fn load_part(
         &self,
         name: Name,
+        history_divisor: NonZeroU64,
     ) -> Result<(SnapshotHeader, Store, Known), SnapshotDirError> {
         let path = name.path(&self.dir);
         let damaged = |error| SnapshotDirError::damaged(&path, error);
-        let mut reader = SnapshotReader::new(StoreLimits::default());
+        let mut reader =
+            SnapshotReader::new(StoreLimits::default()).dividing_history(history_divisor);
         let known = read_whole(&self.fs, &path, |bytes| {
             reader.push(bytes).map_err(damaged)?;
             self.check_memory(&reader)

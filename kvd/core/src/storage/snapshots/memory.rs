@@ -13,14 +13,22 @@ impl<F: Fs> SnapshotDir<F> {
         self.state().memory = Some((budget, held_bytes));
     }
 
-    /// Checks what was read so far: all of it alone, and its data beside the present state.
+    /// Checks that the node can hold what was read so far.
     pub(super) fn check_memory(&self, reader: &SnapshotReader) -> Result<(), SnapshotDirError> {
-        let Some((budget, held_bytes)) = self.state().memory else {
-            return Ok(());
-        };
-        let data_bytes = reader.store().map_or(0, |it| it.needed_data_bytes());
-        let alone = budget.check(reader.needed_bytes(), 0);
-        let checked = alone.and(budget.check(data_bytes, held_bytes));
-        checked.map_err(SnapshotDirError::NoMemory)
+        let (budget, _) = self.memory();
+        budget
+            .check(reader.needed_bytes())
+            .map_err(SnapshotDirError::NoMemory)
+    }
+
+    /// Whether what was read so far fits beside the present state.
+    pub(super) fn fits_beside(&self, reader: &SnapshotReader) -> bool {
+        let (budget, held_bytes) = self.memory();
+        let results = reader.store().map_or(0, |it| it.sessions().kept_bytes());
+        held_bytes + reader.needed_bytes() + results <= budget.share().bytes()
+    }
+
+    fn memory(&self) -> (Budget, u64) {
+        self.state().memory.unwrap_or((Budget::UNLIMITED, 0))
     }
 }

@@ -1,7 +1,7 @@
 //! Receives a snapshot from a peer.
 
 use kvd_api::limits::StoreLimits;
-use kvd_store::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader};
+use kvd_store::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader, SnapshotScan};
 use kvd_store::store::Store;
 use raft_core::SnapshotMeta;
 use raft_log::fs::Fs;
@@ -11,14 +11,15 @@ use super::{Damage, Name, SnapshotDir, SnapshotDirError, meta_of};
 
 /// A snapshot that is being received. If it is dropped before it is finished, nothing of it stays.
 ///
-/// Every block is checked when it arrives, so a bad transfer ends early, and the store is complete
-/// at the end.
+/// Every block is checked when it arrives, so a bad transfer ends early.
 #[derive(Debug)]
 pub struct Incoming<F: Fs> {
     dir: SnapshotDir<F>,
     announced: SnapshotMeta,
     draft: Draft<F>,
-    reader: SnapshotReader,
+    scan: SnapshotScan,
+    /// `None` once the state has outgrown the room beside the present one.
+    reader: Option<SnapshotReader>,
 }
 
 impl<F: Fs> SnapshotDir<F> {
@@ -31,7 +32,8 @@ impl<F: Fs> SnapshotDir<F> {
             dir: self.clone(),
             announced: announced.clone(),
             draft: Draft::begin(self, self.options.reserve_bytes)?,
-            reader: SnapshotReader::new(StoreLimits::default()),
+            scan: SnapshotScan::default(),
+            reader: Some(SnapshotReader::new(StoreLimits::default())),
         })
     }
 
@@ -56,8 +58,11 @@ impl<F: Fs> Incoming<F> {
         if self.draft.bytes() + bytes.len() as u64 > limit {
             return Err(SnapshotDirError::TooLarge { limit });
         }
-        self.reader.push(bytes).map_err(refused)?;
-        self.dir.check_memory(&self.reader)?;
+        if let Some(reader) = &mut self.reader {
+            reader.push(bytes).map_err(refused)?;
+        }
+        self.reader.take_if(|it| !self.dir.fits_beside(it));
+        self.scan.push(bytes).map_err(refused)?;
         self.draft.push(bytes)
     }
 
@@ -67,18 +72,32 @@ impl<F: Fs> Incoming<F> {
     /// # Errors
     /// As [`Incoming::write`].
     pub fn finish(self) -> Result<(SnapshotHeader, Store), SnapshotDirError> {
+        let (dir, id) = (self.dir.clone(), self.announced.id);
+        self.store()?.map_or_else(|| dir.load_stored(id), Ok)
+    }
+
+    /// As [`Incoming::finish`], but returns no state if it does not fit beside the present one.
+    ///
+    /// # Errors
+    /// As [`Incoming::write`].
+    pub fn store(self) -> Result<Option<(SnapshotHeader, Store)>, SnapshotDirError> {
         let Incoming {
             dir,
             announced,
             draft,
+            scan,
             reader,
         } = self;
-        let (header, store) = reader.finish().map_err(refused)?;
+        let built = reader
+            .map(SnapshotReader::finish)
+            .transpose()
+            .map_err(refused)?;
+        let header = scan.finish().map_err(refused)?.header;
         check_announced(&dir, &header, &announced)
             .map_err(|damage| SnapshotDirError::Refused { damage })?;
         draft.complete(Name::of(announced.id))?;
         dir.prune_received()?;
-        Ok((header, store))
+        Ok(built)
     }
 }
 

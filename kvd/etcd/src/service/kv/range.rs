@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kvd_account::{Charge, Holder};
 use kvd_etcd_proto::{
     Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
 };
@@ -20,13 +21,16 @@ use super::translate;
 use crate::call::Call;
 use crate::pace::Pace;
 use crate::service::keys::{self, key_value};
-use crate::wire::{List, Out, Sink, take_place};
+use crate::wire::{List, Out, SHORT_BYTES, Sink, take_place};
 
 /// A sort of more keys than this needs one of the places for large sorts.
 const SMALL_SORT_MAX: u64 = 4_096;
 
 /// The most keys that a sort holds at a time.
 const BATCH_KEYS: u64 = 32_768;
+
+/// The memory of a key in a sort.
+const SORTED_KEY_BYTES: usize = 256;
 
 /// A part of `RangeStream` ends with the key that reaches this size.
 const PART_BYTES: usize = 256 << 10;
@@ -58,6 +62,7 @@ pub(crate) async fn range_stream(
             "RangeStream does not support custom sort orders or revision filters",
         ));
     }
+    let _view = sink.holder.keep_view();
     let mut pace = Pace::new();
     let count = selection.count(&mut pace).await?;
     let wanted = if request.count_only {
@@ -77,7 +82,10 @@ pub(crate) async fn range_stream(
         }
         let item = cursor.next(&mut pace).await.ok_or(Error::Corrupt)?;
         let shown = options.show(item);
-        bytes += shown.encoded_len();
+        bytes += shown.encoded_len().max(size_of::<KeyValue>());
+        if bytes > SHORT_BYTES {
+            sink.reserve(bytes.max(PART_BYTES)).await?;
+        }
         part.kvs.push(shown);
     }
     part.header = call.header(present);
@@ -88,8 +96,8 @@ pub(crate) async fn range_stream(
 
 async fn send_part(call: &Call, part: RangeResponse, sink: &mut Sink) -> Result<(), Status> {
     let range_response = Some(part);
-    sink.send_soon(call.answer(&RangeStreamResponse { range_response }))
-        .await
+    let answer = call.answer(&RangeStreamResponse { range_response });
+    sink.send(answer).await
 }
 
 /// The keys that a range answers with.
@@ -98,6 +106,9 @@ pub(super) struct Selected {
     options: Options,
     /// The places for large sorts, if this is one.
     places: Option<Arc<Semaphore>>,
+    /// Who holds how much memory while a batch is sorted. It is not the client, which would count as a
+    /// slow reader.
+    sorter: Option<(Arc<Holder>, usize)>,
 }
 
 struct Options {
@@ -189,7 +200,10 @@ impl Selected {
     ) -> Selected {
         let options = Options::of(request);
         let is_large = options.is_sorted() && count.min(options.limit) > SMALL_SORT_MAX;
+        let batch_bytes = count.min(options.limit).min(BATCH_KEYS) as usize * SORTED_KEY_BYTES;
         Selected {
+            sorter: (options.is_sorted() && batch_bytes > SHORT_BYTES)
+                .then(|| (call.shared.node.account().own(), batch_bytes)),
             selection,
             options,
             places: is_large.then(|| call.shared.large_sorts.clone()),
@@ -217,31 +231,37 @@ impl Selected {
     async fn write_sorted(&self, out: &mut Out<'_>) -> Result<bool, Status> {
         let (mut left, mut last) = (self.options.limit, None);
         loop {
-            let (batch, has_more) = self
+            let (batch, has_more, sorting) = self
                 .next_batch(last, left.min(BATCH_KEYS), out.pace)
                 .await?;
+            let _sorting = sorting.filter(|_| !out.charge_batch(size_of_val(&batch[..])));
             left -= batch.len() as u64;
             last = batch.last().copied();
             for item in batch {
                 out.push(&self.options.show(item)).await?;
                 out.pace.step().await;
             }
+            out.charge_batch(0);
             if !has_more || left == 0 {
                 return Ok(has_more);
             }
         }
     }
 
-    /// The first keys after `last` in the wanted order, and whether more follow. A tree sorts them
-    /// in small steps.
+    /// The first keys after `last` in the wanted order, whether more follow, and their memory. A tree
+    /// sorts them in small steps.
     async fn next_batch<'a>(
         &'a self,
         last: Option<Item<'a>>,
         count: u64,
         pace: &mut Pace,
-    ) -> Result<(Vec<Item<'a>>, bool), Status> {
+    ) -> Result<(Vec<Item<'a>>, bool, Option<Charge>), Status> {
         let _place = match &self.places {
             Some(places) => Some(take_place(places).await?),
+            None => None,
+        };
+        let charge = match &self.sorter {
+            Some((holder, bytes)) => Some(holder.reserve(*bytes).await),
             None => None,
         };
         let (options, mut cursor) = (&self.options, self.selection.cursor(pace).await?);
@@ -257,7 +277,7 @@ impl Selected {
             }
             has_more |= sorted.len() as u64 > count && sorted.pop_last().is_some();
         }
-        Ok((sorted.into_values().collect(), has_more))
+        Ok((sorted.into_values().collect(), has_more, charge))
     }
 }
 

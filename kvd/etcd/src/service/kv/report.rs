@@ -73,7 +73,7 @@ impl<'a> Report<'a> {
             call,
             outcome,
             written: None,
-            lister: Lister::new(call.encoding),
+            lister: call.lister(),
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kvd_account::Charge;
 use kvd_api::limits::CommandLimits;
 use kvd_api::span::Span;
 use kvd_etcd_proto::{Event, EventType, FilterType, KeyValue, WatchCreateRequest, WatchResponse};
@@ -18,7 +19,7 @@ use crate::call::Call;
 use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
 use crate::service::keys::{self, key_value};
-use crate::wire::{Field, List, Lister, Out, Sink};
+use crate::wire::{Field, List, Out, Sink};
 
 const EVENTS: Field = Field::repeated(11, "events");
 
@@ -41,6 +42,8 @@ pub(super) struct Watcher {
     wants_progress: bool,
     /// It has had no event since the last notification was due.
     is_quiet: bool,
+    /// Its memory, once it is added.
+    pub(super) charge: Option<Charge>,
 }
 
 /// The events that a watcher wants, and their form.
@@ -93,6 +96,7 @@ impl Watcher {
             may_fragment: create.fragment,
             wants_progress: create.progress_notify,
             is_quiet: true,
+            charge: None,
         }
     }
 
@@ -150,7 +154,7 @@ impl Watcher {
         if self.may_fragment && bytes > FRAGMENT_BYTES {
             events.send_fragments(call, head, sink).await?;
         } else {
-            let listed = Lister::new(call.encoding).list(EVENTS, events).await?;
+            let listed = call.lister().list(EVENTS, events).await?;
             sink.send(call.answer(&head).with_list(listed)).await?;
         }
         (self.next, self.is_quiet) = (through + 1, false);
@@ -252,22 +256,25 @@ impl Events {
         sink: &mut Sink,
     ) -> Result<(), Status> {
         let (mut pace, mut bytes) = (Pace::new(), 0);
+        let _view = sink.holder.keep_view();
         part.fragment = true;
         for (_, event) in self.visits()? {
             pace.step().await;
             let Some(event) = event else { continue };
-            // An event needs a few bytes to announce itself.
-            let size = event.encoded_len() + 4;
+            // An event needs a few bytes to announce itself, and a short one more than that in memory.
+            let size = (event.encoded_len() + 4).max(size_of::<Event>());
             if bytes + size > FRAGMENT_BYTES / 2 && bytes > 0 {
-                sink.send_soon(call.answer(&part)).await?;
-                part.events.clear();
+                let answer = call.answer(&part);
+                part.events = Vec::new();
+                sink.send(answer).await?;
                 bytes = 0;
             }
             bytes += size;
+            sink.reserve(FRAGMENT_BYTES).await?;
             part.events.push(event);
         }
         part.fragment = false;
-        sink.send_soon(call.answer(&part)).await
+        sink.send(call.answer(&part)).await
     }
 }
 

@@ -155,6 +155,49 @@ fn the_session_table_is_bounded_and_protects_recent_sessions() {
 }
 
 #[test]
+fn cluster_ends_the_oldest_sessions_but_no_recent_one() {
+    let mut cluster = Cluster::new();
+    let write = |name| Write::new(SessionRef::Named(name), 1, put("k", "v"));
+    for name in [1, 2, 3, 1] {
+        cluster.now_ms += 10;
+        done(cluster.send(&write(name)));
+    }
+    cluster.now_ms += SessionLimits::default().kept_at_least_ms - 1;
+    let mut of_admin = Write::new(SessionRef::None, 0, Command::EndSessions { keep: 0 });
+    of_admin.principal.role = Role::Admin;
+    assert_eq!(
+        refused(cluster.send(&of_admin)),
+        ApplyRefusal::NotAuthorised
+    );
+
+    let owner = write(1).principal;
+    for (keep, left) in [(3, vec![1, 2, 3]), (2, vec![1, 3]), (0, vec![1])] {
+        done(cluster.send(&Write::internal(Command::EndSessions { keep })));
+        let sessions = cluster.replicas[0].sessions();
+        let names = (1..=3).filter(|name| sessions.has_named(*name, owner.borrowed()));
+        assert_eq!(Vec::from_iter(names), left);
+        assert!(!sessions.has_named(1, of_admin.principal.borrowed()));
+    }
+}
+
+#[test]
+fn session_has_room_only_for_about_the_results_that_it_keeps() {
+    let mut cluster = Cluster::new();
+    let mut capacity_after = |sequence, done_below| {
+        let mut write = Write::new(APP, sequence, put("k", "v"));
+        write.done_below = done_below;
+        let (id, _) = done(cluster.send(&write));
+        let sessions = cluster.replicas[0].sessions().by_id();
+        sessions.get(&id).unwrap().kept.capacity()
+    };
+    assert_eq!([capacity_after(1, 1), capacity_after(2, 2)], [1, 1]);
+    for sequence in 3..100 {
+        capacity_after(sequence, 2);
+    }
+    assert_eq!([capacity_after(100, 100), capacity_after(101, 101)], [4, 4]);
+}
+
+#[test]
 fn kept_results_are_bounded_in_number_and_bytes() {
     let sessions = SessionLimits {
         results: 2,

@@ -290,7 +290,7 @@ fn golden_bytes() {
 }
 
 #[test]
-fn long_payloads_are_shared_when_encoded_and_all_are_slices_of_the_frame_when_decoded() {
+fn long_payloads_are_sent_without_a_copy_and_received_ones_do_not_keep_the_frame() {
     let mut entries = entries();
     entries[2] = entry(7, EntryKind::Command, &[7; SHARED_PAYLOAD_BYTES_MIN]);
     entries.push(entry(8, EntryKind::Command, b"short again"));
@@ -321,12 +321,8 @@ fn long_payloads_are_shared_when_encoded_and_all_are_slices_of_the_frame_when_de
     else {
         panic!("does not decode")
     };
-    let inside = frame.as_ptr_range();
-    assert!(
-        append.entries[1..]
-            .iter()
-            .all(|entry| inside.contains(&entry.payload.as_ptr()))
-    );
+    assert!(frame.is_unique(), "the entries keep the receive buffer");
+    assert_eq!(&append, sent);
 }
 
 #[test]
@@ -424,9 +420,9 @@ fn cut_extended_and_unknown_frames_are_refused() {
         decode(CLUSTER, Bytes::from_static(&[1, 99])),
         Err(DecodeError::Malformed.into())
     );
-    let newer = DecodeError::NewerVersion { found: 6, known: 5 };
+    let newer = DecodeError::NewerVersion { found: 7, known: 6 };
     assert_eq!(
-        decode(CLUSTER, Bytes::from_static(&[6, 0])),
+        decode(CLUSTER, Bytes::from_static(&[7, 0])),
         Err(newer.into())
     );
 }

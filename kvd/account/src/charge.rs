@@ -1,0 +1,106 @@
+//! Amounts of memory that count until they are dropped.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+
+use crate::Holder;
+
+/// What memory is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// The buffers that every connection has.
+    Connection,
+    /// Watchers, and other calls that may wait for ever.
+    Watcher,
+    /// Other requests that are not answered yet.
+    Request,
+    /// Answers that their client has not read.
+    Answer,
+}
+
+/// Bytes by their kind.
+#[derive(Debug, Default)]
+pub(crate) struct Sums([AtomicUsize; 4]);
+
+/// Memory of one holder. It is returned when this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Charge {
+    pub(crate) holder: Arc<Holder>,
+    pub(crate) kind: Kind,
+    pub(crate) bytes: usize,
+}
+
+struct Charged<B> {
+    bytes: B,
+    _charge: Charge,
+}
+
+impl Sums {
+    pub(crate) fn of(&self, kind: Kind) -> usize {
+        self.0[kind as usize].load(Relaxed)
+    }
+
+    pub(crate) fn total(&self) -> usize {
+        self.0.iter().map(|sum| sum.load(Relaxed)).sum()
+    }
+
+    /// Returns the sum before.
+    pub(crate) fn add(&self, kind: Kind, bytes: usize) -> usize {
+        self.0[kind as usize].fetch_add(bytes, Relaxed)
+    }
+
+    pub(crate) fn subtract(&self, kind: Kind, bytes: usize) {
+        self.0[kind as usize].fetch_sub(bytes, Relaxed);
+    }
+}
+
+impl Charge {
+    /// The amount.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// What it is for.
+    pub fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    /// Adds to the amount, whether there is room or not.
+    pub fn grow(&mut self, bytes: usize) {
+        self.resize(self.bytes + bytes);
+    }
+
+    /// Changes the amount, whether there is room or not.
+    pub fn resize(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        if bytes > before {
+            self.holder.add(self.kind, bytes - before);
+        } else if bytes < before {
+            self.holder.subtract(self.kind, before - bytes);
+        }
+    }
+
+    /// Lets the charge last as long as these bytes, in whichever queue they wait.
+    pub fn attach(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+        Bytes::from_owner(Charged {
+            bytes,
+            _charge: self,
+        })
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+impl<B: AsRef<[u8]>> AsRef<[u8]> for Charged<B> {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes.as_ref()
+    }
+}

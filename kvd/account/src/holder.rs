@@ -1,0 +1,189 @@
+//! The memory of one connection, or of one stream within it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::charge::Sums;
+use crate::{ALLOWANCE_BYTES, Account, Charge, Door, Kind};
+
+/// A reader makes progress each time that it has taken this many bytes.
+const PROGRESS_BYTES: usize = 64 << 10;
+
+const NO_VIEW: u64 = u64::MAX;
+
+/// Somebody who holds memory. Its owner must drop all charges when it is [ended](Holder::ended).
+#[derive(Debug)]
+pub struct Holder {
+    pub(crate) id: u64,
+    pub(crate) account: Arc<Account>,
+    /// `None` unless it is a connection.
+    pub(crate) door: Mutex<Option<Door>>,
+    /// The connection of a stream.
+    pub(crate) parent: Option<Arc<Holder>>,
+    pub(crate) sums: Sums,
+    /// When it last made progress, had no unread answer, or was ended.
+    progress_ms: AtomicU64,
+    sent_bytes: AtomicUsize,
+    /// The turnover at which its view was taken.
+    pub(crate) view_from: AtomicU64,
+    is_ended: AtomicBool,
+    ending: Notify,
+}
+
+/// Its holder keeps a view of the state until this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct ViewGuard(Option<Arc<Holder>>);
+
+impl Holder {
+    pub(crate) fn new(account: Arc<Account>, parent: Option<Arc<Holder>>) -> Arc<Holder> {
+        Arc::new(Holder {
+            id: account.last_id.fetch_add(1, Relaxed),
+            account,
+            door: Mutex::default(),
+            parent,
+            sums: Sums::default(),
+            progress_ms: AtomicU64::default(),
+            sent_bytes: AtomicUsize::default(),
+            view_from: AtomicU64::new(NO_VIEW),
+            is_ended: AtomicBool::default(),
+            ending: Notify::new(),
+        })
+    }
+
+    /// Opens a holder for a stream of this connection, which can be ended alone.
+    pub fn stream(self: &Arc<Holder>) -> Arc<Holder> {
+        let stream = Holder::new(self.account.clone(), Some(self.clone()));
+        self.account.register(stream)
+    }
+
+    /// Its charges of one kind.
+    pub fn held(&self, kind: Kind) -> usize {
+        self.sums.of(kind)
+    }
+
+    /// Whether it may take this many bytes. Any room is enough, so that nothing is too large ever
+    /// to be served.
+    pub fn may_take(&self, kind: Kind, bytes: usize) -> bool {
+        // A connection can have thousands of streams, so these have no allowance.
+        let is_allowed = self.parent.is_none() && self.held(kind) + bytes <= ALLOWANCE_BYTES;
+        is_allowed || self.account.room(kind) > 0
+    }
+
+    /// Charges memory, whether there is room or not.
+    pub fn charge(self: &Arc<Holder>, kind: Kind, bytes: usize) -> Charge {
+        self.add(kind, bytes);
+        Charge {
+            holder: self.clone(),
+            kind,
+            bytes,
+        }
+    }
+
+    /// Charges memory if it [may be taken](Holder::may_take).
+    pub fn try_charge(self: &Arc<Holder>, kind: Kind, bytes: usize) -> Option<Charge> {
+        self.may_take(kind, bytes).then(|| self.charge(kind, bytes))
+    }
+
+    /// Charges memory up to one and a half times the limit of its kind.
+    pub fn try_charge_spare(self: &Arc<Holder>, kind: Kind, bytes: usize) -> Option<Charge> {
+        self.account
+            .has_spare(kind)
+            .then(|| self.charge(kind, bytes))
+    }
+
+    /// Waits for room to build an answer, in the order of arrival.
+    pub async fn reserve(self: &Arc<Holder>, bytes: usize) -> Charge {
+        let _first = self.account.queue.lock().await;
+        while self.account.room(Kind::Answer) == 0 {
+            self.account.freed.notified().await;
+        }
+        self.charge(Kind::Answer, bytes)
+    }
+
+    /// Notes that it keeps a view of the present state. Of nested guards, the outer one counts.
+    pub fn keep_view(self: &Arc<Holder>) -> ViewGuard {
+        let turnover = self.account.turnover.load(Relaxed);
+        if self.view_from.fetch_min(turnover, Relaxed) != NO_VIEW {
+            return ViewGuard(None);
+        }
+        self.account.views.fetch_add(1, Relaxed);
+        ViewGuard(Some(self.clone()))
+    }
+
+    /// Notes that its client has taken this many bytes.
+    pub fn note_sent(&self, bytes: usize) {
+        if self.sent_bytes.fetch_add(bytes, Relaxed) + bytes >= PROGRESS_BYTES {
+            self.sent_bytes.store(0, Relaxed);
+            self.note_progress();
+        }
+    }
+
+    /// Whether the node needs its memory back.
+    pub fn is_ended(&self) -> bool {
+        self.is_ended.load(SeqCst)
+    }
+
+    /// Waits until the node needs its memory back.
+    pub async fn ended(&self) {
+        let ending = self.ending.notified();
+        if !self.is_ended() {
+            ending.await;
+        }
+    }
+
+    pub(crate) fn end(&self) {
+        if !self.is_ended.swap(true, SeqCst) {
+            self.account.ended.fetch_add(1, Relaxed);
+            self.note_progress();
+            self.ending.notify_waiters();
+        }
+    }
+
+    /// The time since its last progress.
+    pub(crate) fn stalled_ms(&self) -> u64 {
+        let now_ms = self.account.now_ms.load(Relaxed);
+        now_ms.saturating_sub(self.progress_ms.load(Relaxed))
+    }
+
+    fn note_progress(&self) {
+        self.progress_ms
+            .store(self.account.now_ms.load(Relaxed), Relaxed);
+    }
+
+    pub(crate) fn add(&self, kind: Kind, bytes: usize) {
+        self.account.sums.add(kind, bytes);
+        if self.sums.add(kind, bytes) == 0 && kind == Kind::Answer {
+            self.note_progress();
+        }
+    }
+
+    pub(crate) fn subtract(&self, kind: Kind, bytes: usize) {
+        self.sums.subtract(kind, bytes);
+        self.account.sums.subtract(kind, bytes);
+        // After small amounts, the next tick wakes those who wait.
+        if bytes >= ALLOWANCE_BYTES / 2 {
+            self.account.freed.notify_one();
+        }
+    }
+}
+
+impl Drop for Holder {
+    fn drop(&mut self) {
+        self.subtract(Kind::Connection, self.held(Kind::Connection));
+        self.account.holders.lock().remove(&self.id);
+    }
+}
+
+impl Drop for ViewGuard {
+    fn drop(&mut self) {
+        if let Some(holder) = &self.0 {
+            holder.view_from.store(NO_VIEW, Relaxed);
+            holder.account.views.fetch_sub(1, Relaxed);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+use std::pin::pin;
+use std::task::Poll;
+
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use tokio::io::AsyncWriteExt;
+
+use super::*;
+use crate::door::SURPLUS_MAX;
+use crate::ending::SLOW_MS;
+
+const LIMIT: usize = 4 << 20;
+
+fn account() -> Arc<Account> {
+    let account = Arc::<Account>::default();
+    account.tick(LIMIT, 0);
+    account
+}
+
+#[test]
+fn large_answer_waits_for_room_and_a_small_one_does_not() {
+    let account = account();
+    let [first, second] = [Door::Http; 2].map(|door| account.connect(door));
+    let unread = first.charge(Kind::Answer, LIMIT).attach(b"unread");
+    assert!(second.may_take(Kind::Answer, ALLOWANCE_BYTES));
+    let mut large = pin!(second.reserve(2 * LIMIT));
+    assert!(large.as_mut().now_or_never().is_none() && account.needs_room());
+    drop((unread, first));
+    assert!(large.now_or_never().is_some());
+    assert_eq!(account.charged(), Door::Http.connection_bytes());
+}
+
+#[test]
+fn watchers_leave_room_for_requests_and_those_for_answers() {
+    let account = account();
+    let holder = account.connect(Door::Http);
+    let _watchers = holder.try_charge(Kind::Watcher, LIMIT).unwrap();
+    let _requests = holder.try_charge(Kind::Request, LIMIT).unwrap();
+    assert!(!holder.may_take(Kind::Request, 1));
+    assert_eq!(account.room(Kind::Answer), LIMIT / 4);
+}
+
+#[test]
+fn only_the_largest_slow_readers_are_ended() {
+    let account = account();
+    let holders = [Door::Http; 3].map(|door| account.connect(door));
+    let [fast, large, small] = &holders;
+    let sizes = [(fast, LIMIT / 3), (large, LIMIT / 4), (small, LIMIT / 8)];
+    let _unread = sizes.map(|(holder, bytes)| holder.charge(Kind::Answer, bytes));
+    account.end_slow_readers();
+    assert_eq!(account.ended_count(), 0);
+    account.tick(LIMIT, SLOW_MS);
+    fast.note_sent(LIMIT);
+    account.end_slow_readers();
+    assert_eq!(holders.map(|it| it.is_ended()), [false, true, false]);
+}
+
+#[test]
+fn connection_ends_only_if_its_ended_stream_keeps_the_memory() {
+    let account = account();
+    let connection = account.connect(Door::Etcd);
+    let stream = connection.stream();
+    let _unread = stream.charge(Kind::Answer, LIMIT);
+    account.tick(LIMIT, SLOW_MS);
+    account.end_slow_readers();
+    account.end_slow_readers();
+    assert!(stream.is_ended() && !connection.is_ended());
+    account.tick(LIMIT, 2 * SLOW_MS);
+    account.end_slow_readers();
+    assert!(connection.is_ended());
+}
+
+#[test]
+fn connections_without_room_displace_only_each_other_at_their_door() {
+    let account = account();
+    let early = account.connect(Door::Lobby);
+    let own = account.own();
+    let full = own.charge(Kind::Connection, LIMIT);
+    let formerly_surplus = account.connect(Door::Lobby);
+    drop(full);
+    let known = account.connect(Door::Lobby);
+    let _full = own.charge(Kind::Connection, LIMIT);
+    known.enter(Door::Http);
+    let late = Vec::from_iter((0..=SURPLUS_MAX).map(|_| account.connect(Door::Lobby)));
+    assert!(late[0].is_ended() && !early.is_ended() && !formerly_surplus.is_ended());
+    assert_eq!(account.ended_count(), 1);
+    account.end_largest(usize::MAX);
+    assert!(early.is_ended() && !known.is_ended());
+}
+
+#[test]
+fn old_views_are_ended_and_new_ones_stay() {
+    let account = account();
+    let [old, new] = [Door::Http; 2].map(|door| account.connect(door));
+    let outer = old.keep_view();
+    account.set_turnover(10);
+    drop(old.keep_view());
+    let guards = (outer, new.keep_view());
+    account.end_views(10);
+    assert!(old.is_ended() && !new.is_ended());
+    drop(guards);
+    assert!(!account.has_views());
+}
+
+#[test]
+fn connection_that_has_only_flushed_is_woken_when_it_is_ended() {
+    let holder = account().connect(Door::Http);
+    let mut stream = Metered::new(tokio::io::sink(), holder.clone());
+    let server = std::future::poll_fn(|context| match pin!(stream.flush()).poll(context) {
+        Poll::Ready(Ok(())) => Poll::Pending,
+        other => other,
+    });
+    // This set polls a future only after it was woken.
+    let mut tasks = FuturesUnordered::from_iter([server]);
+    assert!(tasks.next().now_or_never().is_none());
+    holder.end();
+    assert!(matches!(tasks.next().now_or_never(), Some(Some(Err(_)))));
+}

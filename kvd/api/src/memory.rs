@@ -1,0 +1,159 @@
+//! What takes the memory of a node, where its limit comes from, and what helps when it is full.
+
+use std::cmp::Reverse;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::Refusal;
+use crate::wording::rounded_bytes;
+
+/// The memory of one node. The sizes of the parts are estimates.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct MemoryStatus {
+    /// The budget of this node.
+    pub budget_bytes: u64,
+    /// What the smallest budget of a member allows for keys, leases and state machines together.
+    pub data_limit_bytes: u64,
+    /// The keys with their values.
+    pub key_bytes: u64,
+    /// The leases.
+    pub lease_bytes: u64,
+    /// The state machines of users.
+    pub machine_bytes: u64,
+    /// The sessions with their results.
+    pub session_bytes: u64,
+    /// The past revisions.
+    pub history_bytes: u64,
+    /// The connections of clients, with their requests and answers.
+    pub client_bytes: u64,
+    /// The whole process.
+    pub used_bytes: u64,
+    /// Where the budget comes from.
+    pub source: BudgetSource,
+}
+
+/// What sets the memory budget of a node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum BudgetSource {
+    /// The setting `limits.memory_bytes`.
+    #[default]
+    Setting,
+    /// The limit of the node's control group.
+    ControlGroup,
+    /// The memory of the computer.
+    Machine,
+}
+
+impl MemoryStatus {
+    /// The keys, leases and state machines: what only users can free.
+    pub fn data_bytes(&self) -> u64 {
+        self.key_bytes
+            .saturating_add(self.lease_bytes)
+            .saturating_add(self.machine_bytes)
+    }
+
+    /// The parts that take memory, the largest first: "keys 12 MiB, leases 3 MiB".
+    pub fn parts(&self) -> String {
+        let mut parts = vec![
+            ("leases", self.lease_bytes),
+            ("state machines", self.machine_bytes),
+            ("sessions", self.session_bytes),
+            ("history", self.history_bytes),
+            ("clients", self.client_bytes),
+        ];
+        parts.retain(|(_, bytes)| *bytes > 0);
+        parts.insert(0, ("keys", self.key_bytes));
+        parts.sort_by_key(|(_, bytes)| Reverse(*bytes));
+        let phrase = |(name, bytes)| format!("{name} {}", rounded_bytes(bytes));
+        parts.into_iter().map(phrase).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The text of a [refusal for memory](Refusal::out_of_memory), with the parts and the remedies.
+    pub fn explain(&self, refusal: &Refusal) -> String {
+        let is_own = *refusal == Refusal::out_of_memory(self.budget_bytes);
+        let raise = if is_own {
+            self.source.remedy()
+        } else {
+            "give that member more memory"
+        };
+        format!(
+            "{refusal} ({}); {}, or {raise}",
+            self.parts(),
+            self.remedy()
+        )
+    }
+
+    /// How to shrink the largest part of the data.
+    pub fn remedy(&self) -> &'static str {
+        if self.key_bytes >= self.lease_bytes.max(self.machine_bytes) {
+            "delete keys"
+        } else if self.lease_bytes >= self.machine_bytes {
+            "revoke leases (`kvctl lease revoke --without-keys`)"
+        } else {
+            "shrink the state machine with its own commands"
+        }
+    }
+}
+
+impl BudgetSource {
+    /// How to give the node a larger budget.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            BudgetSource::Setting => "raise limits.memory_bytes",
+            BudgetSource::ControlGroup => "raise the memory limit of its control group",
+            BudgetSource::Machine => "add memory to its machine",
+        }
+    }
+}
+
+/// The words after "set by".
+impl fmt::Display for BudgetSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            BudgetSource::Setting => "limits.memory_bytes",
+            BudgetSource::ControlGroup => "its control group",
+            BudgetSource::Machine => "the memory of its machine",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Command;
+    use crate::{codec, golden};
+
+    #[test]
+    fn largest_part_comes_first_and_largest_part_of_the_data_decides_the_remedy() {
+        let mut status = MemoryStatus::default();
+        assert_eq!(status.parts(), "keys 0 KiB");
+        (status.key_bytes, status.history_bytes) = (2_000, 12 << 20);
+        assert_eq!(status.remedy(), "delete keys");
+        status.lease_bytes = 3 << 20;
+        assert_eq!(status.parts(), "history 12 MiB, leases 3 MiB, keys 2 KiB");
+        assert!(status.remedy().starts_with("revoke leases"));
+        status.machine_bytes = 4 << 20;
+        assert!(status.remedy().starts_with("shrink the state machine"));
+        assert_eq!(status.data_bytes(), 2_000 + (7 << 20));
+    }
+
+    #[test]
+    fn command_and_sources_keep_their_bytes() {
+        use BudgetSource::{ControlGroup, Machine, Setting};
+        let command = Command::EndSessions { keep: 300 };
+        let sources = [Setting, ControlGroup, Machine];
+        golden::check(
+            concat!(env!("CARGO_MANIFEST_DIR"), "/src/golden/memory.txt"),
+            &[
+                (format!("{command:?}"), command.encode().to_vec()),
+                (format!("{sources:?}"), codec::encode(1, &sources)),
+            ],
+        );
+    }
+}

@@ -1,0 +1,43 @@
+//! Decides whether the account has room for a call.
+
+use std::sync::Arc;
+
+use kvd_account::{ALLOWANCE_BYTES, Charge, Holder, Kind};
+use kvd_etcd_proto::Method::{
+    self, Campaign, Compact, DeleteRange, LeaseKeepAlive, LeaseRevoke, Lock, Observe, Resign,
+    Status, Unlock, Watch,
+};
+
+/// The memory of a call without its request.
+const CALL_BYTES: usize = 6 << 10;
+
+/// Probes, renewals and calls that free something have room that others cannot take.
+pub(super) fn of_new_call(
+    holder: &Arc<Holder>,
+    method: impl FnOnce() -> Option<Method>,
+) -> Option<Charge> {
+    let is_vital = |it| {
+        matches!(
+            it,
+            Status | LeaseKeepAlive | LeaseRevoke | DeleteRange | Compact | Unlock | Resign
+        )
+    };
+    match holder.try_charge(Kind::Request, CALL_BYTES) {
+        None if method().is_none_or(is_vital) => holder.try_charge_spare(Kind::Request, CALL_BYTES),
+        charge => charge,
+    }
+}
+
+/// Calls that may wait for ever count as watchers, so that they keep no other call out.
+pub(super) fn of_method(method: Method, charge: Charge, holder: &Arc<Holder>) -> Option<Charge> {
+    match method {
+        Watch | Observe | Lock | Campaign => holder.try_charge(Kind::Watcher, CALL_BYTES),
+        LeaseKeepAlive => {
+            let is_modest = holder.held(Kind::Request) <= ALLOWANCE_BYTES / 2;
+            holder
+                .try_charge_spare(Kind::Watcher, CALL_BYTES)
+                .or(is_modest.then_some(charge))
+        }
+        _ => Some(charge),
+    }
+}

@@ -1,0 +1,114 @@
+//! Measures the memory that a node uses, and has freed memory returned to the system.
+
+use std::path::PathBuf;
+
+use kvd_account::Account;
+use kvd_core::driver::Driver;
+use kvd_core::tick::TICK_MS;
+
+use super::{PLENTY_BYTES, ROUND_TICKS};
+use crate::config::Budget;
+use crate::node::observe::process::anonymous_bytes;
+
+/// Ticks between two returns of freed memory, while there is plenty.
+const RELEASE_TICKS: u64 = 1_000 / TICK_MS;
+
+/// A node that applies more entries between two such returns would soon ask for the memory again,
+/// and pay a page fault for each page. The allocator returns what stays unused.
+const BUSY_ENTRIES: u64 = 1_000;
+
+/// What a node asks of the allocator of its program.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Allocator {
+    /// Returns freed memory to the system.
+    pub release: fn(),
+    /// Sets whether that happens whenever memory is freed.
+    pub set_eager: fn(bool),
+}
+
+impl From<fn()> for Allocator {
+    fn from(release: fn()) -> Allocator {
+        Allocator {
+            release,
+            set_eager: |_| {},
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Meter {
+    /// Only a node that has its process to itself has one.
+    pub(super) allocator: Option<Allocator>,
+    /// `memory.stat` of the control group that sets the budget.
+    pub(super) statistics: Option<PathBuf>,
+    socket_bytes: u64,
+    /// The applied index when a return of memory was last due.
+    applied: u64,
+}
+
+impl Meter {
+    /// The memory in use, with what is reserved for a delete.
+    ///
+    /// Runs on the thread of the loop, which has allocated the state: an allocator may keep memory
+    /// that other threads have freed until that thread asks.
+    pub(super) fn used_bytes(&mut self, budget: Budget, driver: &Driver, account: &Account) -> u64 {
+        let (Some(allocator), Some(mut process)) = (self.allocator, anonymous_bytes()) else {
+            return estimate(driver, account);
+        };
+        let is_round = driver.ticks().is_multiple_of(ROUND_TICKS);
+        if is_round {
+            let text = self
+                .statistics
+                .as_ref()
+                .and_then(|it| std::fs::read_to_string(it).ok());
+            self.socket_bytes = text.as_deref().and_then(socket_bytes).unwrap_or(0);
+        }
+        let others = self.socket_bytes + driver.reserved_bytes();
+        let mark = if is_round {
+            budget.share().bytes()
+        } else {
+            budget.exhausted_bytes()
+        };
+        let is_due = driver.ticks().is_multiple_of(RELEASE_TICKS) && self.was_calm(driver);
+        if is_due || process + others > mark {
+            (allocator.release)();
+            process = anonymous_bytes().unwrap_or(process);
+        }
+        // Otherwise it uses freed buffers for pages and vectors that stay half empty,
+        // yet take all their memory.
+        (allocator.set_eager)(process + others + PLENTY_BYTES > budget.0);
+        process + others
+    }
+
+    /// Whether few entries were applied since the last call.
+    fn was_calm(&mut self, driver: &Driver) -> bool {
+        let applied = driver.store().applied_index();
+        applied.saturating_sub(std::mem::replace(&mut self.applied, applied)) <= BUSY_ENTRIES
+    }
+}
+
+/// For a node in the process of another program. Views count as a second copy of the state, unless
+/// the whole process is smaller than that.
+fn estimate(driver: &Driver, account: &Account) -> u64 {
+    let copies = 1 + u64::from(driver.has_views() || account.has_views());
+    let counted = copies * driver.store().memory_bytes() + account.charged() as u64;
+    counted.min(anonymous_bytes().unwrap_or(counted)) + driver.reserved_bytes()
+}
+
+fn socket_bytes(statistics: &str) -> Option<u64> {
+    statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("sock ")?.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn socket_buffers_are_read_from_the_statistics() {
+        assert_eq!(
+            super::socket_bytes("anon 1\nsock_throttled 2\nsock 3\n"),
+            Some(3)
+        );
+    }
+}

@@ -1,0 +1,17 @@
+//! Nodes in memory control groups, where the kernel kills a node that exceeds its budget.
+
+mod crowd;
+mod data;
+mod gauge;
+mod group;
+mod rig;
+mod storm;
+mod worker;
+
+mod capacity;
+mod deletes;
+mod readers;
+mod sessions;
+mod starts;
+
+const MIB: usize = 1 << 20;

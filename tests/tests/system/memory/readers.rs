@@ -1,0 +1,86 @@
+//! Tests that the answers to many readers are bounded in their sum.
+
+use std::time::Duration;
+
+use super::MIB;
+use super::crowd::{ALL, Api, Crowd, Crowds, Job, Pace};
+use super::data::{Lot, assert_remedy_helps};
+use super::rig::{Rig, with_groups};
+
+/// The time in which a crowd connects, or its answers pile up. No condition can replace it,
+/// because a node is free to refuse the crowd.
+const A_WHILE: Duration = Duration::from_secs(3);
+
+/// Writes at least this many bytes before the eyes of watchers, who stay until the result is dropped.
+fn write_for(rig: &Rig, watchers: Crowd, bytes: usize) -> Crowds {
+    let crowds = Crowds::prepare(rig);
+    crowds.send(rig, watchers);
+    rig.endure(A_WHILE);
+    let mut lot = Lot::new("k/watched/", 4_000);
+    lot.must_reach(rig, bytes);
+    rig.endure(A_WHILE);
+    crowds
+}
+
+/// The bytes that wait in the send buffers of a TCP port. See proc_net(5).
+fn unsent_bytes(port: u16) -> usize {
+    let sockets = std::fs::read_to_string("/proc/net/tcp").expect("a table of sockets");
+    let unsent = |line: &str| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        fields[1].strip_suffix(&format!(":{port:04X}"))?;
+        usize::from_str_radix(fields[4].split_once(':')?.0, 16).ok()
+    };
+    sockets.lines().filter_map(unsent).sum()
+}
+
+#[test]
+fn slow_watchers_do_not_get_the_node_killed() {
+    with_groups(|| {
+        let rig = Rig::single(64);
+        let watchers = Crowd::new(700, Pace::Slow, Api::Http, Job::Watch);
+        // One write. Encoding more for so many takes an unoptimised node minutes.
+        drop(write_for(&rig, watchers, 1));
+        assert_remedy_helps(&rig, ALL);
+    });
+}
+
+#[test]
+fn many_readers_of_a_large_value_do_not_get_the_node_killed() {
+    with_groups(|| {
+        let rig = Rig::single(64);
+        let crowds = Crowds::prepare(&rig);
+        let readers = Crowd {
+            has_large_values: true,
+            burst: 4,
+            ..Crowd::new(150, Pace::Fast, Api::Native, Job::Get)
+        };
+        crowds.send(&rig, readers);
+        rig.endure(A_WHILE);
+        rig.insist("reading", || match crowds.received_mib() {
+            mib @ ..2 => Err(format!("only {mib} MiB")),
+            _ => Ok(()),
+        });
+        rig.kvctl("status");
+        rig.assert_alive();
+    });
+}
+
+/// Version 1 of control groups does not count these buffers, so the test adds them itself.
+#[test]
+fn unread_answers_in_the_kernel_stay_within_the_budget() {
+    with_groups(|| {
+        // Buffers grow to this size on a fast link. The setting ends with the test's network.
+        std::fs::write("/proc/sys/net/ipv4/tcp_wmem", "4096 4194304 4194304").unwrap();
+        for api in [Api::Gateway, Api::Http] {
+            let rig = Rig::single(64);
+            let _watchers = write_for(&rig, Crowd::new(20, Pace::Deaf, api, Job::Watch), 5 * MIB);
+            let node = &rig.cluster.nodes[0];
+            let kernel = (unsent_bytes(node.etcd().port()) + unsent_bytes(node.http.port())) / MIB;
+            let own = node.memory_bytes() as usize / MIB;
+            assert!(
+                own + kernel < rig.mib,
+                "{api:?}: {own} MiB, and {kernel} MiB in the kernel"
+            );
+        }
+    });
+}
