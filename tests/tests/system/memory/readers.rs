@@ -12,14 +12,14 @@ use super::rig::{Rig, with_groups};
 const A_WHILE: Duration = Duration::from_secs(3);
 
 /// Writes at least this many bytes before the eyes of watchers, who stay until the result is dropped.
-fn write_for(rig: &Rig, watchers: Crowd, bytes: usize) -> Crowds {
+fn write_for(rig: &Rig, watchers: Crowd, bytes: usize) -> (Crowds, Lot) {
     let crowds = Crowds::prepare(rig);
     crowds.send(rig, watchers);
     rig.endure(A_WHILE);
     let mut lot = Lot::new("k/watched/", 4_000);
     lot.must_reach(rig, bytes);
     rig.endure(A_WHILE);
-    crowds
+    (crowds, lot)
 }
 
 /// The bytes that wait in the send buffers of a TCP port. See proc_net(5).
@@ -38,8 +38,10 @@ fn slow_watchers_do_not_get_the_node_killed() {
     with_groups(|| {
         let rig = Rig::single(64);
         let watchers = Crowd::new(700, Pace::Slow, Api::Http, Job::Watch);
-        // One write. Encoding more for so many takes an unoptimised node minutes.
-        drop(write_for(&rig, watchers, 1));
+        // One batch is enough. A debug build needs minutes to encode 5 MiB for 700 watchers.
+        let (watchers, lot) = write_for(&rig, watchers, 1);
+        drop(watchers);
+        lot.assert_kept(&rig);
         assert_remedy_helps(&rig, ALL);
     });
 }
@@ -73,7 +75,9 @@ fn unread_answers_in_the_kernel_stay_within_the_budget() {
         std::fs::write("/proc/sys/net/ipv4/tcp_wmem", "4096 4194304 4194304").unwrap();
         for api in [Api::Gateway, Api::Http] {
             let rig = Rig::single(64);
-            let _watchers = write_for(&rig, Crowd::new(20, Pace::Deaf, api, Job::Watch), 5 * MIB);
+            let (_watchers, lot) =
+                write_for(&rig, Crowd::new(20, Pace::Deaf, api, Job::Watch), 5 * MIB);
+            lot.assert_kept(&rig);
             let node = &rig.cluster.nodes[0];
             let kernel = (unsent_bytes(node.etcd().port()) + unsent_bytes(node.http.port())) / MIB;
             let own = node.memory_bytes() as usize / MIB;
