@@ -168,7 +168,7 @@ impl Memory {
             source: self.found.source,
             client_bytes: self.account.charged() as u64,
             used_bytes: self.used_bytes,
-            has_views: driver.has_views() || self.account.has_views(),
+            has_views: has_views(driver, &self.account),
         };
         driver.step(Note::Usage(usage).into());
         let note = Note::Memory {
@@ -193,6 +193,11 @@ impl Memory {
             .saturating_sub(self.account.charged() as u64 + spare);
         budget.client_bytes(store.needed_data_bytes(), other_bytes)
     }
+}
+
+/// Whether the node or a client keeps a view of the state.
+fn has_views(driver: &Driver, account: &Account) -> bool {
+    driver.has_views() || account.has_views()
 }
 
 /// Keeps unread answers in the process, where they are charged. The kernel would take megabytes

@@ -34,7 +34,7 @@ pub(super) struct Outlet {
 #[derive(Clone, Debug)]
 pub(super) struct WeakOutlet(mpsc::WeakUnboundedSender<Waiting>);
 
-/// The answers that wait for one client. Whoever takes one charges what it makes of it.
+/// The answers that wait for one client. The receiver must charge their encoded form.
 pub(super) struct Answers(mpsc::UnboundedReceiver<Waiting>);
 
 impl Outlet {

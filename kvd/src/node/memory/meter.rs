@@ -6,7 +6,7 @@ use kvd_account::Account;
 use kvd_core::driver::Driver;
 use kvd_core::tick::TICK_MS;
 
-use super::{PLENTY_BYTES, ROUND_TICKS};
+use super::{PLENTY_BYTES, ROUND_TICKS, has_views};
 use crate::config::Budget;
 use crate::node::observe::process::anonymous_bytes;
 
@@ -91,7 +91,7 @@ impl Meter {
 /// For a node in the process of another program. Views count as a second copy of the state, unless
 /// the whole process is smaller than that.
 fn estimate(driver: &Driver, account: &Account) -> u64 {
-    let copies = 1 + u64::from(driver.has_views() || account.has_views());
+    let copies = 1 + u64::from(has_views(driver, account));
     let counted = copies * driver.store().memory_bytes() + account.charged() as u64;
     counted.min(anonymous_bytes().unwrap_or(counted)) + driver.reserved_bytes()
 }

@@ -5,7 +5,7 @@ use kvd_account::{Account, Kind};
 use kvd_core::driver::{Driver, Note};
 use kvd_core::tick::TICK_MS;
 
-use super::ROUND_TICKS;
+use super::{ROUND_TICKS, has_views};
 use crate::config::Budget;
 use crate::node::backup::streams::BackupStreams;
 
@@ -48,8 +48,7 @@ impl Relief {
     ) {
         let ticks = driver.ticks();
         let since = self.exhausted_since.unwrap_or(ticks);
-        let may_free =
-            account.charged() as u64 > budget.0 / 16 || account.has_views() || driver.has_views();
+        let may_free = account.charged() as u64 > budget.0 / 16 || has_views(driver, account);
         self.exhausted_since = self
             .must_wait(used, budget, may_free, ticks)
             .then_some(since);
@@ -109,8 +108,8 @@ impl Relief {
         let unexplained = used.saturating_sub(counted);
         self.unexplained_bytes = self.unexplained_bytes.min(unexplained);
         // A view would keep the old records beside the new ones.
-        let has_views = driver.has_views() || account.has_views();
-        let has_grown = unexplained > self.unexplained_bytes + budget.0 / 16 && !has_views;
+        let has_grown =
+            unexplained > self.unexplained_bytes + budget.0 / 16 && !has_views(driver, account);
         if unexplained > budget.0 / 8 && (has_grown || self.is_exhausted()) {
             self.unexplained_bytes = unexplained;
             driver.step(Note::Repack.into());
