@@ -318,7 +318,11 @@ impl Progress {
     /// The follower has restarted: acknowledgements of its previous incarnation do not count any
     /// more.
     pub(crate) fn on_restarted(&mut self) {
-        self.become_probe(self.matched.next());
+        // Without an acknowledgement, the last guess is better than the start of the log.
+        self.become_probe(match self.matched {
+            LogIndex(0) => self.next,
+            matched => matched.next(),
+        });
         self.matched = LogIndex(0);
         self.acked_round = 0;
     }
@@ -429,6 +433,19 @@ mod tests {
         assert!(progress.on_rejected(LogIndex(7), LogIndex(4)));
         assert_eq!(progress.next, LogIndex(5));
         assert!(progress.may_send(3, 100));
+    }
+
+    /// A probe at the start of a compacted log would become a snapshot.
+    #[test]
+    fn restarted_follower_that_has_acknowledged_nothing_is_probed_at_the_end_of_the_log() {
+        for mut progress in [Progress::new(LogIndex(8)), replicating(7)] {
+            progress.on_restarted();
+            progress.on_restarted();
+            assert_eq!(
+                (progress.matched, progress.next),
+                (LogIndex(0), LogIndex(8))
+            );
+        }
     }
 
     #[test]
