@@ -63,7 +63,10 @@ fn int_from_another_process_stops_the_command() {
 #[test]
 fn ignored_ctrl_c_stays_ignored_but_kill_is_heard() {
     let cluster = Cluster::builder().nodes(1).build();
-    let script = "echo ready; read word; echo got $word; kill -INT $PPID; exec sleep 90";
+    // The kernel drops a signal while one of its kind is pending.
+    let script = "echo ready; read word; echo got $word; \
+        while grep -q '^ShdPnd:.*2$' /proc/$PPID/status; do sleep 0.1; done; \
+        kill -INT $PPID; exec sleep 90";
     let mut shell = Command::new("sh");
     shell.args(["-c", r#"trap '' INT; exec "$@""#, "sh"]);
     shell
