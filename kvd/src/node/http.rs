@@ -103,6 +103,7 @@ pub(super) struct Site {
 /// The node, as the client of one request may use it.
 struct Endpoint {
     site: Arc<Site>,
+    holder: Arc<Holder>,
     /// Ends with the request, so the node releases what a client that has left waited for.
     connection: tokio::sync::Mutex<Connection>,
 }
@@ -377,9 +378,13 @@ impl Endpoint {
         let connection = site
             .asker
             .connector
-            .open_for(principal, holder, JSON_GROWTH)
+            .open_for(principal, holder.clone(), JSON_GROWTH)
             .into();
-        Endpoint { site, connection }
+        Endpoint {
+            site,
+            holder,
+            connection,
+        }
     }
 
     async fn ask(&self, request: Request) -> Response {

@@ -59,7 +59,7 @@ impl Memory {
         snapshots: SnapshotDir<OsFs>,
         driver: &mut Driver,
     ) -> Memory {
-        let memory = Memory {
+        let mut memory = Memory {
             setting,
             found,
             used_bytes: driver.store().budgeted_bytes(),
@@ -71,6 +71,7 @@ impl Memory {
             intake: inbox.intake.clone(),
             snapshots,
         };
+        memory.follow(found);
         memory.pass_on(driver);
         memory
     }

@@ -47,7 +47,8 @@ impl EventLoop {
                 ..Impairment::default()
             }),
             Some(Control::Pause { paused, resume }) => {
-                let _pause = self.etcd.as_ref().map(|listener| listener.pause());
+                let _etcd = self.etcd.as_ref().map(|listener| listener.thread.pause());
+                let _http = self.http.as_ref().map(|thread| thread.pause());
                 // If the caller is gone, its end of `resume` is closed too, and the wait below ends
                 // at once.
                 let _ = paused.send(());

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use super::{Bound, EventLoop, Queues};
 use crate::config::{Config, FoundBudget};
 use crate::exit::Failure;
+use crate::node::api_thread::ApiThread;
 use crate::node::asker::Asker;
 use crate::node::backup::Backups;
 use crate::node::boot;
@@ -149,8 +150,8 @@ impl EventLoop {
         // The receiver is `Node::start`, which waits for this.
         let _ = ready.send(Bound {
             address,
-            http,
-            etcd: etcd.as_ref().map(|listener| listener.address),
+            http: http.as_ref().map(|(address, _)| *address),
+            etcd: etcd.as_ref().map(|listener| listener.port.address),
             asker,
         });
         let shared = Shared {
@@ -162,7 +163,7 @@ impl EventLoop {
             started: Instant::now(),
             clock_us: 0,
             confirmed_ms: None,
-            foreign: etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone()),
+            foreign: etcd.as_ref().map(|etcd| etcd.port.foreign.borrow().clone()),
         };
         observer.record_start(&shared, follows_recovery);
         Ok(EventLoop {
@@ -176,6 +177,7 @@ impl EventLoop {
             inbox,
             disk,
             clients,
+            http: http.map(|(_, thread)| thread),
             http_watchers,
             logins,
             etcd,
@@ -238,8 +240,8 @@ async fn serve_etcd(
     Ok(Some(listener))
 }
 
-/// Opens the HTTP endpoint, if one is configured. Returns its address and the places of its
-/// watchers.
+/// Opens the HTTP endpoint, if one is configured. Returns its address, its thread and the places
+/// of its watchers.
 async fn serve_http(
     config: &Config,
     descriptors: u64,
@@ -248,7 +250,7 @@ async fn serve_http(
     endpoint: &Arc<Endpoint>,
     metrics: &Arc<Metrics>,
     recent: &Arc<Recent>,
-) -> Result<(Option<SocketAddr>, WatcherPlaces), Failure> {
+) -> Result<(Option<(SocketAddr, ApiThread)>, WatcherPlaces), Failure> {
     let (connections, watchers) =
         share_descriptors(descriptors, config.http_clients, config.http_watchers);
     let watchers = WatcherPlaces::new(watchers);
@@ -267,8 +269,9 @@ async fn serve_http(
         watchers: watchers.clone(),
         request_bytes: config.limits.request_bytes,
     };
-    let address = http::serve(listen, connections, site).await?;
-    Ok((Some(address), watchers))
+    let thread = ApiThread::start(format!("kvd-http-{}", config.node.name)).await?;
+    let address = thread.run(http::serve(listen, connections, site)).await?;
+    Ok((Some((address, thread)), watchers))
 }
 
 fn no_thread(error: io::Error) -> Failure {

@@ -40,7 +40,10 @@ impl EventLoop {
         let certificate_ends = shared.endpoint.credentials().expires();
         let facts = self.disk.facts.find(certificate_ends);
         shared.driver.step(Input::Facts(facts));
-        shared.foreign = self.etcd.as_ref().map(|etcd| etcd.foreign.borrow().clone());
+        shared.foreign = self
+            .etcd
+            .as_ref()
+            .map(|etcd| etcd.port.foreign.borrow().clone());
         let mut warnings = self.certificates.warnings(shared.foreign.as_ref());
         warnings.extend(self.revocations.warning(shared));
         shared

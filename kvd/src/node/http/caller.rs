@@ -135,7 +135,7 @@ pub(super) async fn admit(
     let Caller { place, holder, .. } = proofs.caller.clone();
     request.extensions_mut().insert(principal);
     request.extensions_mut().insert(proofs);
-    // The result of a write cannot wait for room, so the request does.
+    // A client with pipelined requests may not have read the last answer.
     if !holder.may_take(Kind::Answer, 0) {
         drop(holder.reserve(0).await);
     }

@@ -4,8 +4,9 @@ use axum::Json;
 use axum::extract::RawQuery;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
-use kvd_api::command::Command;
+use kvd_api::command::{Command, Op};
 use kvd_api::protocol::Refusal;
+use kvd_api::transaction::Step;
 use kvd_client::text::transaction::{from_json, result_json};
 
 use super::body::WholeBody;
@@ -25,6 +26,15 @@ pub(super) async fn run(
         return Err(why.to_owned().into());
     }
     let transaction = from_json(&body).map_err(|why| format!("not a transaction: {why}"))?;
+    if transaction
+        .then
+        .iter()
+        .chain(&transaction.otherwise)
+        .any(returns_values)
+    {
+        // No further results are made while earlier ones wait for room.
+        drop(writer.endpoint.holder.reserve(0).await);
+    }
     let command = Command::strict(transaction);
     let mut outcome = writer.run(&command).await;
     if let Err(error) = &outcome
@@ -42,4 +52,13 @@ pub(super) async fn run(
         false => StatusCode::CONFLICT,
     };
     Ok((code, Json(result_json(&result))).into_response())
+}
+
+fn returns_values(step: &Step) -> bool {
+    match step {
+        Step::Op(Op::Put { want_previous, .. } | Op::Delete { want_previous, .. })
+        | Step::PutLeased { want_previous, .. } => *want_previous,
+        Step::Op(Op::Range(query)) => !query.count_only,
+        _ => false,
+    }
 }

@@ -12,15 +12,17 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use bytes::Bytes;
+use kvd_account::Kind;
 use kvd_api::command::{
     Command, CommandResult, Compare, Op, OpResult, RangeQuery, RangeResult, Txn, command_crc,
 };
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::{Consistency, Outcome, Refusal, Request, Response};
+use kvd_core::driver::answer_bytes;
 
 use super::conditions::Condition;
 use super::idempotency::Keyed;
-use super::{Endpoint, Site, TIMEOUT_MS, bad_request, explained, refused, unexpected};
+use super::{Endpoint, JSON_GROWTH, Site, TIMEOUT_MS, bad_request, explained, refused, unexpected};
 
 /// The node, as one request writes to it.
 pub(super) struct Writer {
@@ -65,11 +67,22 @@ impl Writer {
         {
             return Err(WriteError::Full(refusal.clone(), memory.explain(refusal)));
         }
+        self.wait_for_room(&response).await;
         let Response::Written { result, .. } = response else {
             return Err(self.error(response));
         };
         self.done += 1;
         Ok(result)
+    }
+
+    /// Waits until a result may become JSON. The driver paces only the answers to reads.
+    async fn wait_for_room(&self, response: &Response) {
+        let (holder, bytes) = (&self.endpoint.holder, answer_bytes(response));
+        if !holder.may_take(Kind::Answer, bytes * JSON_GROWTH) {
+            // As an answer it would take the room that it waits for.
+            let _waiting = holder.charge(Kind::Request, bytes);
+            drop(holder.reserve(0).await);
+        }
     }
 
     /// Whether this node has the result of the next command from an earlier attempt with the key.

@@ -49,8 +49,8 @@ impl Traits {
 }
 
 impl Ticket {
-    /// Its memory, with that of its result. A result cannot wait for room, and is copied on its way
-    /// from the leader and into JSON.
+    /// Its memory, with that of its result. A result is copied on its way from the leader, and again
+    /// for its client.
     pub(super) fn memory_bytes(&self) -> u64 {
         self.bytes() + size_of::<Ticket>() as u64 + 4 * self.traits.cost.result
     }
