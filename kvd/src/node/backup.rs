@@ -29,7 +29,11 @@ impl Backups {
         connector: Connector,
     ) -> io::Result<Backups> {
         Ok(Backups {
-            streams: BackupStreams::new(&config.cluster.name, &config.node.name, inbox),
+            streams: BackupStreams::new(
+                &config.cluster.name,
+                &config.node.name,
+                inbox.account.clone(),
+            ),
             scheduled: ScheduledBackups::start(config, connector.clone())?,
             connector,
         })

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvd_account::{Door, Holder};
+use kvd_account::{Charge, Door, Holder};
 use kvd_api::auth::{Credential, Principal, Role};
 use kvd_api::protocol::{Refusal, Response, ResponseFrame};
 use kvd_store::view::View;
@@ -53,6 +53,16 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
+    /// Whether the client has many unread answers.
+    pub(super) fn is_slow(&self) -> bool {
+        self.outlet.as_ref().is_some_and(Outlet::is_slow)
+    }
+
+    /// Waits for room to build a large answer. `None` if the client has disconnected.
+    pub(super) async fn reserve(&self, bytes: usize) -> Option<Charge> {
+        self.outlet.as_ref()?.reserve(bytes).await
+    }
+
     pub(super) fn send(self, body: Response) {
         if let Some(outlet) = self.outlet {
             outlet.send(ResponseFrame { id: self.id, body });

@@ -58,6 +58,15 @@ impl Outlet {
         self.sender.send((frame, charge)).is_ok()
     }
 
+    /// Waits for room to build an answer. `None` if the client has disconnected.
+    pub(super) async fn reserve(&self, bytes: usize) -> Option<Charge> {
+        tokio::select! {
+            biased;
+            () = self.sender.closed() => None,
+            charge = self.holder.reserve(bytes) => Some(charge),
+        }
+    }
+
     pub(super) fn downgrade(&self) -> WeakOutlet {
         WeakOutlet(self.sender.downgrade())
     }

@@ -3,39 +3,42 @@
 //! The loop only hands over a view of the store, which costs it nothing. The thread also drops the
 //! view, because it can take long to free the values that were overwritten meanwhile.
 
-use std::collections::HashMap;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::collections::{HashMap, VecDeque};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SendError, Sender, channel};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use kvd_account::Kind;
+use kvd_account::{Account, Kind};
 use kvd_api::cause::Limit;
-use kvd_api::protocol::{Refusal, Response, ResponseFrame};
+use kvd_api::protocol::Response;
 use kvd_client::backup::BackupHeader;
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 
-use crate::node::inbox::Inbox;
-use kvd_core::driver::{BackupOrder, ClientId, Input};
+use kvd_core::driver::{BackupOrder, ClientId};
+
+use crate::node::clients::Reply;
 
 /// Concurrent backups. Each keeps old values in memory.
 const STREAMS_MAX: usize = 4;
 /// Bytes of one answer.
 const PIECE_BYTES: usize = 512 << 10;
-/// How long the state of a backup is kept without a request.
+/// How long the state of a backup is kept while its client takes no piece.
 const IDLE: Duration = Duration::from_secs(60);
+/// How often a thread looks whether its slow client has caught up.
+const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// The backups that clients have begun.
 pub(crate) struct BackupStreams {
     /// Name of the cluster and name of the node.
     names: (String, String),
-    inbox: Inbox,
+    account: Arc<Account>,
     open: HashMap<ClientId, Stream>,
 }
 
 struct Stream {
-    /// Receives the ids of requests that are to be answered.
-    asked: Sender<u64>,
+    /// Receives the requests that are to be answered.
+    asked: Sender<Reply>,
     /// Dead once the thread has ended.
     thread: Weak<()>,
     /// The turnover when its view was taken.
@@ -43,10 +46,10 @@ struct Stream {
 }
 
 impl BackupStreams {
-    pub(crate) fn new(cluster: &str, node: &str, inbox: Inbox) -> BackupStreams {
+    pub(crate) fn new(cluster: &str, node: &str, account: Arc<Account>) -> BackupStreams {
         BackupStreams {
             names: (cluster.to_owned(), node.to_owned()),
-            inbox,
+            account,
             open: HashMap::new(),
         }
     }
@@ -65,43 +68,28 @@ impl BackupStreams {
         self.open.values().any(|it| it.thread.strong_count() > 0)
     }
 
-    /// Passes a request to the thread of its backup. A refusal is returned, for the loop to answer.
-    pub(crate) fn follow(
-        &mut self,
-        order: BackupOrder,
-        turnover: u64,
-    ) -> Result<(), (ClientId, ResponseFrame)> {
-        let BackupOrder { client, id, begins } = order;
-        let refuse = |refusal| {
-            let body = Response::Refused(refusal);
-            Err((client, ResponseFrame { id, body }))
-        };
-        if let Some(state) = begins {
-            self.open.remove(&client);
+    /// Passes a request to the thread of its backup.
+    pub(crate) fn follow(&mut self, order: BackupOrder, reply: Reply, turnover: u64) {
+        if let Some(state) = order.begins {
+            self.open.remove(&order.client);
             self.open
                 .retain(|_, stream| stream.thread.strong_count() > 0);
             if self.open.len() >= STREAMS_MAX {
-                return refuse(Limit::Backups.overloaded(STREAMS_MAX as u64));
+                return reply.send(Response::Refused(
+                    Limit::Backups.overloaded(STREAMS_MAX as u64),
+                ));
             }
-            let stream = self.begin(client, *state, turnover);
-            self.open.insert(client, stream);
+            self.open.insert(order.client, self.begin(*state, turnover));
         }
-        let stream = self.open.get(&client);
-        if stream.is_some_and(|stream| stream.asked.send(id).is_ok()) {
-            return Ok(());
+        let Some(stream) = self.open.get(&order.client) else {
+            return refuse_unknown(reply);
+        };
+        if let Err(SendError(reply)) = stream.asked.send(reply) {
+            refuse_unknown(reply);
         }
-        self.open.remove(&client);
-        let why = "unknown backup: its state is kept for 60 s without a request, and only \
-                   while the node has the memory; begin a new one";
-        refuse(Refusal::BadRequest { why: why.into() })
     }
 
-    fn begin(
-        &self,
-        client: ClientId,
-        (store, context): (Store, SnapshotContext),
-        taken_at: u64,
-    ) -> Stream {
+    fn begin(&self, (store, context): (Store, SnapshotContext), taken_at: u64) -> Stream {
         let (asked, questions) = channel();
         let (cluster_name, node) = self.names.clone();
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -113,11 +101,10 @@ impl BackupStreams {
             program: env!("KVD_VERSION").to_owned(),
             keys: store.key_count() as u64,
         };
-        let inbox = self.inbox.clone();
+        let holder = self.account.own();
         let alive = Arc::new(());
         let thread = Arc::downgrade(&alive);
         tokio::task::spawn_blocking(move || {
-            let holder = inbox.account.own();
             let _kept = (
                 alive,
                 holder.keep_view(),
@@ -127,7 +114,12 @@ impl BackupStreams {
                 waiting: header.encode()[..].into(),
                 blocks: SnapshotWriter::new(store, context),
             };
-            answer(client, pieces, &questions, &inbox);
+            let mut waiting = VecDeque::new();
+            answer(pieces, &questions, &mut waiting);
+            waiting
+                .into_iter()
+                .chain(questions.try_iter())
+                .for_each(refuse_unknown);
         });
         Stream {
             asked,
@@ -137,17 +129,37 @@ impl BackupStreams {
     }
 }
 
-/// Answers each request with the next piece, until the last piece, the end of the client, or
-/// [`IDLE`] without a request.
-fn answer(client: ClientId, mut pieces: Pieces, questions: &Receiver<u64>, inbox: &Inbox) {
-    while let Ok(id) = questions.recv_timeout(IDLE) {
-        let (piece, more) = pieces.next();
-        let body = Response::Backup { piece, more };
-        let answer = Input::Answered(client, ResponseFrame { id, body });
-        if inbox.blocking_send(answer).is_err() || !more {
-            return;
+/// Answers each request with the next piece, until the last piece, the end of the stream, or
+/// [`IDLE`]. Requests wait while the client has not read the earlier pieces.
+fn answer(mut pieces: Pieces, questions: &Receiver<Reply>, waiting: &mut VecDeque<Reply>) {
+    let mut answered = Instant::now();
+    while answered.elapsed() < IDLE {
+        let patience = match waiting.front() {
+            None => IDLE,
+            Some(reply) if reply.is_slow() => LOOK_EVERY,
+            Some(_) => Duration::ZERO,
+        };
+        match questions.recv_timeout(patience) {
+            Ok(reply) => waiting.push_back(reply),
+            Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) => {
+                if let Some(reply) = waiting.pop_front_if(|reply| !reply.is_slow()) {
+                    let (piece, more) = pieces.next();
+                    reply.send(Response::Backup { piece, more });
+                    if !more {
+                        return;
+                    }
+                    answered = Instant::now();
+                }
+            }
         }
     }
+}
+
+fn refuse_unknown(reply: Reply) {
+    let why = "unknown backup: its state is kept for 60 s without a request, and only while the \
+               node has the memory; begin a new one";
+    reply.send_result(Err(why.into()));
 }
 
 /// The bytes of a backup.

@@ -49,13 +49,10 @@ impl EventLoop {
                 }
                 Output::UseReserve => self.disk.use_reserve(&self.shared.driver),
                 Output::Backup(order) => {
-                    if let Err((client, refusal)) = self
-                        .backups
+                    let reply = self.clients.reply(order.client, order.id);
+                    self.backups
                         .streams
-                        .follow(order, self.shared.driver.turnover())
-                    {
-                        self.answer(client, refusal);
-                    }
+                        .follow(order, reply, self.shared.driver.turnover());
                 }
                 Output::Dial { member, address } => {
                     self.links.dial(&mut self.shared, member, &address)

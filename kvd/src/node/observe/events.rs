@@ -15,14 +15,20 @@ pub(crate) fn answer(data: PathBuf, request: &Request, reply: Reply) {
     let Request::Events { after, since_us } = *request else {
         return;
     };
-    tokio::task::spawn_blocking(move || {
-        reply.send_result(match read(&data.join(DIR), after, since_us, PAGE_BYTES) {
-            Ok(page) => Ok(Response::Events {
-                lines: page.lines.into(),
-                more: page.more,
-                last: page.last,
-            }),
-            Err(error) => Err(format!("the event files cannot be read: {error}")),
+    tokio::spawn(async move {
+        let Some(room) = reply.reserve(2 * PAGE_BYTES).await else {
+            return;
+        };
+        tokio::task::spawn_blocking(move || {
+            reply.send_result(match read(&data.join(DIR), after, since_us, PAGE_BYTES) {
+                Ok(page) => Ok(Response::Events {
+                    lines: page.lines.into(),
+                    more: page.more,
+                    last: page.last,
+                }),
+                Err(error) => Err(format!("the event files cannot be read: {error}")),
+            });
+            drop(room);
         });
     });
 }

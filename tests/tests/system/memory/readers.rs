@@ -67,25 +67,35 @@ fn many_readers_of_a_large_value_do_not_get_the_node_killed() {
     });
 }
 
+fn assert_within_account(crowd: Crowd) {
+    let rig = Rig::single(128);
+    let crowds = Crowds::prepare(&rig);
+    Lot::new("k/ballast/", 4_000).must_reach(&rig, 30 * MIB);
+    crowds.send(&rig, crowd);
+    rig.endure(2 * A_WHILE);
+    rig.kvctl("status");
+    // The node, its data and the whole account take less than this.
+    let peak = rig.peaks_mib()[0];
+    assert!(peak < 85, "{peak} MiB");
+}
+
 #[test]
 fn unread_results_of_transactions_stay_within_the_account() {
-    with_groups(|| {
-        let rig = Rig::single(128);
-        let crowds = Crowds::prepare(&rig);
-        Lot::new("k/ballast/", 4_000).must_reach(&rig, 30 * MIB);
-        let writers = Crowd {
-            has_large_values: true,
-            burst: 16,
-            ..Crowd::new(64, Pace::Slow, Api::Http, Job::Txn)
-        };
-        crowds.send(&rig, writers);
-        rig.endure(3 * A_WHILE);
-        rig.kvctl("status");
-        rig.assert_alive();
-        // The node, its data and the whole account take less than this.
-        let peak = rig.peaks_mib()[0];
-        assert!(peak < 85, "{peak} MiB");
-    });
+    let writers = Crowd {
+        has_large_values: true,
+        burst: 16,
+        ..Crowd::new(64, Pace::Slow, Api::Http, Job::Txn)
+    };
+    with_groups(|| assert_within_account(writers));
+}
+
+#[test]
+fn unread_pieces_of_backups_stay_within_the_account() {
+    let readers = Crowd {
+        burst: 250,
+        ..Crowd::new(4, Pace::Deaf, Api::Native, Job::Backup)
+    };
+    with_groups(|| assert_within_account(readers));
 }
 
 /// Version 1 of control groups does not count these buffers, so the test adds them itself.

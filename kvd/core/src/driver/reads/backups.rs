@@ -11,8 +11,7 @@ use crate::driver::ClientId;
 use crate::driver::replica::Replica;
 use crate::storage::snapshots::CLUSTER_VERSION;
 
-/// A piece of a backup that a client waits for. The caller answers with
-/// [`Input::Answered`](crate::driver::Input::Answered).
+/// A piece of a backup that a client waits for. The caller answers it.
 #[derive(Debug)]
 pub struct BackupOrder {
     /// The client that asked.

@@ -204,8 +204,9 @@ pub fn answer_bytes(response: &Response) -> usize {
         items.iter().map(of_item).sum()
     } else if let Response::Leases { leases, .. } = response {
         leases.len() * ITEM_BYTES
-    } else if let Response::Replied { reply: bytes, .. } | Response::Backup { piece: bytes, .. } =
-        response
+    } else if let Response::Replied { reply: bytes, .. }
+    | Response::Backup { piece: bytes, .. }
+    | Response::Events { lines: bytes, .. } = response
     {
         bytes.len()
     } else if let Response::Written { result, .. } = response {
