@@ -32,6 +32,7 @@ mod queue;
 mod reads;
 mod released;
 mod repair;
+mod replay;
 mod requests;
 mod rights;
 mod sessions;

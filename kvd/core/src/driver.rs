@@ -30,6 +30,7 @@ mod outbox;
 mod output;
 mod reads;
 mod released;
+mod replay;
 mod replica;
 mod requests;
 mod shutdown;
@@ -316,7 +317,7 @@ impl Driver {
                 self.reads.answer_confirmed(replica);
             }
             memory::shed_history(replica);
-            history::History::free(replica);
+            self.history.free(replica);
             self.snapshots.maybe_write(replica);
             self.checkpoints.report(replica);
             self.quarantine
@@ -510,6 +511,7 @@ impl Driver {
             replica.node.tick();
         }
         replica.watch_progress();
+        replica.bound_replay();
         self.standstill.tick(!self.writes.is_idle(), replica);
         self.writes.expire(replica);
         self.reads.expire(replica);
@@ -708,6 +710,7 @@ impl Driver {
         self.apply(ready.committed);
         self.watches
             .note_reads(&ready.read_states, &ready.read_failures);
+        self.replica.bound_replay_by(&ready.read_states);
         self.reads.confirmed(ready.read_states);
         self.reads.failed(&ready.read_failures);
         let fetches = ready.fetches.into_iter().map(Output::Fetch);

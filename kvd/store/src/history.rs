@@ -36,6 +36,8 @@ mod changed;
 mod changes;
 mod index;
 mod past;
+mod search;
+mod spared;
 mod visits;
 
 pub(crate) use authors::{Signature, Signer};
@@ -68,6 +70,7 @@ pub(crate) struct History {
     /// The part of [`History::added_bytes`] that lies before [`History::first`]. It follows from
     /// the changes.
     dropped_bytes: u64,
+    spared: Option<spared::Spared>,
     /// How many keys of the oldest change have been freed.
     freed: usize,
     /// How many keys were changed since [`History::free`] was called.
@@ -140,6 +143,7 @@ impl History {
             changes: CowMap::new(),
             added_bytes: 0,
             dropped_bytes: 0,
+            spared: None,
             freed: 0,
             fresh: 0,
             signer: Signer::default(),
@@ -190,15 +194,18 @@ impl History {
     /// Drops the revisions before this one, which is kept or is the next.
     pub(crate) fn compact(&mut self, revision: u64) {
         self.agreed_first = revision;
+        let spared = self.oldest_to_spare();
         self.shed(revision);
+        self.spared = spared.filter(|it| it.revision < self.first);
     }
 
-    /// As [`History::compact`], on this replica only.
+    /// As [`History::compact`], on this replica only. It spares nothing.
     pub(crate) fn shed(&mut self, revision: u64) {
         if let Some(dropped) = self.changes.get(&(revision - 1)) {
             self.dropped_bytes = self.dropped_bytes.max(dropped.dated.added_bytes);
         }
         self.first = self.first.max(revision);
+        self.spared = None;
     }
 
     /// Derives how much was dropped, after all changes were read from a snapshot.
@@ -286,7 +293,11 @@ impl History {
 
     /// The first kept revision whose change passes, by binary search: later ones must pass too.
     pub(crate) fn first_where(&self, passes: impl Fn(Dated) -> bool) -> u64 {
-        let (mut low, mut high) = (self.first, self.end());
+        self.first_from(self.first, passes)
+    }
+
+    fn first_from(&self, from: u64, passes: impl Fn(Dated) -> bool) -> u64 {
+        let (mut low, mut high) = (from, self.end());
         while low < high {
             let middle = low + (high - low) / 2;
             match self.changes.get(&middle) {
@@ -312,7 +323,7 @@ impl History {
         let mut has_more = false;
         for (revision, change) in self.changes.iter() {
             first = Some(*revision);
-            has_more = *revision < self.first;
+            has_more = *revision < self.first_held();
             if !has_more || left == 0 {
                 break;
             }

@@ -15,6 +15,8 @@ pub struct View {
     /// The node is catching up after its start, and its rights may be those of long ago. Only
     /// administrators may read keys from this view.
     pub has_old_rights: bool,
+    /// The node is replaying its log, so the keys may be those of long ago. Nobody may read them.
+    pub has_old_keys: bool,
 }
 
 impl View {
@@ -24,6 +26,7 @@ impl View {
             store,
             log_time_ms,
             has_old_rights: false,
+            has_old_keys: false,
         }
     }
 }

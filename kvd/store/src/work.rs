@@ -65,12 +65,12 @@ impl Store {
         count(&self.data, keys, None).max(1)
     }
 
-    /// The number of keys of the revision that [`Store::free_history`] frees next. The last step
+    /// The number of keys of the revision that [`Store::free_unspared_history`] frees next. The last step
     /// drops the list of all of them.
     pub fn keys_of_next_freed(&self) -> u64 {
         let history = self.history.as_ref();
         let oldest = history.and_then(|history| history.changes.first());
-        let dropped = oldest.filter(|(revision, _)| **revision < self.oldest_change());
+        let dropped = oldest.filter(|(revision, _)| **revision < self.oldest_held_change());
         dropped.map_or(0, |(_, change)| change.keys.as_slice().len() as u64)
     }
 }

@@ -320,7 +320,8 @@ fn keys_of_a_large_compacted_revision_are_dropped_outside_the_loop() {
     let revision = world.node(1).driver.store().revision();
     let compact = Write::bare(Command::History(HistoryChange::Compact { revision }));
     let request = world.ask_as(1, Principal::new(Role::Admin, "root"), compact.request());
-    world.run(40);
+    // Watchers may read it for two more seconds.
+    world.run(2_000 / TICK_MS + 40);
     assert!(world.written(request).succeeded);
     let discarded = world.node(1).discarded;
     assert!(discarded > 0);

@@ -126,6 +126,28 @@ fn compact(world: &mut World, revision: u64) {
     world.written(write);
 }
 
+#[test]
+fn watchers_outlive_a_compaction_that_is_applied_together_with_their_changes() {
+    let mut world = cluster();
+    let [busy, quiet] =
+        ["busy", "quiet"].map(|key| watch(&mut world, 3, KeyRange::Key(key.into()), 1));
+    world.lose_appends(1, 3);
+    set(&mut world, "busy", "1");
+    set(&mut world, "busy", "2");
+    compact(&mut world, 2);
+    world.allow_appends();
+    world.run(3 * ET);
+    assert_eq!(changed(&world, busy), ["busy", "busy"]);
+    assert_eq!(changes(&world, quiet).next, Position::at(3));
+    let late = watch(&mut world, 3, KeyRange::All, 1);
+    assert!(matches!(
+        world.refusal(late),
+        Refusal::NoSuchRevision { .. }
+    ));
+    world.run(2_000 / TICK_MS);
+    assert_eq!(world.node(3).driver.store().oldest_held_change(), 2);
+}
+
 /// n3 never applies the write: it gets a snapshot whose history begins after it.
 #[test]
 fn watcher_is_told_when_a_snapshot_lacks_its_change() {

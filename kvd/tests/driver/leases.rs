@@ -71,6 +71,28 @@ fn renewals_of_many_clients_share_an_entry_and_other_leases_end() {
     assert_eq!(world.refusal(late), &Refusal::NoSuchLease { id: leases[2] });
 }
 
+#[test]
+fn renewal_waits_for_no_tick_and_those_behind_it_share_entries() {
+    let mut world = cluster();
+    let (id, timeout_ms) = (lease(&mut world), 1_000);
+    let renew = |world: &mut World, node| {
+        let renewal = world.ask(node, Request::KeepLease { id, timeout_ms });
+        world.turn(node);
+        renewal
+    };
+    for node in [1, 1, 2, 3] {
+        let before = world.node(1).driver.last_index();
+        let renewal = renew(&mut world, node);
+        world.settle();
+        assert_kept_by_one_entry(&world, &[renewal], before);
+    }
+    renew(&mut world, 1);
+    let before = world.node(1).driver.last_index();
+    let behind: Vec<u64> = (0..1_000).map(|_| renew(&mut world, 1)).collect();
+    world.settle();
+    assert_kept_by_one_entry(&world, &behind, before);
+}
+
 /// Log time stands still while there is no leader.
 #[test]
 fn outage_and_new_leader_never_end_a_lease_early() {

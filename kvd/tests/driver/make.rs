@@ -53,14 +53,29 @@ pub fn options(id: u64, count: u64) -> DriverOptions {
 
 /// A driver of a cluster that the first `count` nodes founded. It need not be one of them.
 pub fn driver(id: u64, count: u64, options: DriverOptions, disk: &Disk) -> Driver {
+    driver_with_log(id, count, options, disk, None)
+}
+
+/// As [`driver`], with a stored log up to this entry. None of it is known to be committed.
+pub fn driver_with_log(
+    id: u64,
+    count: u64,
+    options: DriverOptions,
+    disk: &Disk,
+    last: Option<EntryId>,
+) -> Driver {
     let mut config = raft_core::Config::new(NodeId(id), 0x5EED + id);
     config.election_timeout_ticks = u32::try_from(ET).unwrap();
     config.max_apply_bytes = TURN_APPLY_BYTES;
-    let initial = InitialState {
+    let mut initial = InitialState {
         configuration: Configuration::new((1..=count).map(NodeId)),
         ..InitialState::default()
     };
-    let log = LogCache::new(initial, EntryId::default(), None, 1 << 20);
+    initial.hard_state.term = last.unwrap_or_default().term;
+    let mut log = LogCache::new(initial, EntryId::default(), None, 1 << 20);
+    if let Some(last) = last {
+        log.note_stored(last.index, last.term);
+    }
     let node = Node::new(config, log).unwrap();
     Driver::start(
         options,

@@ -622,11 +622,14 @@ impl World {
                 meta: Box::new(of.meta.clone()),
             }),
         };
+        // A file has no revisions that a compaction has dropped.
+        let mut store = of.view.clone();
+        store.release_spared_history();
         Input::SnapshotStaged(Box::new(StagedSnapshot {
             ticket,
             envelope,
             header,
-            store: of.view.clone(),
+            store,
         }))
     }
 }

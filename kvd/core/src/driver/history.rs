@@ -24,6 +24,9 @@ const LOOK_TICKS: u64 = 1_000 / TICK_MS;
 /// less than half a millisecond.
 const FREED_PER_TURN: usize = 512;
 
+/// How long after a compaction its newest revisions stay, for the watchers that have not read them.
+const SPARE_TICKS: u64 = 2_000 / TICK_MS;
+
 /// The upkeep of the history.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -31,6 +34,9 @@ pub(super) struct History {
     proposed: Option<EntryId>,
     /// The tick of the next check of the limits.
     next_look: Tick,
+    /// The beginning of the history, and the tick at which it last moved.
+    oldest: u64,
+    compacted_at: Tick,
 }
 
 impl History {
@@ -101,16 +107,22 @@ impl History {
     }
 
     /// Frees some of the dropped records.
-    pub(super) fn free(replica: &mut Replica) {
+    pub(super) fn free(&mut self, replica: &mut Replica) {
         // The outcome of a heavy entry replaces the store.
         if replica.helper.is_busy() {
             return;
+        }
+        let oldest = replica.store.oldest_change();
+        if std::mem::replace(&mut self.oldest, oldest) != oldest {
+            self.compacted_at = replica.now;
+        } else if self.compacted_at + SPARE_TICKS <= replica.now {
+            replica.store.release_spared_history();
         }
         // The clone is the last owner of the keys of a large revision.
         if replica.store.keys_of_next_freed() > TURN_APPLY_KEYS {
             replica.helper.discard(replica.store.clone());
         }
-        replica.store.free_history(FREED_PER_TURN);
+        replica.store.free_unspared_history(FREED_PER_TURN);
     }
 }
 

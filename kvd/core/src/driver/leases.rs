@@ -23,9 +23,6 @@ use super::time::Uptime;
 use super::writes::Origin;
 use crate::tick::TICK_MS;
 
-/// Time between two entries with renewals.
-const RENEW_MS: u64 = 100;
-
 /// The longest log time without an entry while there are leases. A change of the leader loses at
 /// most this much.
 pub(super) const STAMP_MS: u64 = 1_000;
@@ -59,8 +56,6 @@ pub(super) struct Leases {
     proposed: Option<(EntryId, Vec<Renewal>)>,
     /// The entry that ends leases, or only records the time.
     ending: Option<EntryId>,
-    /// No renewal is proposed before this uptime.
-    not_before: Uptime,
     /// The uptime from which renewals are refused again if the disks are full.
     next_refusal: Uptime,
 }
@@ -107,9 +102,9 @@ impl Leases {
         self.propose_renewals(replica) || self.propose_ends(replica)
     }
 
+    /// One entry is in flight at a time. The renewals that arrive meanwhile share the next one.
     fn propose_renewals(&mut self, replica: &mut Replica) -> bool {
-        let now = replica.uptime();
-        if self.waiting.is_empty() || self.proposed.is_some() || now < self.not_before {
+        if self.waiting.is_empty() || self.proposed.is_some() {
             return false;
         }
         // The entry is that of the cluster, so only the leader can check the rights.
@@ -128,7 +123,6 @@ impl Leases {
             Ok(entry) => {
                 let renewed = self.waiting.drain(..count).collect();
                 self.proposed = Some((entry, renewed));
-                self.not_before = now + RENEW_MS;
                 true
             }
             // The core refuses during a transfer, or while too much is uncommitted. The renewals

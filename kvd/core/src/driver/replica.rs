@@ -62,6 +62,8 @@ pub(crate) struct Replica {
     pub(super) applied_term: Term,
     /// Index of the last change of the rights that an earlier start has applied.
     pub(super) rights_seen_at: u64,
+    /// The last entry that an earlier start may have applied.
+    pub(super) replay_end: LogIndex,
     /// The nodes with a join token that had a link to this one in time. Followers note them too,
     /// because there may be no leader until the time is over.
     pub(super) joined_before_token_expiry: BTreeSet<u64>,
@@ -112,6 +114,7 @@ impl Replica {
             id: node.id(),
             applied_term: snapshot.map_or(Term(0), |meta| meta.id.term),
             rights_seen_at: 0,
+            replay_end: node.storage().last_index(),
             joined_before_token_expiry: BTreeSet::new(),
             now: Tick(0),
             leader: None,

@@ -40,7 +40,8 @@ impl Driver {
     /// The refusal of a request for which the principal lacks the right, or this node the state.
     fn refusal(&self, principal: &Principal, request: &Request, row: Row<'_>) -> Option<Refusal> {
         let admitted = self.replica.admit(principal, request, row);
-        admitted.err().or_else(|| self.lack(row.needs))
+        let refusal = admitted.err().or_else(|| self.lack(row.needs));
+        refusal.or_else(|| self.replica.refusal_in_replay(row))
     }
 
     /// The refusal of a request that needs what this node lacks.

@@ -57,6 +57,8 @@ struct Waiting {
     authors: Authors,
     /// The revision with which the client would ask another node.
     asked_from: u64,
+    /// The history had its position when it arrived.
+    has_begun: bool,
     deadline: Uptime,
 }
 
@@ -124,6 +126,7 @@ impl Watches {
         let request = Waiting {
             by,
             asked_from: query.from.revision,
+            has_begun: replica.store.oldest_change() <= query.from.revision,
             query,
             authors,
             deadline: replica.deadline(timeout_ms),
@@ -159,7 +162,7 @@ impl Watches {
     fn look(&mut self, mut request: Waiting, replica: &mut Replica) {
         let found = request
             .authorize(replica)
-            .and_then(|()| changes(&request.query, replica));
+            .and_then(|()| changes(&request, replica));
         let visits = found.as_ref().map_or(0, |(_, visits)| *visits);
         self.due.spend((visits + 1) * VISIT_BYTES);
         let response = match found {
@@ -391,7 +394,7 @@ fn is_news(changes: &Changes) -> bool {
     !changes.changes.is_empty() || changes.next.revision <= changes.revision
 }
 
-fn changes(query: &WatchQuery, replica: &Replica) -> Result<(Changes, usize), Refusal> {
+fn changes(request: &Waiting, replica: &Replica) -> Result<(Changes, usize), Refusal> {
     if let Some(refusal) = history::without_history(replica) {
         return Err(refusal);
     }
@@ -399,9 +402,9 @@ fn changes(query: &WatchQuery, replica: &Replica) -> Result<(Changes, usize), Re
     let bytes = (replica.readers.room / 16).max(SMALL_ANSWER_BYTES / 4);
     replica
         .store
-        .changes_within(query, bytes)
+        .changes_within(&request.query, bytes, request.has_begun)
         .map_err(|kept| Refusal::NoSuchRevision {
-            asked: query.from.revision,
+            asked: request.query.from.revision,
             oldest: kept.oldest,
             newest: kept.newest,
         })
@@ -421,6 +424,7 @@ mod tests {
             query: WatchQuery::new(KeyRange::All, Position::at(1)),
             authors: Authors::Hidden,
             asked_from: 1,
+            has_begun: true,
             deadline: Uptime(0),
         };
         watches.look(waiting(), &mut replica);

@@ -8,6 +8,7 @@ use kvd_api::history::{Changes, KeyChange, Position, WatchQuery};
 
 use super::History;
 use super::past::record_at;
+use super::search::changes_for;
 use crate::key::Key;
 use crate::record::Record;
 use crate::store::Store;
@@ -42,29 +43,28 @@ impl Store {
     /// # Errors
     /// As for [`Store::changes`].
     pub fn changes_and_visits(&self, query: &WatchQuery) -> Result<(Changes, usize), NotKept> {
-        self.changes_within(query, usize::MAX)
+        self.changes_within(query, usize::MAX, false)
     }
 
-    /// As [`Store::changes_and_visits`], for an answer that is full at about `bytes`.
+    /// As [`Store::changes_and_visits`], for an answer that is full at about `bytes`. A watcher that
+    /// `has_begun` reads back to [`Store::oldest_held_change`].
     #[doc(hidden)]
     pub fn changes_within(
         &self,
         query: &WatchQuery,
         bytes: usize,
+        has_begun: bool,
     ) -> Result<(Changes, usize), NotKept> {
         let mut limits = self.limits;
         limits.answer_bytes = limits.answer_bytes.min(bytes);
         limits.answer_items = limits
             .answer_items
             .min(bytes.div_ceil(size_of::<KeyChange>()));
-        let refusal = |oldest| NotKept {
-            oldest,
-            newest: self.revision,
+        let oldest = match has_begun {
+            true => self.oldest_held_change(),
+            false => self.oldest_change(),
         };
-        let history = self.history.as_ref().ok_or(refusal(self.revision + 1))?;
-        if query.from.revision < history.first {
-            return Err(refusal(history.first));
-        }
+        let history = self.history_from(query.from.revision, oldest)?;
         let mut found = Found {
             store: self,
             history,
@@ -87,6 +87,15 @@ impl Store {
             revision: self.revision,
         };
         Ok((changes, found.visits))
+    }
+
+    /// The history, unless `from` lies before `oldest`.
+    pub(super) fn history_from(&self, from: u64, oldest: u64) -> Result<&History, NotKept> {
+        let history = self.history.as_ref().filter(|_| oldest <= from);
+        history.ok_or(NotKept {
+            oldest: self.oldest_change(),
+            newest: self.revision,
+        })
     }
 
     /// The oldest revision whose changes are kept; one above the newest if there is none.
@@ -132,21 +141,29 @@ impl Found<'_> {
             };
             is_after_start && is_before(key, &end)
         };
-        let changes = self
-            .history
-            .changes
-            .iter_from(Bound::Included(&from.revision));
+        let first = match &start {
+            Bound::Unbounded => &[][..],
+            Bound::Included(start) | Bound::Excluded(start) => start,
+        };
+        let is_before_end = |key: &[u8]| is_before(key, &end);
+        let changes = changes_for(
+            self.store,
+            self.history,
+            first,
+            is_before_end,
+            from.revision,
+        );
         for (revision, change) in changes {
-            let passed = match *revision == from.revision {
+            let passed = match revision == from.revision {
                 true => from.passed,
                 false => 0,
             };
             for (key, at) in change.keys.as_slice().iter().zip(0..).skip(passed as usize) {
                 let is_full = self.visits == VISITS_MAX
-                    || is_inside(key.borrow()) && !self.add(key, *revision);
+                    || is_inside(key.borrow()) && !self.add(key, revision);
                 if is_full {
                     return Some(Position {
-                        revision: *revision,
+                        revision,
                         passed: at,
                     });
                 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use kvd_api::span::Span;
 
 use super::past::{Keys, record_at};
+use super::search::changes_for;
 use super::{History, NotKept, Touched};
 use crate::key::Key;
 use crate::record::Record;
@@ -114,14 +115,15 @@ impl Store {
             let items = self.visit_items(span, revision)?;
             return Ok(Box::new(items.map(|item| i64::from(item.is_some()))));
         }
-        let changes = history.changes.iter_from(Bound::Excluded(&revision));
+        let is_inside = move |key: &[u8]| span.contains(key);
+        let changes = changes_for(self, history, span.start(), is_inside, revision + 1);
         let undone = changes.flat_map(move |(at, change)| {
             let is_overwrite = matches!(change.keys, Touched::Overwritten(_));
             change.keys.as_slice().iter().map(move |key| {
                 if is_overwrite || !span.contains(key.borrow()) {
                     return 0;
                 }
-                let event = self.event(history, key, key.borrow(), *at);
+                let event = self.event(history, key, key.borrow(), at);
                 i64::from(event.previous.is_some()) - i64::from(event.now.is_some())
             })
         });
@@ -137,21 +139,27 @@ impl Store {
         span: &'a Span,
         from: u64,
     ) -> Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept> {
-        let refusal = NotKept {
-            oldest: self.oldest_change(),
-            newest: self.revision,
-        };
-        let history = self.history.as_ref().filter(|it| it.first <= from);
-        let history = history.ok_or(refusal)?;
+        self.history_from(from, self.oldest_change())?;
+        self.visit_held_events(span, from)
+    }
+
+    /// As [`Store::visit_events`], back to [`Store::oldest_held_change`].
+    #[doc(hidden)]
+    pub fn visit_held_events<'a>(
+        &'a self,
+        span: &'a Span,
+        from: u64,
+    ) -> Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept> {
+        let history = self.history_from(from, self.oldest_held_change())?;
         if let Span::Key(key) = span {
             return Ok(self.visit_events_of_key(history, key, from));
         }
-        let changes = history.changes.iter_from(Bound::Included(&from));
+        let changes = changes_for(self, history, span.start(), |key| span.contains(key), from);
         Ok(Box::new(changes.flat_map(move |(at, change)| {
             change.keys.as_slice().iter().map(move |key| {
                 let is_inside = span.contains(key.borrow());
-                let event = || self.event(history, key, key.borrow(), *at);
-                (*at, is_inside.then(event))
+                let event = || self.event(history, key, key.borrow(), at);
+                (at, is_inside.then(event))
             })
         })))
     }

@@ -180,7 +180,7 @@ impl Store {
     /// Frees the memory of at most `keys` records that a compaction has dropped. Returns whether
     /// more are left. This does not change the state.
     pub fn free_history(&mut self, keys: usize) -> bool {
-        let history = self.history.as_mut();
-        history.is_some_and(|history| history.free(keys))
+        self.release_spared_history();
+        self.free_unspared_history(keys)
     }
 }

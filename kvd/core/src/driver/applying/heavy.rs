@@ -74,7 +74,7 @@ impl ApplyOrder {
         let revision = store.revision();
         let applied = store.apply(self.index.0, &self.payload);
         // The next call frees as much as the entry has added, so it must not be one of the loop.
-        store.free_history(0);
+        store.free_unspared_history(0);
         let changed = ChangedKeys::since(revision + 1, &store);
         ApplyOutcome {
             store,

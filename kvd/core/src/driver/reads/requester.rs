@@ -42,6 +42,7 @@ impl Requester {
     pub(crate) fn hand_view(&self, replica: &mut Replica) {
         let mut view = View::new(replica.store.clone(), replica.estimated_log_time().0);
         view.has_old_rights = replica.has_old_rights();
+        view.has_old_keys = replica.has_old_keys();
         replica.effects.push(Output::View {
             client: self.client,
             view: Box::new(view),

@@ -14,7 +14,6 @@ use kvd_api::command::Command;
 use kvd_api::envelope::CommandEnvelope;
 use kvd_api::protocol::{Refusal, Request};
 use kvd_api::table::{Needs, Row};
-use raft_core::LogIndex;
 
 use crate::driver::replica::Replica;
 
@@ -68,8 +67,7 @@ impl Replica {
     /// applied a later change before its start, or it is new and has not reached its own entry.
     pub(crate) fn has_old_rights(&self) -> bool {
         let applied = self.store.applied_index();
-        let then = self.node.configuration_at(LogIndex(applied));
-        applied < self.rights_seen_at || then.is_some_and(|(_, members)| !members.contains(self.id))
+        applied < self.rights_seen_at || self.is_missing_from_applied_members()
     }
 
     /// Logs the changes of the rights that an entry has just made, unless an earlier start has.

@@ -2,6 +2,7 @@
 //! compare random transactions and reads with a model.
 
 use kvd_api::etcd::{Alarm, EtcdChange, HISTORY_LIMITS, REVISION_MAX};
+use kvd_api::history::{Position, WatchQuery};
 use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
 use kvd_api::span::Span;
@@ -80,6 +81,55 @@ fn first_command_lengthens_the_history_unless_its_limits_were_set() {
         cluster.run(NestedTxn::default());
         assert_eq!(cluster.replicas[0].history_limits(), after);
     }
+}
+
+#[test]
+fn old_changes_of_a_quiet_range_are_found_without_a_walk_through_all_others() {
+    let (mut cluster, mut expected) = (Cluster::new(), Vec::new());
+    let span = Span::prefix("quiet/".into());
+    for round in 0..40 {
+        let noise = (0..200).map(|number| set(format!("busy/{number}"), ""));
+        cluster.run(NestedTxn::of(noise.collect()));
+        let deletion = Action::Delete {
+            span: span.clone(),
+            want_previous: false,
+        };
+        let result = match round % 9 {
+            4 => cluster.run(NestedTxn::of(vec![deletion])),
+            7 => cluster.run(NestedTxn::of(vec![set("quiet/k", ""), set("z", "")])),
+            _ => cluster.run(put("quiet/k", "v")),
+        };
+        expected.push(result.revision);
+    }
+    let store = &cluster.replicas[0];
+    let steps: Vec<_> = store.visit_events(&span, 2).unwrap().collect();
+    let found = steps.iter().filter_map(|(at, event)| event.map(|_| *at));
+    assert_eq!(found.collect::<Vec<_>>(), expected);
+    assert!(steps.len() < 2_000, "{} steps", steps.len());
+
+    let query = WatchQuery::new(span.covering(), Position::at(2));
+    let (found, visits) = store.changes_and_visits(&query).unwrap();
+    assert!(found.changes.iter().map(|it| it.revision).eq(expected));
+    assert!(visits < 2_000, "{visits} visits");
+}
+
+#[test]
+fn compactions_spare_only_the_newest_revisions_until_those_are_released() {
+    let mut cluster = Cluster::new();
+    for _ in 0..10 {
+        let large = set("k", vec![0; 1_000_000]);
+        let revision = cluster.run(NestedTxn::of(vec![large])).revision;
+        cluster.change(EtcdChange::Compact { revision });
+    }
+    let (store, span) = (&mut cluster.replicas[0], Span::prefix("k".into()));
+    while store.free_unspared_history(512) {}
+    assert_eq!((store.oldest_held_change(), store.oldest_change()), (8, 11));
+    let events = store.visit_held_events(&span, 8).unwrap();
+    let previous = events.map(|(_, event)| event.unwrap().previous.unwrap().mod_revision);
+    assert!(previous.eq(7..11));
+    assert!(store.visit_events(&span, 10).is_err());
+    store.free_history(1);
+    assert!(store.visit_held_events(&span, 10).is_err());
 }
 
 #[test]
