@@ -23,6 +23,10 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11" # the pinned packages of the system tier fit this version
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/go/go.mod
+          cache: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       # Without root, .ci/run installs no packages and skips much of the system tier.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run

@@ -12,7 +12,7 @@ use super::{
     EtcdFiles, Ran, eventually, free_port, http_request, run_command, scratch_root, target_dir,
 };
 
-/// One etcd 3.5.1 on loopback. It is killed when this is dropped.
+/// One etcd on loopback. It is killed when this is dropped.
 ///
 /// It has no TLS and does not sync its files, unless it runs [as shipped](RealEtcd::start_as_shipped).
 pub struct RealEtcd {

@@ -3,7 +3,11 @@
 mod compared;
 mod compared_commands;
 mod crowd;
+mod disturbances;
+mod go_client;
+mod jetcd;
 mod kubernetes;
+mod passwords;
 mod patroni;
 mod script;
 mod suites;

@@ -1,8 +1,7 @@
 //! Runs the commands of `etcdctl` against a real etcd and against kvd, and compares their output
 //! and exit codes.
 //!
-//! [`output`] says what may differ. `snapshot status` and `snapshot restore` are left out: they ask
-//! no server, and read only etcd's file format.
+//! [`output`] says what may differ.
 
 mod auth;
 mod cluster;

@@ -1,10 +1,12 @@
-//! Runs a script of `scripts/` against a cluster, and kills and starts nodes when it asks.
+//! Runs a script or program against a cluster, and disturbs the nodes when it asks.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use kvd_tests::Cluster;
+
+use super::disturbances::serve;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/etcd/scripts");
 
@@ -18,12 +20,20 @@ pub(super) fn arguments(script: &str) -> [String; 2] {
 
 /// Runs a script to its successful end, and returns the directory with its files.
 pub(super) fn run(command: &mut Command, cluster: &mut Cluster) -> PathBuf {
+    let files = cluster.etcd_files();
+    command.arg("--cert").arg(files.cert);
+    command.arg("--key").arg(files.key);
+    run_without_certificate(command, cluster)
+}
+
+pub(super) fn run_without_certificate(command: &mut Command, cluster: &mut Cluster) -> PathBuf {
     let dir = cluster.home().join("script");
     std::fs::create_dir(&dir).expect("the test owns the directory");
-    add_store(command, cluster);
+    command.args(["--endpoints", &cluster.etcd_urls().join(",")]);
+    command.arg("--cacert").arg(cluster.etcd_files().ca);
     command.current_dir(&dir).env("no_proxy", "*");
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut script = command.spawn().expect("Python is installed");
+    let mut script = command.spawn().expect("the program is installed");
     // After a panic the pipes close, and the script ends the programs that it has started.
     let mut answers = script.stdin.take().expect("piped");
     for line in BufReader::new(script.stdout.take().expect("piped")).lines() {
@@ -31,37 +41,13 @@ pub(super) fn run(command: &mut Command, cluster: &mut Cluster) -> PathBuf {
         println!("{line}");
         if let Some(request) = line.strip_prefix("please ") {
             serve(request, cluster);
-            writeln!(answers, "done").expect("the script waits for the answer");
+            // If it has failed meanwhile, its next lines say why.
+            let _ = writeln!(answers, "done");
         }
     }
     let status = script.wait().expect("our child");
     assert!(status.success(), "{command:?}: {status}{}", logs(&dir));
     dir
-}
-
-fn add_store(command: &mut Command, cluster: &Cluster) {
-    let files = cluster.etcd_files();
-    command.args(["--endpoints", &cluster.etcd_urls().join(",")]);
-    command.arg("--cacert").arg(files.ca);
-    command.arg("--cert").arg(files.cert);
-    command.arg("--key").arg(files.key);
-}
-
-fn serve(request: &str, cluster: &mut Cluster) {
-    match request {
-        "kill the leader" => {
-            let leader = cluster.leader();
-            cluster.nodes[leader].kill();
-        }
-        "start all nodes" => {
-            cluster.start_all();
-            for node in &mut cluster.nodes {
-                node.wait_listening();
-            }
-            cluster.leader();
-        }
-        _ => panic!("unknown request: {request}"),
-    }
 }
 
 /// The ends of the logs in this directory.

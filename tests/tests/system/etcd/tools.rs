@@ -6,6 +6,7 @@ use kvd_tests::{build_tool, run_build, target_dir};
 use test_tier::{Missing, need_programs};
 
 const INSTALLER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/etcd-clients");
+const GO_BUILDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/go-programs");
 
 /// Installs a client into its [`directory`], if the programs exist that this `needs`.
 pub(super) fn install(name: &str, needs: &[&str]) -> Result<(), Missing> {
@@ -16,6 +17,13 @@ pub(super) fn install(name: &str, needs: &[&str]) -> Result<(), Missing> {
 
 pub(super) fn install_with_pip(name: &str) -> Result<(), Missing> {
     install(name, &["python3", "pip3"])
+}
+
+/// Builds a program of `tests/go` unless it is current, and returns its path.
+pub(super) fn build_with_go(name: &str) -> Result<PathBuf, Missing> {
+    need_programs(&["go"])?;
+    run_build(build_tool(GO_BUILDER).arg(directory("bin")).arg(name));
+    Ok(directory("bin").join(name))
 }
 
 pub(super) fn directory(name: &str) -> PathBuf {

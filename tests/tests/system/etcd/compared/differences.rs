@@ -1,8 +1,8 @@
-//! All that may differ between the answers of etcd 3.5.1 and of kvd, which follows etcd 3.6.
+//! All that may differ between the answers of etcd 3.7 and of kvd, which follows etcd 3.6.
 //!
 //! Each rule makes two answers equal only if they differ in the way that it names.
 
-use kvd_etcd_proto::{Error, RangeRequest, SortOrder, SortTarget, TxnRequest};
+use kvd_etcd_proto::{Error, PutRequest, RangeRequest, SortTarget, TxnRequest};
 use kvd_tests::PATIENCE;
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use super::transactions::{Overlap, overlap};
 const TEN_YEARS_IN_SECONDS: i64 = 10 * 366 * 24 * 3600;
 
 /// Go's sort keeps the order of equal elements up to this length.
-const MAX_STABLE_SORT: i64 = 6;
+const MAX_STABLE_SORT: i64 = 12;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Difference {
@@ -26,35 +26,29 @@ pub(super) enum Difference {
     OrderOfLeases,
     /// etcd's sort is not stable.
     OrderOfTies,
-    /// A write has two faults, and the versions of etcd differ in which one they name. 3.5 checks
-    /// the puts of a transaction before its ranges, and later ones check step by step. Some check
-    /// the lease of a put before its key, and others after it.
+    /// A put lacks both its lease and its key. etcd names the lease, and kvd the key.
     FirstOfTwoRefusals,
-    /// The gateway of etcd 3.6 gives an error an empty list of `details`.
-    ErrorDetails,
+    /// For older clients, an error of kvd's gateway repeats its message as `error`. It also has an
+    /// empty list of `details`.
+    ErrorFields,
+    /// etcd 3.7 answers most ranges with `keys_only` from its index, which has no leases.
+    LeaseOfKeysOnly,
     /// A negative revision means the current one. Inside a transaction, etcd calls it compacted.
     NegativeRevision,
-    /// etcd 3.6 refuses an unknown order or target of a sort. It can crash etcd 3.5.1.
-    InvalidSort,
     /// kvd refuses every transaction that puts and deletes a key. etcd overlooks some.
     MissedOverlap,
-    /// etcd 3.5.1 loses the deletes of the compacted revision (its issue 18089).
-    DeleteAtCompaction,
     /// Events of the compacted revision have their `prev_kv` in kvd. etcd cannot read it any more.
     PreviousAtCompaction,
     /// kvd forgets a watcher that it has ended as compacted. etcd keeps the id until the client
     /// cancels it, and answers that.
     SecondCancellation,
+    /// etcd drops a progress request if its stream has no watcher, or one that is behind.
+    DroppedProgress,
 }
 
 /// The refusal that kvd must give to a request that etcd must not get.
 pub(super) fn only_for_kvd(request: &Request) -> Option<(Difference, Error)> {
     match request {
-        Request::Range(range) => {
-            let order = SortOrder::of(range.sort_order);
-            let is_invalid = order.and(SortTarget::of(range.sort_target)).is_none();
-            is_invalid.then_some((Difference::InvalidSort, Error::InvalidSortOption))
-        }
         Request::Txn(txn) if overlap(txn) == Overlap::Missed => {
             Some((Difference::MissedOverlap, Error::DuplicateKey))
         }
@@ -111,15 +105,16 @@ impl Answers {
         if self.etcd == self.kvd {
             return;
         }
-        if self.kvd["details"] == json!([]) {
-            self.kvd.as_object_mut().and_then(|it| it.remove("details"));
-            self.removed.push(Difference::ErrorDetails);
+        if self.kvd["details"] == json!([])
+            && self.kvd["error"] == self.kvd["message"]
+            && let Some(fields) = self.kvd.as_object_mut()
+        {
+            fields.retain(|name, _| name != "details" && name != "error");
+            self.removed.push(Difference::ErrorFields);
         }
         match request {
             Request::Range(range) => self.range(range, ""),
-            Request::Put(put) if put.ignore_value && put.lease != 0 => {
-                self.accept_refusal(&[Error::LeaseNotFound], &[Error::KeyNotFound]);
-            }
+            Request::Put(put) => self.refused_put(put),
             Request::Txn(txn) if self.etcd["message"].is_string() => self.refused(txn),
             Request::Txn(txn) => self.txn(txn, ""),
             Request::Grant(grant) => self.grant(grant.id),
@@ -134,29 +129,24 @@ impl Answers {
         if self.etcd == self.kvd {
             return;
         }
-        let (etcd, mut kept) = (list(&self.etcd), Vec::new());
-        for mut event in list(&self.kvd).iter().cloned() {
+        for event in self.kvd.as_array_mut().into_iter().flatten() {
             if number(&event["kv"]["mod_revision"]) == compacted
-                && let Some(fields) = event.as_object_mut().filter(|it| it.contains_key("kv"))
+                && let Some(fields) = event.as_object_mut()
+                && fields.remove("prev_kv").is_some()
             {
-                if fields.remove("prev_kv").is_some() {
-                    self.removed.push(Difference::PreviousAtCompaction);
-                }
-                if event["type"] == "DELETE" && !etcd.contains(&event) {
-                    self.removed.push(Difference::DeleteAtCompaction);
-                    continue;
-                }
+                self.removed.push(Difference::PreviousAtCompaction);
             }
-            kept.push(event);
         }
-        self.kvd = kept.into();
     }
 
-    /// The answers are what a watcher got after it was ended as compacted.
+    /// The answers are what a watcher got that was ended as compacted.
     pub(super) fn reconcile_ended(&mut self) {
         let is_cancellation =
             |it: &Value| it["canceled"] == true && it["compact_revision"].is_null();
-        if list(&self.kvd).is_empty() && matches!(list(&self.etcd), [it] if is_cancellation(it)) {
+        if let [before @ .., last] = list(&self.etcd)
+            && before == list(&self.kvd)
+            && is_cancellation(last)
+        {
             self.accept("", Difference::SecondCancellation);
         }
     }
@@ -201,22 +191,19 @@ impl Answers {
     }
 
     fn refused(&mut self, txn: &TxnRequest) {
-        let steps = all_steps(txn);
-        let mut ranges = steps.iter().flat_map(|step| &step.request_range);
-        if ranges.any(|range| range.revision > 0) {
-            self.accept_refusal(
-                &[Error::KeyNotFound, Error::LeaseNotFound],
-                &[Error::Compacted, Error::FutureRevision],
-            );
+        for put in all_steps(txn).iter().flat_map(|step| &step.request_put) {
+            self.refused_put(put);
         }
     }
 
-    fn accept_refusal(&mut self, of_etcd: &[Error], of_kvd: &[Error]) {
-        let is = |answer: &Value, error: &Error| {
+    fn refused_put(&mut self, put: &PutRequest) {
+        let is = |answer: &Value, error: Error| {
             answer["code"] == error.code() as i32 && answer["message"] == error.text()
         };
-        if of_etcd.iter().any(|error| is(&self.etcd, error))
-            && of_kvd.iter().any(|error| is(&self.kvd, error))
+        if put.ignore_value
+            && put.lease != 0
+            && is(&self.etcd, Error::LeaseNotFound)
+            && is(&self.kvd, Error::KeyNotFound)
         {
             self.accept("", Difference::FirstOfTwoRefusals);
         }
@@ -239,8 +226,22 @@ impl Answers {
         }
     }
 
-    /// Keys that tie may change places. Where the limit cuts a tie, they may be other keys.
     fn range(&mut self, range: &RangeRequest, path: &str) {
+        if range.keys_only
+            && SortTarget::of(range.sort_target) != Some(SortTarget::Value)
+            && let Some(Value::Array(kvs)) = self.kvd.pointer_mut(&format!("{path}/kvs"))
+        {
+            let leases = kvs
+                .iter_mut()
+                .filter_map(|kv| kv.as_object_mut()?.remove("lease"));
+            self.removed
+                .extend(leases.map(|_| Difference::LeaseOfKeysOnly));
+        }
+        self.ties(range, path);
+    }
+
+    /// Keys that tie may change places. Where the limit cuts a tie, they may be other keys.
+    fn ties(&mut self, range: &RangeRequest, path: &str) {
         let field = match SortTarget::of(range.sort_target) {
             Some(SortTarget::Version) => "version",
             Some(SortTarget::Create) => "create_revision",

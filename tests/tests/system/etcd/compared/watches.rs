@@ -8,7 +8,7 @@ use kvd_etcd_proto::{
 };
 use serde_json::json;
 
-use super::differences::Answers;
+use super::differences::{Answers, Difference};
 use super::pair::{Diverged, Pair};
 use super::request::{Request, to_value};
 use super::watch_stream::{NO_WATCHER, WatchStream, revision_of};
@@ -62,7 +62,7 @@ impl Watches {
         let node = pair.generator.below(self.streams.len());
         self.streams[node].create(pair, watcher).await?;
         if self.latest_start <= pair.generator.revision && pair.generator.chance(0.2) {
-            self.streams[node].request_progress(pair).await?;
+            self.streams[node].request_progress_of_kvd(pair).await;
         }
         Ok(())
     }
@@ -71,6 +71,7 @@ impl Watches {
     pub(super) async fn settle(&mut self, pair: &mut Pair<'_>) -> Result<(), Diverged> {
         self.flush(pair).await?;
         for twins in &mut self.streams {
+            twins.request_progress_of_kvd(pair).await;
             twins.request_progress(pair).await?;
             twins.compare(pair);
             twins.cancel_some(pair).await?;
@@ -81,8 +82,7 @@ impl Watches {
         Ok(())
     }
 
-    /// Waits until etcd has sent all events. In etcd 3.5.1, the answer to a progress request can
-    /// overtake them.
+    /// Waits until no watcher of etcd is behind.
     ///
     /// etcd serves all watchers that are behind in one pass. The first marker comes with such a
     /// pass, and the second one after it.
@@ -141,14 +141,27 @@ impl Twins {
         Ok(())
     }
 
+    /// etcd answers only after a flush, and after the cancellation of compacted watchers.
     async fn request_progress(&mut self, pair: &mut Pair<'_>) -> Result<(), Diverged> {
-        let request = WatchRequest {
-            progress_request: Some(Empty {}),
-            ..WatchRequest::default()
-        };
-        self.send(pair, &request);
-        let is_progress = |it: &WatchResponse| it.watch_id == NO_WATCHER;
+        for (id, _) in self.watchers.range(COMPACTED_IDS) {
+            self.send(pair, &cancellation(*id));
+        }
+        self.send(pair, &progress_request());
         self.until(pair, "progress", is_progress).await.map(drop)
+    }
+
+    async fn request_progress_of_kvd(&mut self, pair: &mut Pair<'_>) {
+        self.kvd.send(&progress_request());
+        let revision = match self.kvd.until(is_progress).await {
+            Ok(answer) => json!(answer.header.map(|header| header.revision)),
+            Err(why) => json!(why),
+        };
+        // etcd's log lacks this answer.
+        self.kvd.logs.entry(NO_WATCHER).or_default().pop();
+        let mut answers = Answers::new(pair.generator.revision.into(), revision);
+        answers.removed.push(Difference::DroppedProgress);
+        let describe = || format!("{:?}", self.watchers);
+        pair.report.compare("progress", describe, &answers);
     }
 
     async fn cancel_some(&mut self, pair: &mut Pair<'_>) -> Result<(), Diverged> {
@@ -156,11 +169,7 @@ impl Twins {
         let ids =
             BTreeSet::from_iter(ids.filter(|id| *id == MARKER_ID || pair.generator.chance(0.6)));
         for watch_id in [UNKNOWN_ID].into_iter().chain(ids.iter().copied()) {
-            let request = WatchRequest {
-                cancel_request: Some(WatchCancelRequest { watch_id }),
-                ..WatchRequest::default()
-            };
-            self.send(pair, &request);
+            self.send(pair, &cancellation(watch_id));
         }
         // The marker's watcher is the last one, so the others are answered before it.
         let mut open = ids.clone();
@@ -227,6 +236,24 @@ fn creation(watcher: WatchCreateRequest) -> WatchRequest {
         create_request: Some(watcher),
         ..WatchRequest::default()
     }
+}
+
+fn cancellation(watch_id: i64) -> WatchRequest {
+    WatchRequest {
+        cancel_request: Some(WatchCancelRequest { watch_id }),
+        ..WatchRequest::default()
+    }
+}
+
+fn progress_request() -> WatchRequest {
+    WatchRequest {
+        progress_request: Some(Empty {}),
+        ..WatchRequest::default()
+    }
+}
+
+fn is_progress(answer: &WatchResponse) -> bool {
+    answer.watch_id == NO_WATCHER
 }
 
 async fn put_marker(pair: &mut Pair<'_>) -> Result<(), Diverged> {

@@ -30,8 +30,8 @@ pub(super) fn state(session: &mut Session) {
 }
 
 pub(super) fn maintenance(session: &mut Session) {
-    session.run(Varies::Nothing, "defrag\nsnapshot save snapshot.db");
-    session.run(Varies::Order, "defrag --cluster");
+    session.run(Varies::Figures, "defrag\nsnapshot save snapshot.db");
+    session.run(Varies::Figures, "defrag --cluster");
 }
 
 pub(super) fn alarms(session: &mut Session) {

@@ -65,7 +65,7 @@ fn simplify(line: String, varies: Varies) -> Option<String> {
     match varies {
         Varies::Nothing => Some(line),
         Varies::Order => Some(sort_within(&line)),
-        Varies::Figures => Some(sort_within(&line.replace(" kB", " B").replace(" MB", " B"))),
+        Varies::Figures => Some(sort_within(&hide_sizes(&line))),
         Varies::Verdicts => {
             let kinds = [
                 "Throughput",
@@ -80,6 +80,13 @@ fn simplify(line: String, varies: Varies) -> Option<String> {
     }
 }
 
+/// The quota of kvd is 0, which JSON leaves out.
+fn hide_sizes(line: &str) -> String {
+    let line = line.replace("\"dbSizeQuota\":0,", "");
+    let units = [" kB", " MB", " GB"].iter();
+    units.fold(line, |line, unit| line.replace(unit, " B"))
+}
+
 /// Sorts the lists in a line, and removes the padding of a table.
 fn sort_within(line: &str) -> String {
     if let Ok(mut json) = serde_json::from_str::<Value>(line) {
@@ -91,7 +98,7 @@ fn sort_within(line: &str) -> String {
         members.sort_unstable();
         return members.join(" ");
     }
-    let words = line.split([' ', '-']).filter(|word| !word.is_empty());
+    let words = line.split([' ', '-', '─']).filter(|word| !word.is_empty());
     Vec::from_iter(words).join(" ")
 }
 
