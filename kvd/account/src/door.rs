@@ -28,7 +28,7 @@ pub(crate) type Surplus = VecDeque<Weak<Holder>>;
 
 impl Door {
     /// The memory of a connection, with its buffers.
-    pub(crate) fn connection_bytes(self) -> usize {
+    pub fn connection_bytes(self) -> usize {
         match self {
             Door::Quic | Door::Socket => 96 << 10,
             Door::Http | Door::Etcd | Door::Lobby => 48 << 10,

@@ -3,6 +3,8 @@
 mod rights;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use kvd_account::{Charge, Holder};
@@ -43,6 +45,11 @@ impl User {
             has_only_token,
         })
     }
+
+    /// Whether it has shown neither a certificate nor a token where it needs one.
+    pub(crate) fn is_stranger(&self) -> bool {
+        self.has_only_token && self.principal.borrowed().is_anonymous()
+    }
 }
 
 #[derive(Clone)]
@@ -58,6 +65,8 @@ pub(crate) struct Call {
     pub(crate) deadline: Option<Instant>,
     /// The client wants an error from a node that has lost its leader.
     pub(crate) needs_leader: bool,
+    /// A command of this call has taken effect, or still may.
+    pub(crate) may_have_written: Arc<AtomicBool>,
 }
 
 impl Call {
@@ -118,21 +127,7 @@ impl Call {
             biased;
             Some(()) = cut_off => Err(Error::NoLeader.into()),
             done = work => done,
-            Some(()) = deadline => Err(Status::deadline_exceeded("context deadline exceeded")),
-        }
-    }
-
-    /// Runs work that may wait for any time, until the server stops.
-    pub(crate) async fn until_stopped<T>(
-        &self,
-        work: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, Status> {
-        let mut stopping = self.shared.is_stopping.subscribe();
-        let stopped = async { stopping.wait_for(|is| *is).await.map(drop) };
-        tokio::select! {
-            biased;
-            ended = work => ended,
-            _ = stopped => Err(Error::Stopped.into()),
+            Some(()) = deadline => Err(too_late()),
         }
     }
 
@@ -183,9 +178,22 @@ impl Call {
 
     /// Runs a command. A follower may hear the result before it has applied the entry.
     pub(crate) async fn propose(&self, command: &Command) -> Result<CommandResult, Status> {
+        // The Go client sends a write again when its time has just run out.
+        if self
+            .deadline
+            .is_some_and(|deadline| deadline <= Instant::now())
+        {
+            return Err(too_late());
+        }
+        let had_written = self.may_have_written.swap(true, Relaxed);
         match self.user.writer.write(command, self.timeout_ms()).await {
             Ok(result) => Ok(result),
-            Err(status) => Err(Box::pin(self.explain(status)).await),
+            Err(status) => {
+                let is_unknown = Error::of(&status) == Some(Error::Timeout);
+                self.may_have_written
+                    .store(had_written || is_unknown, Relaxed);
+                Err(Box::pin(self.explain(status)).await)
+            }
         }
     }
 
@@ -229,4 +237,8 @@ impl Call {
             false => Ok(()),
         }
     }
+}
+
+fn too_late() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
 }

@@ -3,23 +3,28 @@
 //! A token counts before a certificate, but only while auth is on.
 
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use kvd_account::{ALLOWANCE_BYTES, Door, Holder, Kind};
 use kvd_api::access::Access;
-use kvd_api::auth::{Operation, Principal};
+use kvd_api::auth::{Operation, Principal, Role};
 use kvd_etcd_proto::Error;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
-use tonic::Status;
+use tokio::time::Instant;
+use tonic::{Code, Status};
 
-use crate::call::User;
+use crate::call::{RETRY_PAUSE, User};
 use crate::node::LoginFailure;
 use crate::refusals;
+use crate::repetition::passing;
 use crate::shared::Shared;
 
-/// The calls on one connection that may wait for the check of a password, or of the first token.
-const UNPROVEN_CALLS_MAX: usize = 256;
+/// The memory of a call that has no user yet, with its stream.
+const UNPROVEN_BYTES: usize = 18 << 10;
+
+/// How long a login that must not fail waits for a leader.
+const LEADER_PATIENCE: Duration = Duration::from_secs(60);
 
 /// How often a connection that has only a token is checked. It is closed after two failures in a
 /// row, so that its client has the time to log in again.
@@ -95,14 +100,24 @@ impl Caller {
 /// A [`Caller`] while its connection is served.
 pub(crate) struct Peer {
     shared: Arc<Shared>,
-    from: IpAddr,
+    pub(crate) holder: Arc<Holder>,
+    pub(crate) from: IpAddr,
     pub(crate) is_tls: bool,
     proof: Proof<Arc<User>>,
     /// The result of [`Waiting::take_place`].
     place: OnceLock<Result<(), Status>>,
     /// The owner of the last valid token.
     last_owner: Mutex<Option<Arc<User>>>,
-    unproven_calls: Semaphore,
+    /// Logins take turns. The last one is kept only while others wait.
+    last_login: Mutex<Weak<tokio::sync::Mutex<Option<Login>>>>,
+}
+
+/// A finished login. Equal ones that came before it began share its result: jetcd makes one for
+/// each call that finds no token.
+struct Login {
+    began: Instant,
+    name_and_password: (String, String),
+    token: Result<String, LoginFailure>,
 }
 
 impl Peer {
@@ -112,14 +127,20 @@ impl Peer {
             Proof::Missing(waiting) => Proof::Missing(waiting),
             Proof::Refused(status) => Proof::Refused(status),
         };
+        let door = if matches!(proof, Proof::Known(_)) {
+            Door::Etcd
+        } else {
+            Door::Lobby
+        };
         Peer {
+            holder: shared.node.account().connect(door),
             shared,
             from: caller.from,
             is_tls: caller.is_tls,
             proof,
             place: OnceLock::new(),
             last_owner: Mutex::default(),
-            unproven_calls: Semaphore::new(UNPROVEN_CALLS_MAX),
+            last_login: Mutex::default(),
         }
     }
 
@@ -142,16 +163,41 @@ impl Peer {
         }
     }
 
+    /// The same for the list of members, which Patroni asks for before it logs in.
+    pub(crate) fn user_or_stranger(&self) -> Result<Arc<User>, Status> {
+        match self.proof {
+            Proof::Missing(_) if self.has_auth() => Ok(User::new(
+                &self.shared,
+                Principal::new(Role::Http, "http"),
+                true,
+            )),
+            _ => self.user(),
+        }
+    }
+
+    /// Counts a call that has no user yet, until the result is dropped. Beyond a few on each connection,
+    /// such calls leave half of the free memory to others.
+    pub(crate) fn admit_unproven(&self) -> Result<Arc<()>, Status> {
+        let all = &self.shared.unproven_calls;
+        let has_room = Arc::strong_count(all) * UNPROVEN_BYTES
+            < self.shared.node.account().room(Kind::Request);
+        match has_room || self.holder.held(Kind::Request) <= ALLOWANCE_BYTES {
+            true => Ok(all.clone()),
+            false => Err(no_room(
+                "memory is short, and too many calls wait for a login",
+            )),
+        }
+    }
+
     /// The user of a call with a token.
     pub(crate) async fn bearer(&self, token: &str) -> Result<Arc<User>, Status> {
         self.admit()?;
         let is_proven = self.is_known() || matches!(self.place.get(), Some(Ok(())));
-        let waiting = (!is_proven).then(|| self.unproven_calls.try_acquire());
-        let _waiting = waiting.transpose().map_err(|_| too_many_calls())?;
+        let _waiting = (!is_proven).then(|| self.admit_unproven()).transpose()?;
         match self.shared.node.bearer(token).await {
             Ok(principal) => self.welcome(principal),
             Err(LoginFailure::AuthIsOff) => self.user(),
-            Err(failure) => Err(refusals::of_login(failure)),
+            Err(failure) => Err(passing(refusals::of_login(failure))),
         }
     }
 
@@ -159,23 +205,66 @@ impl Peer {
     pub(crate) async fn log_in(
         &self,
         request: impl Future<Output = Result<(String, String), Status>>,
+        waits_for_leader: bool,
     ) -> Result<String, Status> {
-        let waiting = self.unproven_calls.try_acquire();
-        let _waiting = waiting.map_err(|_| too_many_calls())?;
-        let ((name, password), node) = (request.await?, &self.shared.node);
+        let _waiting = self.admit_unproven()?;
+        let name_and_password = request.await?;
+        let _texts = self.holder.charge(
+            Kind::Request,
+            name_and_password.0.len() + name_and_password.1.len(),
+        );
         self.admit()?;
         if let Proof::Missing(waiting) = &self.proof
             && self.has_auth()
         {
             waiting.logs_in();
         }
-        let token = node.log_in(&name, password.as_bytes(), self.from).await;
-        let token = token.map_err(refusals::of_login)?;
+        let give_up_at = Instant::now() + LEADER_PATIENCE;
+        let token = loop {
+            match self
+                .check(&name_and_password)
+                .await
+                .map_err(refusals::of_login)
+            {
+                Err(status)
+                    if waits_for_leader
+                        && status.code() == Code::Unavailable
+                        && Instant::now() < give_up_at =>
+                {
+                    tokio::time::sleep(RETRY_PAUSE).await
+                }
+                checked => break checked?,
+            }
+        };
         // The token may have ended already. Its first use reports that.
-        if let Ok(owner) = node.bearer(&token).await {
+        if let Ok(owner) = self.shared.node.bearer(&token).await {
             self.welcome(owner)?;
         }
         Ok(token)
+    }
+
+    async fn check(&self, name_and_password: &(String, String)) -> Result<String, LoginFailure> {
+        let asked = Instant::now();
+        let turn = self.last_login.lock().upgrade().unwrap_or_default();
+        *self.last_login.lock() = Arc::downgrade(&turn);
+        let mut last = turn.lock().await;
+        if let Some(last) = last
+            .as_ref()
+            .filter(|it| it.began > asked && it.name_and_password == *name_and_password)
+        {
+            return last.token.clone();
+        }
+        let (name, password) = name_and_password;
+        let login = Login {
+            began: Instant::now(),
+            token: self
+                .shared
+                .node
+                .log_in(name, password.as_bytes(), self.from)
+                .await,
+            name_and_password: name_and_password.clone(),
+        };
+        last.insert(login).token.clone()
     }
 
     /// Waits until a caller without a certificate has no valid password any more. It never returns
@@ -228,7 +317,11 @@ impl Peer {
     /// Notes the owner of a valid token.
     fn welcome(&self, principal: Principal) -> Result<Arc<User>, Status> {
         if let Proof::Missing(waiting) = &self.proof {
-            let take = || waiting.take_place().map_err(|why| no_room(&why));
+            let take = || {
+                waiting.take_place().map_err(|why| no_room(&why))?;
+                self.holder.enter(Door::Etcd);
+                Ok(())
+            };
             self.place.get_or_init(take).clone()?;
         }
         let mut last = self.last_owner.lock();
@@ -244,8 +337,4 @@ impl Peer {
 
 fn no_room(why: &str) -> Status {
     Status::unavailable(format!("kvd: {why}"))
-}
-
-fn too_many_calls() -> Status {
-    no_room("too many calls on this connection wait for a login")
 }

@@ -94,6 +94,10 @@ pub(crate) async fn stream(
     requests: Incoming,
     sink: &mut Sink,
 ) -> Result<(), Status> {
+    let requests = match method {
+        Method::Watch | Method::LeaseKeepAlive => requests.read_ahead(),
+        _ => requests,
+    };
     if needs_revision(method) {
         call.wait_for_first_revision().await?;
     }

@@ -222,7 +222,7 @@ impl State {
 
 /// The keys that have changed from a revision on; `None` if they are too many or not kept.
 fn changed_keys(store: &Store, from: u64) -> Option<Vec<&[u8]>> {
-    let keys = (store.oldest_change() <= from).then(|| store.changed_keys(from))?;
+    let keys = (store.oldest_held_change() <= from).then(|| store.changed_keys(from))?;
     let keys: Vec<&[u8]> = keys.take(LOOKUPS_MAX + 1).collect();
     (keys.len() <= LOOKUPS_MAX).then_some(keys)
 }
@@ -236,7 +236,9 @@ impl Subscription {
     /// As [`Subscription::latest`], with all that the node has applied.
     pub(crate) async fn present(&self) -> Result<Arc<View>, Status> {
         let applied = self.hub.node.standing().applied;
-        let is_present = |view: &Arc<View>| view.store.applied_index() >= applied;
+        // A replay can end without another entry.
+        let is_present =
+            |view: &Arc<View>| view.store.applied_index() >= applied && !view.has_old_keys;
         if let Some(view) = self.latest().ok().filter(is_present) {
             return Ok(view);
         }

@@ -15,13 +15,16 @@
 
 mod call;
 mod caller;
+mod counts;
 mod dispatch;
 mod hub;
 mod metrics;
 mod node;
 mod pace;
+mod phase;
 mod probes;
 mod refusals;
+mod repetition;
 mod routes;
 mod rules;
 mod server;
@@ -37,6 +40,7 @@ mod writer;
 
 pub use caller::{Caller, Waiting};
 pub use node::{BoxFuture, Connection, LoginFailure, Node, Share, Standing};
+pub use phase::Phase;
 pub use server::Server;
 
 /// The release of etcd whose answers are given. Clients choose their features by it.

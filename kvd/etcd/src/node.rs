@@ -36,6 +36,9 @@ pub trait Node: Send + Sync + 'static {
     /// Learns the number of watchers of this API.
     fn note_watchers(&self, _count: usize) {}
 
+    /// Learns why a library has refused a request or a connection from this address.
+    fn note_refusal(&self, _from: IpAddr, _why: &str) {}
+
     /// The memory for a large write of this length. It is not taken yet.
     fn share(&self, bytes: usize) -> Box<dyn Share>;
 

@@ -1,7 +1,6 @@
 //! Turns the refusals of kvd into those of etcd.
 //!
-//! Libraries repeat a read at another node if the code is `Unavailable`, and nothing else. So every
-//! refusal that another node may lift has that code.
+//! Every refusal that another node may lift has the code `Unavailable`.
 
 use kvd_api::cause::{Cause, Limit};
 use kvd_api::command::OpResult;

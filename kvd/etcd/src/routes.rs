@@ -5,28 +5,27 @@ mod charges;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming as RequestBody;
-use kvd_account::{Charge, Door, Holder, Kind};
+use kvd_account::{Charge, Holder, Kind};
 use kvd_etcd_proto::{Error, Method};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::call::{Call, User};
 use crate::caller::{Caller, Peer};
+use crate::phase::Phase;
+use crate::repetition::{Repetition, asks_for_login, passing};
 use crate::service::{auth, watch};
 use crate::shared::Shared;
 use crate::wire::{self, Answer, Body, Bounds, Encoding, Incoming, Windows};
 use crate::{dispatch, probes};
-
-/// The refused calls of one connection whose requests are still read.
-const SLOW_REFUSALS_MAX: usize = 16;
 
 // A lookup by text would parse the name in each call.
 const TOKEN: HeaderName = HeaderName::from_static("token");
@@ -36,30 +35,23 @@ const JSON_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasle
 
 /// What the requests of one connection share.
 pub(crate) struct Routes {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     pub(crate) peer: Arc<Peer>,
     pub(crate) windows: Windows,
     bounds: Arc<Bounds>,
     before_login: Arc<Bounds>,
-    slow_refusals: Arc<Semaphore>,
 }
 
 impl Routes {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Routes {
         let peer = Arc::new(Peer::new(shared.clone(), caller));
-        let door = if peer.is_known() {
-            Door::Etcd
-        } else {
-            Door::Lobby
-        };
-        let holder = &shared.node.account().connect(door);
+        let holder = &peer.holder.clone();
         let windows = Windows::new(&*shared.node, peer.is_known());
         Routes {
             peer,
             windows,
             bounds: Arc::new(Bounds::new(&shared, windows, holder)),
             before_login: Arc::new(Bounds::before_login(&shared, windows, holder)),
-            slow_refusals: Arc::new(Semaphore::new(SLOW_REFUSALS_MAX)),
             shared,
         }
     }
@@ -88,10 +80,11 @@ impl Routes {
             return wire::wrong_method("POST");
         }
         if method == Method::Authenticate {
-            return Box::pin(self.authenticate(encoding, body)).await;
+            return Box::pin(self.authenticate(encoding, body, waits_for_leader(headers))).await;
         }
         let user = match token(encoding, headers) {
             Some(token) => Box::pin(self.peer.bearer(token)).await,
+            None if method == Method::MemberList => self.peer.user_or_stranger(),
             None => self.peer.user(),
         };
         match user {
@@ -100,8 +93,13 @@ impl Routes {
                     return self.without_memory(&Request::from_parts(head, body));
                 };
                 let charge = Arc::new(Mutex::new(charge));
+                let bounds = if user.is_stranger() {
+                    &self.before_login
+                } else {
+                    &self.bounds
+                };
                 let incoming =
-                    Incoming::new(body, encoding, self.bounds.clone()).charged_to(charge.clone());
+                    Incoming::new(body, encoding, bounds.clone()).charged_to(charge.clone());
                 let call = self.call(user, encoding, headers, charge);
                 // The next call can use its memory while that is in the processor's cache.
                 drop(head);
@@ -124,21 +122,36 @@ impl Routes {
     /// Refuses a call for which the node has no memory.
     pub(crate) fn without_memory(&self, request: &Request<RequestBody>) -> Response<Body> {
         let (encoding, method) = method_of(request.uri().path(), request.headers());
-        let status = Status::from(Error::TooManyRequests);
+        let status = match method {
+            Some(Method::Watch | Method::Authenticate) => passing(Error::TooManyRequests.into()),
+            _ => Error::TooManyRequests.into(),
+        };
         if let Some(method) = method {
             self.shared.metrics.count(method, status.code());
         }
         wire::refusal(encoding, &status)
     }
 
-    async fn authenticate(&self, encoding: Encoding, body: RequestBody) -> Response<Body> {
+    async fn authenticate(
+        &self,
+        encoding: Encoding,
+        body: RequestBody,
+        waits_for_leader: bool,
+    ) -> Response<Body> {
         let mut counted = Counted::new(&self.shared, Method::Authenticate);
         let response = async {
             let request = Incoming::new(body, encoding, self.before_login.clone());
-            let answer = auth::authenticate(&self.shared, &self.peer, request).await?;
-            wire::unary(Answer::new(encoding, &answer), &self.bounds)
+            let answer =
+                auth::authenticate(&self.shared, &self.peer, request, waits_for_leader).await?;
+            wire::unary(
+                Answer::new(encoding, &answer),
+                &self.bounds,
+                Repetition::Harmless,
+            )
         };
-        let response = response.await;
+        let response = self.shared.until(Phase::Stopped, response).await;
+        let response =
+            response.map_err(|status| Repetition::Harmless.status(encoding, passing(status)));
         counted.note(&response);
         response.unwrap_or_else(|status| wire::refusal(encoding, &status))
     }
@@ -152,23 +165,24 @@ impl Routes {
         status: Status,
     ) -> Response<Body> {
         self.shared.metrics.count(method, status.code());
-        // Further calls are answered at once, so that a stranger cannot make many wait.
-        let Ok(place) = self.slow_refusals.clone().try_acquire_owned() else {
-            return wire::refusal(encoding, &status);
+        let is_in_stream = method == Method::Watch && asks_for_login(&status);
+        let place = match self.peer.admit_unproven() {
+            Ok(place) => place,
+            Err(busy) => {
+                return wire::refusal(encoding, if is_in_stream { &busy } else { &status });
+            }
         };
-        let is_for_login = matches!(
-            Error::of(&status),
-            Some(Error::InvalidAuthToken | Error::UserEmpty)
-        );
-        if method != Method::Watch || !is_for_login {
+        if !is_in_stream {
             skip(body).await;
             return wire::refusal(encoding, &status);
         }
+        let shared = self.shared.clone();
         let requests = Incoming::new(body, encoding, self.before_login.clone());
         let (mut sink, response) = wire::stream(encoding, self.before_login.clone(), Kind::Request);
         response.filled_by(async move {
             let _place = place;
-            let ended = watch::refuse_all(encoding, requests, &mut sink, &status).await;
+            let refusing = watch::refuse_all(encoding, requests, &mut sink, &status);
+            let ended = shared.until(Phase::Closing, refusing).await;
             sink.end(ended).await;
         })
     }
@@ -203,6 +217,7 @@ impl Routes {
             encoding,
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             needs_leader: text_of(headers, leader) == "true",
+            may_have_written: Arc::default(),
         }
     }
 
@@ -216,8 +231,15 @@ impl Routes {
                 let holder = sink.holder.clone();
                 let ended = {
                     let streamed = pin!(dispatch::stream(method, &call, incoming, &mut sink));
-                    call.until_stopped(call.guard(wire::unless_ended(&holder, streamed)))
-                        .await
+                    let guarded = call.guard(wire::unless_ended(&holder, streamed));
+                    call.shared.until(last_phase(method), guarded).await
+                };
+                // A client that asks for a leader wants to hear that there is none.
+                let is_told = call.needs_leader && *call.shared.is_cut_off.borrow();
+                let ended = if method == Method::Watch && !is_told {
+                    ended.map_err(passing)
+                } else {
+                    ended
                 };
                 counted.note(&ended);
                 sink.end(ended).await;
@@ -226,13 +248,37 @@ impl Routes {
         let response = async {
             // Passed by value, the work would be twice in the state of the call.
             let work = pin!(dispatch::unary(method, &call, incoming));
-            let answer = call.guard(work).await?;
-            wire::unary(answer, &self.bounds)
+            let answer = call.guard(work).await;
+            let repetition = repetition_of(method, &call);
+            let answer = answer.map_err(|status| repetition.status(encoding, status))?;
+            wire::unary(answer, &self.bounds, repetition)
         };
         let response = response.await;
         counted.note(&response);
         response.unwrap_or_else(|status| wire::refusal(encoding, &status))
     }
+}
+
+/// A participant that comes again keeps its place in the queue.
+fn repetition_of(method: Method, call: &Call) -> Repetition {
+    match call.may_have_written.load(Relaxed) && !matches!(method, Method::Lock | Method::Campaign)
+    {
+        true => Repetition::Harmful,
+        false => Repetition::Harmless,
+    }
+}
+
+/// The phase of a stop at which a stream ends.
+fn last_phase(method: Method) -> Phase {
+    match method {
+        Method::RangeStream | Method::Snapshot => Phase::Stopped,
+        _ => Phase::Closing,
+    }
+}
+
+/// jetcd takes every failed login as final. Other clients do better to try another node.
+fn waits_for_leader(headers: &HeaderMap) -> bool {
+    text_of(headers, header::USER_AGENT).contains("grpc-java")
 }
 
 /// Counts a call when it ends, also if its client cancels it.

@@ -28,6 +28,7 @@ impl Rule {
     pub(crate) fn of(method: Method) -> Rule {
         match method {
             Method::Authenticate
+            | Method::AuthStatus
             | Method::Status
             | Method::MemberList
             | Method::HealthCheck
@@ -77,11 +78,9 @@ impl Rule {
             | Method::RoleGrantPermission
             | Method::RoleRevokePermission => Rule::Needs(Operation::ManageRights),
 
-            Method::AuthStatus
-            | Method::Defragment
-            | Method::Hash
-            | Method::HashKv
-            | Method::Downgrade => Rule::AdminWithAuth,
+            Method::Defragment | Method::Hash | Method::HashKv | Method::Downgrade => {
+                Rule::AdminWithAuth
+            }
         }
     }
 

@@ -1,26 +1,33 @@
 //! Serves connections with HTTP/1.1 or HTTP/2.
 
+mod authority;
+mod complaints;
+mod frames;
+
 use std::convert::Infallible;
 use std::future::ready;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::Either;
+use http::{HeaderValue, Version, header};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use kvd_account::Metered;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use self::authority::AnyAuthority;
+use self::complaints::Complaints;
 use crate::caller::Caller;
 use crate::node::Node;
+use crate::phase::Phase;
 use crate::routes::Routes;
 use crate::shared::Shared;
 use crate::upkeep;
-use crate::wire::Windows;
-
-/// The most calls on one connection. The Go client makes all its calls on one.
-const STREAMS_MAX: u32 = 8_192;
+use crate::wire::{Windows, Yielding};
 
 /// The bytes of one answer that may wait for a client.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
@@ -39,6 +46,7 @@ const REFUSED_STAY_MAX: Duration = Duration::from_secs(15);
 pub struct Server {
     shared: Arc<Shared>,
     client_url: Arc<str>,
+    complaints: Complaints,
 }
 
 impl Server {
@@ -48,6 +56,7 @@ impl Server {
         Server {
             shared: Arc::new(Shared::new(node)),
             client_url: client_url.into(),
+            complaints: Complaints::new(),
         }
     }
 
@@ -64,9 +73,14 @@ impl Server {
         );
     }
 
-    /// Ends all streams with the status that the server has stopped. Their connections stay open.
+    /// Ends all streams with the status that the server has stopped.
     pub fn stop(&self) {
-        self.shared.is_stopping.send_replace(true);
+        self.enter(Phase::Stopped);
+    }
+
+    /// Takes a step of an orderly stop.
+    pub fn enter(&self, phase: Phase) {
+        self.shared.phase.send_replace(phase);
     }
 
     /// Serves one connection until it closes. Dropping the future closes it, and ends its calls.
@@ -76,7 +90,8 @@ impl Server {
         caller: Caller,
     ) {
         let routes = Arc::new(Routes::new(self.shared.clone(), caller));
-        let io = Metered::new(io, routes.holder().clone());
+        let io = AnyAuthority::new(Metered::new(Yielding::new(io), routes.holder().clone()));
+        let is_http2 = io.is_http2.clone();
         let (peer, is_refused) = (routes.peer.clone(), routes.peer.is_refused());
         let windows = routes.windows;
         let service = service_fn(move |request| {
@@ -86,24 +101,55 @@ impl Server {
             let routes = routes.clone();
             // Boxed, because the state of a call is copied many times on its way into a task.
             Either::Right(Box::pin(async move {
-                Ok::<_, Infallible>(routes.respond(request, charge).await)
+                let is_http1 = request.version() < Version::HTTP_2;
+                let mut response = routes.respond(request, charge).await;
+                if is_http1 && (routes.shared.is_stopping() || *routes.shared.is_drained.borrow()) {
+                    response
+                        .headers_mut()
+                        .insert(header::CONNECTION, HeaderValue::from_static("close"));
+                }
+                Ok::<_, Infallible>(response)
             }))
         });
-        let builder = builder(is_refused, windows);
-        tokio::select! {
-            served = builder.serve_connection(TokioIo::new(io), service) => {
-                if let Err(error) = served {
-                    tracing::debug!(%error, "etcd client left");
-                }
+        let builder = builder(if is_refused { 4 } else { self.streams_max() }, windows);
+        let served = async {
+            let mut connection = pin!(builder.serve_connection(TokioIo::new(io), service));
+            tokio::select! {
+                biased;
+                served = &mut connection => return served,
+                () = self.time_to_go(&is_http2) => connection.as_mut().graceful_shutdown(),
             }
+            connection.await
+        };
+        let report = |why: &str| self.shared.node.note_refusal(peer.from, why);
+        tokio::select! {
+            () = self.complaints.hear(served, report) => {}
             () = tokio::time::sleep(REFUSED_STAY_MAX), if is_refused => {}
             () = peer.has_lost_password() => {}
         }
     }
+
+    /// Waits until a connection should take no further calls. HTTP/1.1 cannot say that between two
+    /// requests, so a busy client first gets the time to hear it in an answer.
+    async fn time_to_go(&self, is_http2: &AtomicBool) {
+        let mut is_drained = self.shared.is_drained.subscribe();
+        tokio::select! {
+            _ = is_drained.changed() => {}
+            () = self.shared.reached(Phase::Leaving) => {}
+        }
+        if !is_http2.load(Ordering::Relaxed) {
+            self.shared.reached(Phase::Closing).await;
+        }
+    }
+
+    /// More calls than the account has room for. It refuses a call, whereas clients wait in silence at
+    /// this limit, which only bounds the refusals that nobody reads.
+    fn streams_max(&self) -> u32 {
+        (self.shared.node.receiving_bytes_max() >> 10).min(i32::MAX as usize) as u32
+    }
 }
 
-fn builder(is_refused: bool, windows: Windows) -> Builder<TokioExecutor> {
-    let streams = if is_refused { 4 } else { STREAMS_MAX };
+fn builder(streams: u32, windows: Windows) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()

@@ -4,14 +4,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use kvd_api::auth::{Principal, Role};
-use kvd_etcd_proto::ResponseHeader;
+use kvd_etcd_proto::{Error, ResponseHeader};
 use kvd_store::view::Freshness;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
+use tonic::Status;
 
+use crate::counts::Counts;
 use crate::hub::Hub;
 use crate::metrics::Metrics;
 use crate::node::Node;
+use crate::phase::Phase;
 use crate::views::Views;
 use crate::writer::Writer;
 
@@ -25,12 +28,15 @@ pub(crate) struct Shared {
     pub(crate) node: Arc<dyn Node>,
     pub(crate) linearizable: Views,
     pub(crate) local: Views,
+    pub(crate) counts: Counts,
     pub(crate) hub: Arc<Hub>,
     pub(crate) metrics: Arc<Metrics>,
     /// Whether the node has been without a leader for longer than an election takes.
     pub(crate) is_cut_off: watch::Sender<bool>,
-    /// The node stops, so all streams end.
-    pub(crate) is_stopping: watch::Sender<bool>,
+    pub(crate) is_drained: watch::Sender<bool>,
+    pub(crate) phase: watch::Sender<Phase>,
+    /// Each call that has no user yet holds a clone.
+    pub(crate) unproven_calls: Arc<()>,
     pub(crate) large_sorts: Arc<Semaphore>,
     pub(crate) wide_writes: Arc<Semaphore>,
     /// The bytes of unfinished requests on all connections.
@@ -44,16 +50,44 @@ impl Shared {
         Shared {
             linearizable: Views::new(Freshness::Linearizable),
             local: Views::new(Freshness::Local),
+            counts: Counts::default(),
             hub: Arc::new(Hub::new(node.clone())),
             metrics: Arc::default(),
             is_cut_off: watch::Sender::new(false),
-            is_stopping: watch::Sender::new(false),
+            is_drained: watch::Sender::new(false),
+            phase: watch::Sender::default(),
+            unproven_calls: Arc::default(),
             large_sorts: Arc::new(Semaphore::new(LARGE_SORTS_MAX)),
             wide_writes: Arc::new(Semaphore::new(WIDE_WRITES_MAX)),
             receiving: Arc::new(Semaphore::new(receiving_bytes)),
             writers: Mutex::default(),
             node,
         }
+    }
+
+    /// Waits until a stop has come this far.
+    pub(crate) async fn reached(&self, phase: Phase) {
+        let mut news = self.phase.subscribe();
+        news.wait_for(|it| *it >= phase)
+            .await
+            .expect("the sender is here");
+    }
+
+    /// Runs work that may wait for any time, until a stop has come this far.
+    pub(crate) async fn until<T>(
+        &self,
+        phase: Phase,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        tokio::select! {
+            biased;
+            ended = work => ended,
+            () = self.reached(phase) => Err(Error::Stopped.into()),
+        }
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        *self.phase.borrow() > Phase::Serving
     }
 
     /// The header of an answer about this revision.

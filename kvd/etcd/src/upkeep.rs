@@ -54,7 +54,7 @@ async fn try_to_publish(shared: &Shared, url: &str) -> Result<(), Status> {
     writer.write(&command, PUBLISH_TIMEOUT_MS).await.map(drop)
 }
 
-/// Keeps [`Shared::is_cut_off`] up to date. It never returns.
+/// Keeps [`Shared::is_cut_off`] and [`Shared::is_drained`] up to date. It never returns.
 pub(crate) async fn watch_leader(shared: &Shared) {
     let mut led_at = Instant::now();
     loop {
@@ -66,8 +66,12 @@ pub(crate) async fn watch_leader(shared: &Shared) {
         // A node may name a leader from which it gets nothing.
         let is_stalled = standing.leader.is_some() && shared.hub.is_stalled_for(patience);
         let is_cut_off = is_stalled || led_at.elapsed() > patience;
-        let change = |was: &mut bool| std::mem::replace(was, is_cut_off) != is_cut_off;
-        shared.is_cut_off.send_if_modified(change);
+        for (flag, is) in [
+            (&shared.is_cut_off, is_cut_off),
+            (&shared.is_drained, standing.is_drained),
+        ] {
+            flag.send_if_modified(|was| std::mem::replace(was, is) != is);
+        }
         tokio::time::sleep(LOOK_PAUSE).await;
     }
 }

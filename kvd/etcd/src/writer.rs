@@ -89,12 +89,11 @@ impl Writer {
             Response::Refused(refusal) if refusal.is_sessions_full() => {
                 response = ask(SessionRef::None, 0).await
             }
-            // The next write gives this sequence number up.
-            Response::Refused(Refusal::Overloaded { .. }) if session.done > 1 => {
-                self.idle.lock().push(session)
-            }
-            // The session may have expired, so it is dropped.
-            _ => {}
+            Response::Refused(Refusal::SessionExpired) => {}
+            // The session was not registered, and only a first write is charged with a new one.
+            Response::Refused(Refusal::Overloaded { .. }) if session.done == 1 => {}
+            // The next write gives this sequence number up, which also blocks its late copies.
+            _ => self.idle.lock().push(session),
         }
         match response {
             Response::Written { result, .. } => Ok(result),
@@ -130,5 +129,43 @@ impl Writer {
         let mut idle = self.idle.lock();
         idle.retain(|session| session.used_at.elapsed() < IDLE_MAX);
         !idle.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::BoxFuture;
+
+    /// Refuses each write, and notes its session and sequence number.
+    #[derive(Default)]
+    struct Refusing(Mutex<Vec<(SessionRef, u64)>>);
+
+    impl Connection for Refusing {
+        fn ask(&self, request: Request) -> BoxFuture<'_, Response> {
+            if let Request::Write {
+                session, sequence, ..
+            } = request
+            {
+                self.0.lock().push((session, sequence));
+            }
+            let why = "no right".to_owned();
+            Box::pin(async { Response::Refused(Refusal::NotAuthorised { why }) })
+        }
+    }
+
+    #[tokio::test]
+    async fn refused_write_leaves_its_session_to_the_next() {
+        let node = Arc::new(Refusing::default());
+        let writer = Writer {
+            connection: node.clone(),
+            renewals: node.clone(),
+            idle: Mutex::default(),
+        };
+        for _ in 0..3 {
+            writer.run(Bytes::new(), 1_000).await.unwrap_err();
+        }
+        let asked = node.0.lock();
+        assert_eq!(*asked, [1, 2, 3].map(|sequence| (asked[0].0, sequence)));
     }
 }

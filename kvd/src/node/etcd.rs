@@ -4,6 +4,7 @@
 
 mod backend;
 mod foreign;
+mod places;
 mod reception;
 mod url;
 mod users;
@@ -11,27 +12,24 @@ mod users;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use kvd_etcd::Server;
+use kvd_etcd::{Phase, Server};
 use raft_net::{Endpoint, Foreign};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 pub(super) use self::backend::{Backend, Board};
 use self::foreign::ForeignFiles;
 use self::reception::Reception;
 use self::users::Users;
 use super::api_thread::ApiThread;
+use super::entrance::Entrance;
+use super::farewell::Farewell;
 use crate::config::EtcdConfig;
 use crate::exit::Failure;
 
 /// Connections that may wait to be accepted. All clients of a node that has failed come at once.
 const BACKLOG: u32 = 4096;
-
-/// How long the last answers may take to leave when the node stops.
-const DRAIN_PATIENCE: Duration = Duration::from_millis(250);
 
 /// What the listener serves.
 pub(super) struct Service {
@@ -44,6 +42,7 @@ pub(super) struct Service {
     /// Where the other members reach this node, as `HOST:PORT`.
     pub(super) member_address: Option<String>,
     pub(super) connections_max: usize,
+    pub(super) farewell: Farewell,
 }
 
 /// Dropping it closes the port and all connections at once.
@@ -58,9 +57,6 @@ pub(super) struct Port {
     pub(super) address: SocketAddr,
     /// The certificates of other authorities that are in use.
     pub(super) foreign: watch::Receiver<Foreign>,
-    server: Server,
-    reception: Arc<Reception>,
-    accepting: JoinHandle<()>,
 }
 
 impl Listener {
@@ -78,14 +74,6 @@ impl Listener {
             thread,
         })
     }
-
-    /// Closes the port, and gives open calls a moment to send their answers.
-    pub(super) async fn drain(&self) {
-        self.port.accepting.abort();
-        self.port.server.stop();
-        // Most clients keep their connections, so the time usually runs out.
-        let _ = tokio::time::timeout(DRAIN_PATIENCE, self.port.reception.all_closed()).await;
-    }
 }
 
 impl Port {
@@ -93,10 +81,13 @@ impl Port {
         let config = &service.config;
         let files = ForeignFiles::load(config, service.access)?;
         let what = format!("etcd listener {}", config.listen);
-        let (socket, address) = bind(config.listen).map_err(|it| Failure::start(&what, &it))?;
+        let account = service.backend.asker.connector.account().clone();
+        let entrance = bind(config.listen)
+            .and_then(|it| Entrance::new(it, account.clone(), service.farewell.clone()));
+        let entrance = entrance.map_err(|it| Failure::start(&what, &it))?;
+        let address = entrance.address;
         let url = url::client_url(config, address, service.member_address.as_deref());
         tracing::info!(%address, url, "serving the etcd API");
-        let account = service.backend.asker.connector.account().clone();
         let server = Server::new(Arc::new(service.backend), url);
         let foreign = files.subscribe();
         let users = Users::new(config, service.endpoint, foreign.clone());
@@ -109,17 +100,18 @@ impl Port {
         tokio::spawn(files.follow());
         let running = server.clone();
         tokio::spawn(async move { running.run().await });
-        Ok(Port {
-            accepting: tokio::spawn(reception.clone().accept_all(socket)),
-            address,
-            foreign,
-            server,
-            reception,
-        })
+        tokio::spawn(async move {
+            for phase in [Phase::Leaving, Phase::Closing, Phase::Stopped] {
+                service.farewell.reached(phase).await;
+                server.enter(phase);
+            }
+        });
+        tokio::spawn(reception.accept_all(entrance));
+        Ok(Port { address, foreign })
     }
 }
 
-fn bind(listen: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
+fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
     let socket = match listen {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
@@ -127,8 +119,5 @@ fn bind(listen: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
     // Connections of the last run may still linger.
     socket.set_reuseaddr(true)?;
     socket.bind(listen)?;
-    let address = socket.local_addr()?;
-    let listener = socket.listen(BACKLOG)?;
-    super::memory::limit_unsent(&listener)?;
-    Ok((listener, address))
+    socket.listen(BACKLOG)
 }

@@ -31,7 +31,7 @@ use super::control::Control;
 use super::disk::Disk;
 use super::disk::log_thread::FromLog;
 use super::etcd;
-use super::http::WatcherPlaces;
+use super::farewell::Farewell;
 use super::inbox::{Inbox, Queued};
 use super::links::Links;
 use super::links::knocks::Handshake;
@@ -105,7 +105,7 @@ struct EventLoop {
     disk: Disk,
     clients: Clients,
     http: Option<ApiThread>,
-    http_watchers: WatcherPlaces,
+    farewell: Farewell,
     logins: Logins,
     etcd: Option<etcd::Listener>,
     backups: Backups,
@@ -158,7 +158,7 @@ impl EventLoop {
         let end = self.serve(&mut inputs).await;
         // Without an orderly stop, the listeners end here.
         let _http = self.http.filter(|_| matches!(end, Ok(End::Stopped)));
-        let etcd = self.etcd.filter(|_| matches!(end, Ok(End::Stopped)));
+        let _etcd = self.etcd.filter(|_| matches!(end, Ok(End::Stopped)));
         self.backups.stop().await;
         if let Err(failure) = &end
             && failure.code == ExitCode::NoIdentity
@@ -169,19 +169,13 @@ impl EventLoop {
         }
         if let Ok(End::Stopped) = end {
             self.links.close(&self.shared).await?;
-            // Requests over HTTP that are open or still come are refused, and each watch says so.
+            // Requests that are still open are refused.
             drop(inputs);
             drop(self.queues.inbox);
-            let watchers = tokio::time::timeout(DRAIN_PATIENCE, self.http_watchers.all_free());
-            let calls = async move {
-                if let Some(listener) = etcd {
-                    listener.drain().await;
-                }
-            };
-            let clients = self.clients.drain(DRAIN_PATIENCE);
-            if let ((), (), Err(_)) = tokio::join!(clients, calls, watchers) {
-                tracing::debug!("HTTP watchers left without their last event");
-            }
+            tokio::join!(
+                self.clients.drain(DRAIN_PATIENCE),
+                self.farewell.all_left(DRAIN_PATIENCE)
+            );
             self.shared.endpoint.close(Phrase::Stopping.text()).await;
         }
         let ended = self.disk.end(matches!(end, Ok(End::Stopped))).await;

@@ -52,6 +52,7 @@ use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
+use kvd_etcd::Phase;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -62,6 +63,8 @@ pub(super) use self::connections::{WatcherPlaces, share_descriptors};
 pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
+use super::entrance::Entrance;
+use super::farewell::Farewell;
 
 use super::asker::Asker;
 use super::clients::connection::Connection;
@@ -96,6 +99,7 @@ pub(super) struct Site {
     /// Knows the certificates.
     pub(super) endpoint: Arc<raft_net::Endpoint>,
     pub(super) watchers: WatcherPlaces,
+    pub(super) farewell: Farewell,
     /// `limits.request_bytes`.
     pub(super) request_bytes: u64,
 }
@@ -121,10 +125,12 @@ pub(super) async fn serve(
     let listener = tokio::net::TcpListener::bind(listen)
         .await
         .map_err(|error| Failure::start(&what, &error))?;
-    let address = super::memory::limit_unsent(&listener)
-        .and(listener.local_addr())
-        .map_err(|error| Failure::start(&what, &error))?;
     let account = site.asker.connector.account().clone();
+    let entrance = Entrance::new(listener, account, site.farewell.clone())
+        .map_err(|error| Failure::start(&what, &error))?;
+    let address = entrance.address;
+    let farewell = site.farewell.clone();
+    let stopping = async move { farewell.reached(Phase::Closing).await };
     let site = Arc::new(site);
     // The connection of a watch keeps its place among the watchers until it is closed.
     let closing = axum::middleware::map_response(|response| async { close(response) });
@@ -166,15 +172,26 @@ pub(super) async fn serve(
         .layer(axum::middleware::map_response(shield))
         .with_state(site.clone());
     if address.ip().is_loopback() {
-        let listener = Bounded::new(listener, connections_max, account);
+        let listener = Bounded::new(entrance, connections_max);
         let router = router.into_make_service_with_connect_info::<Caller>();
-        tokio::spawn(async { report(axum::serve(listener, router).await) });
+        tokio::spawn(async {
+            report(
+                axum::serve(listener, router)
+                    .with_graceful_shutdown(stopping)
+                    .await,
+            )
+        });
     } else {
-        let listener = Secured::new(listener, connections_max, site.endpoint.clone(), account)
-            .map_err(|error| Failure::start(&what, &error))?;
+        let listener = Secured::new(entrance, connections_max, site.endpoint.clone());
         let router = probe::in_front_of(router, site);
         let router = router.into_make_service_with_connect_info::<Caller>();
-        tokio::spawn(async { report(axum::serve(listener, router).await) });
+        tokio::spawn(async {
+            report(
+                axum::serve(listener, router)
+                    .with_graceful_shutdown(stopping)
+                    .await,
+            )
+        });
     }
     Ok(address)
 }

@@ -17,7 +17,8 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
 
-use self::guests::{Guests, SEATS};
+pub(super) use self::guests::Guests;
+use self::guests::SEATS;
 
 /// How long a connection keeps its seat, however much it sends.
 const STAY_MAX: Duration = Duration::from_secs(5);

@@ -4,8 +4,10 @@
 
 mod failures;
 mod hasher;
+mod known;
 mod line;
 mod records;
+mod uses;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,12 +25,17 @@ use tokio::sync::{Mutex, watch};
 
 use self::failures::FailureLog;
 use self::hasher::Hasher;
+use self::known::KnownPasswords;
 use self::records::{Outcome, Source};
+use self::uses::{Use, Uses};
 use super::clients::connection::Connector;
 use super::shared::now_ms;
 
 /// How long the node may take to catch up with the cluster.
 const CATCH_UP_MS: u32 = 5_000;
+
+/// How long a login of the etcd API tries to get a turn. A thousand hashes take less.
+const TURN_PATIENCE: Duration = Duration::from_secs(300);
 
 /// Why a password or a token is refused.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -70,6 +77,8 @@ struct Inner {
     posted: watch::Sender<Arc<Rights>>,
     caught_up: Mutex<Option<CaughtUp>>,
     hasher: Hasher,
+    known: Arc<KnownPasswords>,
+    uses: parking_lot::Mutex<Uses>,
     failures: FailureLog,
 }
 
@@ -93,6 +102,8 @@ impl Logins {
             posted: watch::Sender::new(store.shared_rights()),
             caught_up: Mutex::default(),
             hasher: Hasher::default(),
+            known: Arc::new(KnownPasswords::new()),
+            uses: Default::default(),
             failures: FailureLog::default(),
         }))
     }
@@ -131,7 +142,7 @@ impl Logins {
         let has_no_password = entry.is_some() && own.is_none();
         // A blank hash takes as long as a real one, so the time does not tell who exists.
         let hash = own.unwrap_or_default();
-        let Some(secret) = self.check(Source::new(from, user), &hash, password).await? else {
+        let Some(secret) = self.check(from, user, &hash, password).await? else {
             // An unknown name may be a password that was typed into the wrong field.
             self.0.failures.note(entry.map(|_| user), from);
             return Err(if has_no_password {
@@ -145,18 +156,67 @@ impl Logins {
         Ok(hash.token(&secret, (self.0.cluster, user), expires_ms)?)
     }
 
+    /// As [`log_in`](Logins::log_in), for clients that do not try again while the line is full.
+    pub(super) async fn log_in_patiently(
+        &self,
+        user: &str,
+        password: &[u8],
+        from: IpAddr,
+    ) -> Result<String, LoginError> {
+        let began = Instant::now();
+        loop {
+            match self.log_in(user, password, from).await {
+                // A longer time is the delay after wrong passwords.
+                Err(LoginError::TooMany { retry_after_s: 1 })
+                    if began.elapsed() < TURN_PATIENCE =>
+                {
+                    tokio::time::sleep(Duration::from_millis(rand::random_range(500..1_500))).await;
+                }
+                answer => return answer,
+            }
+        }
+    }
+
     /// The owner of a token. A valid token costs no request to the node.
     pub(super) async fn bearer(&self, token: &str) -> Result<Principal, LoginError> {
+        self.bearer_at(token, now_ms()).await
+    }
+
+    /// As [`bearer`](Logins::bearer), and the lifetime of the token begins again.
+    pub(super) async fn prolonged_bearer(&self, token: &str) -> Result<Principal, LoginError> {
+        let (now_ms, lifetime_ms) = (now_ms(), self.token_lifetime_ms());
+        // Most tokens are used only for a moment, so the first tenth of a lifetime leaves no record.
+        let late_ms = now_ms.saturating_add(lifetime_ms - lifetime_ms / 10);
+        if let Some(Ok(owner)) =
+            Token::parse(token).map(|it| self.owner(&it, &self.rights(), late_ms))
+        {
+            return Ok(owner);
+        }
+        let valid_ms = self.0.uses.lock().valid_ms(token, now_ms);
+        let owner = self.bearer_at(token, valid_ms).await?;
+        let expires_ms = now_ms.saturating_add(lifetime_ms);
+        self.0.uses.lock().note(
+            token,
+            Use {
+                valid_ms,
+                expires_ms,
+            },
+            now_ms,
+        );
+        Ok(owner)
+    }
+
+    async fn bearer_at(&self, token: &str, time_ms: u64) -> Result<Principal, LoginError> {
         let known = self.rights();
         let Some(token) = Token::parse(token) else {
             return Err(no_owner(&known));
         };
-        if let Ok(owner) = self.owner(&token, &known) {
+        if let Ok(owner) = self.owner(&token, &known, time_ms) {
             return Ok(owner);
         }
         // The user may have got its password a moment ago, through another node.
         match self.catch_up().await {
-            Ok(rights) => self.owner(&token, &rights),
+            Ok(rights) => self.owner(&token, &rights, time_ms),
             Err(_) if !known.table().is_enabled => Err(LoginError::AuthOff),
             Err(refusal) => Err(LoginError::Refused(refusal)),
         }
@@ -172,24 +232,26 @@ impl Logins {
 
     async fn check(
         &self,
-        source: Source,
+        from: IpAddr,
+        user: &str,
         hash: &PasswordHash,
         password: &[u8],
-    ) -> Result<Option<Secret>, LoginError> {
+    ) -> Result<Option<Arc<Secret>>, LoginError> {
         let hash = hash.clone();
         let password = password.to_vec();
-        let work = move || match hash.check(&password) {
+        let (known, name) = (self.0.known.clone(), user.to_owned());
+        let work = move || match known.check(name, hash, &password) {
             Some(secret) => (Some(secret), Outcome::Right),
             None => (None, Outcome::Wrong),
         };
-        self.0.hasher.run(source, work).await
+        self.0.hasher.run(Source::new(from, user), work).await
     }
 
-    fn owner(&self, token: &Token, rights: &Rights) -> Result<Principal, LoginError> {
+    fn owner(&self, token: &Token, rights: &Rights, time_ms: u64) -> Result<Principal, LoginError> {
         let table = rights.table();
         let user = table.users.get(token.user()).filter(|_| table.is_enabled);
         let hash = user.and_then(|user| user.password.as_ref());
-        match hash.filter(|hash| hash.accepts(token, self.0.cluster, now_ms())) {
+        match hash.filter(|hash| hash.accepts(token, self.0.cluster, time_ms)) {
             Some(hash) => admitted(rights, token.user(), hash),
             None => Err(no_owner(rights)),
         }

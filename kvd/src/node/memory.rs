@@ -206,11 +206,3 @@ fn has_views(driver: &Driver, account: &Account) -> bool {
 pub(super) fn limit_unsent(listener: &TcpListener) -> io::Result<()> {
     socket2::SockRef::from(listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)
 }
-
-/// Precedes each accept. A displaced connection frees its memory only when its task runs, so new ones
-/// must not come faster than that.
-pub(super) async fn pace_connections(account: &Account) {
-    if account.room(Kind::Connection) == 0 {
-        tokio::task::yield_now().await;
-    }
-}

@@ -3,10 +3,15 @@
 mod auth;
 mod calls;
 mod door;
+mod habits;
 mod import;
 mod keys;
+mod lagging;
 mod neighbours;
 mod operation;
+mod raw;
+mod repetition;
 mod shared;
 mod slow_clients;
+mod stops;
 mod watches;

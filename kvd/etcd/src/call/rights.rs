@@ -18,6 +18,9 @@ impl Call {
 
     /// Checks the caller's right to read keys from a view.
     pub(crate) fn may_read(&self, view: &View, span: &Span) -> Result<(), Status> {
+        if view.has_old_keys {
+            return Err(catching_up());
+        }
         self.authorize(view, Access::of(Need::Read(span.into())))
     }
 
@@ -35,9 +38,7 @@ impl Call {
         let (store, who) = (&view.store, self.who());
         // Old rights cannot tell who has the role `root` either.
         if view.has_old_rights && (who.role != Role::Admin || who.is_anonymous()) {
-            return Err(Status::unavailable(
-                "kvd: this node is catching up after its start",
-            ));
+            return Err(catching_up());
         }
         if self.user.has_only_token && !store.rights().table().is_enabled {
             return Err(refusals::needs_certificate());
@@ -72,4 +73,8 @@ impl Call {
             false => Error::PermissionDenied,
         }
     }
+}
+
+fn catching_up() -> Status {
+    Status::unavailable("kvd: this node is catching up after its start")
 }

@@ -39,12 +39,13 @@ pub(crate) async fn authenticate(
     shared: &Shared,
     peer: &Peer,
     request: Incoming,
+    waits_for_leader: bool,
 ) -> Result<AuthenticateResponse, Status> {
     let request = async {
         let AuthenticateRequest { name, password } = request.only().await?;
         Ok((name, password))
     };
-    let token = peer.log_in(request).await?;
+    let token = peer.log_in(request, waits_for_leader).await?;
     let header = shared.header(shared.node.standing().revision);
     Ok(AuthenticateResponse { header, token })
 }

@@ -172,7 +172,10 @@ async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
         Member {
             id,
             name: if has_started { name } else { String::new() },
-            peer_urls: vec![format!("https://{address}")],
+            peer_urls: match call.user.is_stranger() {
+                true => Vec::new(),
+                false => vec![format!("https://{address}")],
+            },
             client_urls: url.into_iter().map(str::to_owned).collect(),
             is_learner,
         }

@@ -1,11 +1,13 @@
 //! The service `Lease`.
 
+use std::collections::{HashMap, HashSet};
+use std::future::ready;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesOrdered;
+use futures_util::{FutureExt, StreamExt};
+use kvd_account::Kind;
 use kvd_api::access::{Access, Need};
 use kvd_api::auth::Operation;
 use kvd_api::command::Command;
@@ -30,8 +32,15 @@ const LEASES: Field = Field::repeated(2, "leases");
 const TTL_MIN: i64 = 2;
 const TTL_MAX: i64 = 9_000_000_000;
 
-/// The renewals of one stream that are in flight. The leader takes ten batches a second.
+/// The renewals of one stream that are in flight.
 const RENEWALS_MAX: usize = 1_024;
+
+/// The most requests that are taken from a stream together, and the memory of each.
+const BATCH_MAX: usize = 1 << 18;
+const BATCHED_BYTES: usize = 64;
+
+/// Other tasks run after this many requests, among them the one that reads the stream ahead.
+const BATCH_SLICE: usize = 512;
 
 /// How long one attempt of a renewal may take. It may have gone to a leader that is dead.
 const RENEWAL_TIMEOUT_MS: u32 = 1_000;
@@ -82,32 +91,59 @@ pub(crate) async fn keep_alive(
     mut requests: Incoming,
     sink: &mut Sink,
 ) -> Result<(), Status> {
-    let (mut renewals, mut has_more) = (FuturesOrdered::new(), true);
-    loop {
-        tokio::select! {
-            request = requests.next::<LeaseId>(), if has_more && renewals.len() < RENEWALS_MAX => {
-                let request = request?;
-                has_more = request.is_some();
-                renewals.extend(request.map(|request| renew(call, request.id)));
+    while let Some(first) = requests.next::<LeaseId>().await? {
+        let mut ids = vec![first.id];
+        let mut charge = call.holder.charge(Kind::Request, 0);
+        while ids.len() < BATCH_MAX
+            && (ids.len() < RENEWALS_MAX || call.holder.may_take(Kind::Request, BATCHED_BYTES))
+            && let Some(arrived) = requests.next::<LeaseId>().now_or_never()
+            && let Some(request) = arrived?
+        {
+            ids.push(request.id);
+            charge.grow(BATCHED_BYTES);
+            if ids.len().is_multiple_of(BATCH_SLICE) {
+                tokio::task::yield_now().await;
             }
-            Some(renewed) = renewals.next() => sink.send(call.answer(&renewed?)).await?,
-            else => return Ok(()),
         }
+        renew_batch(call, &ids, sink).await?;
     }
+    Ok(())
 }
 
-/// A renewal may be repeated freely, so it is tried until there is a leader.
-async fn renew(call: &Call, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
+/// Renews each lease once, and answers each request. The Go client repeats an unanswered renewal
+/// twice a second, so a backlog would otherwise feed itself.
+async fn renew_batch(call: &Call, ids: &[i64], sink: &mut Sink) -> Result<(), Status> {
+    let mut seen = HashSet::new();
+    let renewals = futures_util::stream::iter(ids.to_vec())
+        .filter(move |id| ready(seen.insert(*id)))
+        .map(|id| renew(call, id));
+    let (mut renewals, mut ttls) = (renewals.buffered(RENEWALS_MAX), HashMap::new());
     // The client may take this revision for one at which its lease was alive.
-    let (header, give_up_at) = (call.present_header(), call.give_up_at());
+    let header = call.present_header();
+    for &id in ids {
+        let ttl = match ttls.get(&id) {
+            Some(ttl) => *ttl,
+            None => renewals.next().await.expect("each lease has a renewal")?,
+        };
+        ttls.insert(id, ttl);
+        let header = header.clone();
+        sink.send(call.answer(&LeaseKeepAliveResponse { header, id, ttl }))
+            .await?;
+    }
+    Ok(())
+}
+
+/// A renewal may be repeated freely, so it is tried until there is a leader. Returns the time to live.
+async fn renew(call: &Call, id: i64) -> Result<i64, Status> {
+    let give_up_at = call.give_up_at();
     let request = Request::KeepLease {
         id: id.cast_unsigned(),
         timeout_ms: RENEWAL_TIMEOUT_MS,
     };
-    let ttl = loop {
+    loop {
         let status = match call.user.writer.renewals.ask(request.clone()).await {
-            Response::LeaseKept { ttl_ms } => break seconds(ttl_ms),
-            Response::Refused(Refusal::NoSuchLease { .. }) => break 0,
+            Response::LeaseKept { ttl_ms } => return Ok(seconds(ttl_ms)),
+            Response::Refused(Refusal::NoSuchLease { .. }) => return Ok(0),
             Response::Refused(Refusal::Stopping) => return Err(Error::Stopped.into()),
             other => refusals::of_response(other),
         };
@@ -115,8 +151,7 @@ async fn renew(call: &Call, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
             return Err(call.explain(status).await);
         }
         tokio::time::sleep(RETRY_PAUSE).await;
-    };
-    Ok(LeaseKeepAliveResponse { header, id, ttl })
+    }
 }
 
 pub(crate) async fn time_to_live(

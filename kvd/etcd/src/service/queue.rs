@@ -17,6 +17,7 @@ use super::keys::key_value;
 use super::lease;
 use crate::call::Call;
 use crate::pace::Pace;
+use crate::phase::Phase;
 use crate::refusals::of_lost_revision;
 
 /// The time to live, in seconds, of the lease for a participant that brings none.
@@ -56,7 +57,10 @@ pub(super) async fn win(call: &Call, name: &[u8], lease: i64, value: Bytes) -> R
     // The task outlives a cancelled call, and its result is then dropped.
     let joining = tokio::spawn(Waiter::join(call.clone(), queue.clone(), key, lease, value));
     let mut waiter = joining.await.map_err(|_| Error::Stopped)??;
-    let won = call.until_stopped(wait(call, &queue, &mut waiter)).await?;
+    let won = call
+        .shared
+        .until(Phase::Closing, wait(call, &queue, &mut waiter))
+        .await?;
     waiter.has_won = true;
     Ok(won)
 }
@@ -220,7 +224,9 @@ async fn leave(call: &Call, when: Vec<Comparison>, key: &Bytes) -> Result<Comman
 impl Drop for Waiter {
     fn drop(&mut self) {
         let runtime = tokio::runtime::Handle::try_current();
-        let Some(runtime) = runtime.ok().filter(|_| !self.has_won) else {
+        // The client of a node that stops repeats its call elsewhere, and keeps its turn.
+        let stays = self.has_won || *self.call.shared.phase.borrow() >= Phase::Closing;
+        let Some(runtime) = runtime.ok().filter(|_| !stays) else {
             return;
         };
         let (call, key) = (self.call.clone(), self.key.clone());

@@ -45,9 +45,10 @@ pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> R
         progress_from: None,
         notify_at: Instant::now() + NOTIFY_AFTER,
     };
-    loop {
+    while !stream.is_over() {
         stream.step().await?;
     }
+    Ok(())
 }
 
 /// Refuses each watcher of a stream that has no user. Libraries log in again after such an answer,
@@ -96,6 +97,11 @@ struct Stream<'a> {
 }
 
 impl Stream<'_> {
+    /// Whether nothing can ever be sent again. jetcd leaves such a stream behind for each watcher.
+    fn is_over(&self) -> bool {
+        self.requests.is_none() && self.watchers.is_empty() && self.progress_from.is_none()
+    }
+
     async fn step(&mut self) -> Result<(), Status> {
         tokio::task::coop::consume_budget().await;
         if let Some(request) = next_request(&mut self.requests).now_or_never() {
@@ -105,7 +111,7 @@ impl Stream<'_> {
             return self.serve(id).await;
         }
         self.report_progress().await?;
-        if self.begin_round()? {
+        if self.begin_round()? || self.is_over() {
             return Ok(());
         }
         tokio::select! {
@@ -173,11 +179,15 @@ impl Stream<'_> {
         Ok(())
     }
 
-    async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
+    async fn handle(&mut self, request: Option<WatchRequest>) -> Result<(), Status> {
+        let Some(request) = request else {
+            self.requests = None;
+            return Ok(());
+        };
         let view = self.subscription.present().await?;
         let present = view.store.revision();
         if let Some(create) = request.create_request {
-            let mut watcher = Watcher::new(&create, present);
+            let mut watcher = Watcher::new(&create, &view.store);
             let allowed = watcher.authorize(self.call, &view)?;
             drop(view);
             let added = allowed.and_then(|()| {
@@ -269,15 +279,12 @@ impl Stream<'_> {
     }
 }
 
-/// Never ends after the last request.
-async fn next_request(requests: &mut Option<Incoming>) -> Result<WatchRequest, Status> {
-    if let Some(incoming) = requests
-        && let Some(request) = incoming.next().await?
-    {
-        return Ok(request);
+/// Never ends once the client is known to have sent all.
+async fn next_request(requests: &mut Option<Incoming>) -> Result<Option<WatchRequest>, Status> {
+    match requests {
+        Some(incoming) => incoming.next().await,
+        None => std::future::pending().await,
     }
-    *requests = None;
-    std::future::pending().await
 }
 
 /// A status as Go prints it. Clients compare this text.

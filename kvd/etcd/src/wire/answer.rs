@@ -98,7 +98,8 @@ impl Answer {
         Ok(framed)
     }
 
-    fn len(&self) -> usize {
+    /// The size, with the long lists counted in protobuf.
+    pub(super) fn len(&self) -> usize {
         self.list_bytes + self.tail.len()
     }
 

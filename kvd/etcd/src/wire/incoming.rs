@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use http_body::{Body as _, Frame};
-use http_body_util::BodyExt;
+use http_body::Frame;
 use kvd_account::Charge;
 use kvd_api::cause::Phrase;
 use kvd_etcd_proto::{Error, json};
@@ -14,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::large_write::LargeWrite;
+use super::read_ahead::Source;
 use super::{Bounds, Encoding, STALL_MAX, Wire, late, take_bytes};
 use crate::pace;
 
@@ -31,7 +31,7 @@ const PREFIX_BYTES: usize = 5;
 
 /// The messages of a client in one call.
 pub(crate) struct Incoming {
-    body: hyper::body::Incoming,
+    body: Source,
     encoding: Encoding,
     buffer: BytesMut,
     scanner: Scanner,
@@ -54,7 +54,7 @@ impl Incoming {
         bounds: Arc<Bounds>,
     ) -> Incoming {
         Incoming {
-            body,
+            body: Source::Direct(body),
             encoding,
             buffer: BytesMut::new(),
             scanner: Scanner::default(),
@@ -69,6 +69,12 @@ impl Incoming {
 
     pub(crate) fn charged_to(mut self, call: Arc<Mutex<Charge>>) -> Incoming {
         self.of_call = Some(call);
+        self
+    }
+
+    /// For a stream on which a client may send very many requests without waiting.
+    pub(crate) fn read_ahead(mut self) -> Incoming {
+        self.body = self.body.ahead(self.bounds.holder.clone());
         self
     }
 
@@ -215,7 +221,7 @@ impl Incoming {
     /// The length of the unfinished message. Long JSON that announces none counts as the largest.
     fn expected_bytes(&self) -> usize {
         let received = self.buffer.len();
-        match (self.encoding, self.body.size_hint().exact()) {
+        match (self.encoding, self.body.left_bytes()) {
             (Encoding::Protobuf, _) => match self.buffer.get(1..PREFIX_BYTES) {
                 Some(mut length) => PREFIX_BYTES + length.get_u32() as usize,
                 None => received,

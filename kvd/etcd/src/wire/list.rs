@@ -249,14 +249,14 @@ impl<'a> Out<'a> {
                 }
             }
             Target::Send(sink) => {
-                // A slice ends before an element, never after one. So a message with one large element
-                // is one chunk of HTTP/1.1, which some clients of the gateway count on.
                 let must_wait = self.count > 1 && size > SLICE_BYTES && !sink.has_room();
-                if self.buffer.len() >= SLICE_BYTES || must_wait {
+                let is_full = self.buffer.len() >= SLICE_BYTES || must_wait;
+                if is_full && !sink.keeps_whole(self.buffer.len()) {
                     sink.send_slice(std::mem::take(self.buffer)).await?;
                     self.pace.long_step().await;
                 }
-                sink.reserve(SLICE_BYTES + size).await?;
+                sink.reserve(self.buffer.len().max(SLICE_BYTES) + size)
+                    .await?;
                 let pairs = match self.encoding {
                     Encoding::Protobuf => element.split_protobuf(),
                     Encoding::Json => Vec::new(),

@@ -11,6 +11,7 @@ use tonic::{Code, Status};
 
 use super::body::Piece;
 use super::{Answer, Body, Bounds, Encoding, PIECE_BYTES, Sink, unless_ended};
+use crate::repetition::Repetition;
 
 /// The memory of a task that fills a body, with its channel.
 const STREAM_BYTES: usize = 12 << 10;
@@ -47,7 +48,11 @@ pub(crate) fn stream(encoding: Encoding, bounds: Arc<Bounds>, kind: Kind) -> (Si
 }
 
 /// The response with the only answer of a call.
-pub(crate) fn unary(answer: Answer, bounds: &Arc<Bounds>) -> Result<Response<Body>, Status> {
+pub(crate) fn unary(
+    answer: Answer,
+    bounds: &Arc<Bounds>,
+    repetition: Repetition,
+) -> Result<Response<Body>, Status> {
     let framed = answer.framed(false)?;
     let encoding = framed.encoding;
     if framed.lists.is_empty() {
@@ -61,7 +66,8 @@ pub(crate) fn unary(answer: Answer, bounds: &Arc<Bounds>) -> Result<Response<Bod
     let (mut sink, response) = stream(encoding, bounds.clone(), Kind::Request);
     Ok(response.filled_by(async move {
         let sent = unless_ended(&sink.holder.clone(), sink.send_large(framed)).await;
-        sink.end(sent).await;
+        sink.end(sent.map_err(|status| repetition.status(encoding, status)))
+            .await;
     }))
 }
 

@@ -12,8 +12,15 @@ use tonic::Status;
 
 use super::body::Piece;
 use super::list::{SHORT_BYTES, Target};
-use super::{Answer, Bounds, Out, PIECE_BYTES};
+use super::{Answer, Bounds, Encoding, Out, PIECE_BYTES};
 use crate::pace::Pace;
+
+/// A message of a JSON stream waits for up to this much memory. Beyond that it stays in one piece
+/// only while there is room.
+const WHOLE_BYTES: usize = 4 << 20;
+
+/// The size of short events in JSON, as a multiple of their size in protobuf.
+const JSON_FACTOR: usize = 6;
 
 /// The way to the body of a response.
 pub(crate) struct Sink {
@@ -26,6 +33,9 @@ pub(crate) struct Sink {
     pub(super) batch: Charge,
     /// Only a part of a message was sent, so nothing can follow.
     is_torn: bool,
+    /// Each message should be one piece, and so one chunk of HTTP/1.1. Some clients of the gateway
+    /// parse a stream chunk by chunk.
+    wants_whole: bool,
 }
 
 impl Sink {
@@ -38,6 +48,7 @@ impl Sink {
             bounds,
             reserved: None,
             is_torn: false,
+            wants_whole: false,
         }
     }
 
@@ -52,6 +63,11 @@ impl Sink {
 
     pub(super) fn has_room(&self) -> bool {
         self.holder.may_take(Kind::Answer, 0)
+    }
+
+    /// Whether a piece of this size should take the next element of its message too.
+    pub(super) fn keeps_whole(&self, bytes: usize) -> bool {
+        self.wants_whole && !self.is_torn && (bytes < WHOLE_BYTES || self.has_room())
     }
 
     /// Waits for the client, and for the memory to build a piece of about this size.
@@ -73,6 +89,7 @@ impl Sink {
     /// Sends a message of a stream.
     pub(crate) async fn send(&mut self, answer: Answer) -> Result<(), Status> {
         let framed = answer.framed(true)?;
+        self.wants_whole = framed.encoding == Encoding::Json;
         if !framed.lists.is_empty() {
             return self.send_large(framed).await;
         }
@@ -81,6 +98,10 @@ impl Sink {
 
     pub(super) async fn send_large(&mut self, framed: Answer) -> Result<(), Status> {
         let _view = self.holder.keep_view();
+        if self.wants_whole {
+            let bytes = framed.len().saturating_mul(JSON_FACTOR);
+            self.reserve(bytes.min(WHOLE_BYTES)).await?;
+        }
         let (mut buffer, mut pace) = (Vec::new(), Pace::new());
         for (before, field, list) in framed.lists {
             buffer.extend_from_slice(&before);

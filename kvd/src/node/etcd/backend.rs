@@ -21,6 +21,7 @@ use crate::config::Budget;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
 use crate::node::intake::Share;
+use crate::node::known_problems::{KnownProblems, words};
 use crate::node::logins::{LoginError, Logins};
 use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
 use kvd_core::driver::Driver;
@@ -32,6 +33,7 @@ pub(in crate::node) struct Backend {
     pub(in crate::node) metrics: Arc<Metrics>,
     pub(in crate::node) endpoint: Arc<Endpoint>,
     pub(in crate::node) budget: Budget,
+    pub(in crate::node) problems: KnownProblems,
 }
 
 /// Where the loop posts the standing of the node, so that a call need not ask for it.
@@ -97,6 +99,15 @@ impl kvd_etcd::Node for Backend {
         self.board.watchers.store(count, Ordering::Relaxed);
     }
 
+    fn note_refusal(&self, from: IpAddr, error: &str) {
+        if self
+            .problems
+            .is_new(&format!("{from} {}", words(error)), error)
+        {
+            tracing::warn!(%from, error, "etcd request refused");
+        }
+    }
+
     fn share(&self, bytes: usize) -> Box<dyn kvd_etcd::Share> {
         Box::new(self.asker.connector.intake().share(bytes, None))
     }
@@ -138,11 +149,11 @@ impl kvd_etcd::Node for Backend {
         password: &'a [u8],
         from: IpAddr,
     ) -> BoxFuture<'a, Result<String, LoginFailure>> {
-        Box::pin(async move { Ok(self.logins.log_in(user, password, from).await?) })
+        Box::pin(async move { Ok(self.logins.log_in_patiently(user, password, from).await?) })
     }
 
     fn bearer<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Principal, LoginFailure>> {
-        Box::pin(async { Ok(self.logins.bearer(token).await?) })
+        Box::pin(async { Ok(self.logins.prolonged_bearer(token).await?) })
     }
 
     fn hash<'a>(&'a self, password: &'a [u8]) -> BoxFuture<'a, Result<PasswordHash, LoginFailure>> {

@@ -1,8 +1,8 @@
 //! Accepts connections and passes them to the server.
 //!
 //! Each connection begins in the [lobby](crate::node::lobby), which bounds their number and their
-//! time. A user leaves it for one of the places that `limits.etcd_clients` counts, as soon as it has
-//! shown a certificate, a password or a token. All others stay there, and can only ask the probes.
+//! time. After its handshake it leaves for one of the [places](super::places). Those that find none
+//! stay there, and so do those whose certificate is refused.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,13 +14,15 @@ use kvd_api::auth::Principal;
 use kvd_etcd::{Caller, Server};
 use raft_net::{CertificateDer, SecureStream};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
+use super::places::{Loan, Places};
 use super::users::Users;
+use crate::node::entrance::Entrance;
+use crate::node::farewell::Presence;
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::{LOGIN_STAY, Lobby, Seat};
-use crate::node::memory::pace_connections;
 
 /// The first byte of TLS. No HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -36,9 +38,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 pub(super) struct Reception {
     server: Server,
     users: Users,
-    account: Arc<Account>,
-    places: Arc<Semaphore>,
-    connections_max: u32,
+    places: Places,
     problems: KnownProblems,
 }
 
@@ -65,33 +65,27 @@ impl Reception {
         account: Arc<Account>,
         connections_max: usize,
     ) -> Reception {
-        let connections_max = u32::try_from(connections_max).unwrap_or(u32::MAX);
         Reception {
             server,
             users,
-            account,
-            places: Arc::new(Semaphore::new(connections_max as usize)),
-            connections_max,
+            places: Places::new(connections_max, account),
             problems: KnownProblems::default(),
         }
     }
 
-    pub(super) async fn accept_all(self: Arc<Self>, mut socket: TcpListener) {
+    pub(super) async fn accept_all(self: Arc<Self>, mut entrance: Entrance) {
         let lobby = Lobby::new();
         loop {
-            pace_connections(&self.account).await;
-            let (stream, remote) = axum::serve::Listener::accept(&mut socket).await;
+            let (stream, remote, presence) = entrance.accept().await;
             let seat = lobby.enter(remote.ip()).await;
-            tokio::spawn(self.clone().receive(stream, Guest { remote, seat }));
+            tokio::spawn(
+                self.clone()
+                    .receive(stream, Guest { remote, seat }, presence),
+            );
         }
     }
 
-    /// Waits until the connections of all users are closed.
-    pub(super) async fn all_closed(&self) {
-        drop(self.places.acquire_many(self.connections_max).await);
-    }
-
-    async fn receive(self: Arc<Self>, stream: TcpStream, mut guest: Guest) {
+    async fn receive(self: Arc<Self>, stream: TcpStream, mut guest: Guest, _presence: Presence) {
         let opened = tokio::select! {
             biased;
             opened = self.open(stream) => opened,
@@ -150,7 +144,7 @@ impl Reception {
         chain: &[CertificateDer<'static>],
     ) {
         let (from, is_tls) = (guest.remote.ip(), !chain.is_empty());
-        let _place = match self.take_place(guest.remote) {
+        let _place = match self.take_place(guest.remote, None) {
             Ok(place) => place,
             Err(why) => {
                 let caller = Caller::beyond_limit(&why, from, is_tls);
@@ -165,36 +159,53 @@ impl Reception {
         }
     }
 
-    /// The connection stays in the lobby until it has shown a password or a token.
+    /// Until it has shown a password or a token, the connection has a lent place, or stays in the lobby.
     async fn serve_without_certificate(self: Arc<Self>, stream: impl Stream, guest: Guest) {
-        let Guest { remote, mut seat } = guest;
+        let Guest { remote, seat } = guest;
         let (tell, mut steps) = mpsc::unbounded_channel();
-        let waiting = InLobby {
+        let loan = self.places.lend(remote.ip());
+        let waiting = Unproven {
+            loan: loan.as_ref().map(|loan| loan.number),
             reception: self.clone(),
             remote,
             tell,
         };
         let caller = Caller::without_certificate(remote.ip(), waiting);
         let mut serving = pin!(self.server.serve(stream, caller));
+        let mut stay = match loan {
+            Some(loan) => {
+                seat.leave_as_client();
+                Stay::Lent(loan)
+            }
+            None => Stay::Lobby(seat),
+        };
         let _place = loop {
             tokio::select! {
                 biased;
-                Some(step) = steps.recv() => match step {
-                    Step::LogsIn => seat.prolong(LOGIN_STAY),
-                    Step::Placed(place) => break place,
+                Some(step) = steps.recv() => match (step, &mut stay) {
+                    (Step::LogsIn, Stay::Lobby(seat)) => seat.prolong(LOGIN_STAY),
+                    (Step::LogsIn, Stay::Lent(_)) => {}
+                    (Step::Placed(place), _) => break place,
                 },
+                // Before `serving`, which ends the loan when it takes a place.
+                () = stay.lost() => return,
                 () = &mut serving => return,
-                () = seat.lost() => return,
             }
         };
         drop(steps);
-        seat.leave_as_client();
+        if let Stay::Lobby(seat) = stay {
+            seat.leave_as_client();
+        }
         serving.await;
     }
 
-    fn take_place(&self, remote: SocketAddr) -> Result<OwnedSemaphorePermit, String> {
-        self.places.clone().try_acquire_owned().map_err(|_| {
-            let limit = self.connections_max;
+    fn take_place(
+        &self,
+        remote: SocketAddr,
+        loan: Option<u64>,
+    ) -> Result<OwnedSemaphorePermit, String> {
+        self.places.take(loan).ok_or_else(|| {
+            let limit = self.places.count;
             let why = format!("too many connections; limits.etcd_clients is {limit}");
             self.log_refusal(remote, &why);
             why
@@ -216,28 +227,44 @@ impl Reception {
     }
 }
 
+/// Where a connection without a certificate is.
+enum Stay<'a> {
+    Lobby(Seat),
+    Lent(Loan<'a>),
+}
+
+impl Stay<'_> {
+    async fn lost(&mut self) {
+        match self {
+            Stay::Lobby(seat) => seat.lost().await,
+            Stay::Lent(loan) => drop((&mut loan.ended).await),
+        }
+    }
+}
+
 /// What a connection without a certificate has achieved.
 enum Step {
     LogsIn,
     Placed(OwnedSemaphorePermit),
 }
 
-/// Tells the task of such a connection. A send fails if the connection has left the lobby.
-struct InLobby {
+/// Tells the task of such a connection. A send fails if the connection has its place.
+struct Unproven {
     reception: Arc<Reception>,
     remote: SocketAddr,
+    loan: Option<u64>,
     tell: mpsc::UnboundedSender<Step>,
 }
 
-impl kvd_etcd::Waiting for InLobby {
+impl kvd_etcd::Waiting for Unproven {
     fn logs_in(&self) {
         let _ = self.tell.send(Step::LogsIn);
     }
 
     fn take_place(&self) -> Result<(), String> {
-        let _ = self
-            .tell
-            .send(Step::Placed(self.reception.take_place(self.remote)?));
+        let _ = self.tell.send(Step::Placed(
+            self.reception.take_place(self.remote, self.loan)?,
+        ));
         Ok(())
     }
 }

@@ -11,9 +11,9 @@ use crate::node::control::{Control, Crash};
 use crate::node::orders::Owner;
 use kvd_core::driver::{Input, Note};
 
-/// How long an orderly stop may take, including the transfer of leadership. After that the node
-/// stops anyway.
-const STOP_PATIENCE: Duration = Duration::from_secs(5);
+/// How long an orderly stop may take, including the farewell and the transfer of leadership. After
+/// that the node stops anyway.
+const STOP_PATIENCE: Duration = Duration::from_secs(7);
 
 impl EventLoop {
     /// Carries out a command of the node's owner; true for a crash.
@@ -28,11 +28,16 @@ impl EventLoop {
             }
             Some(Control::OwnProcess(allocator)) => self.memory.own_process(allocator),
             Some(Control::PassOrders(owner)) => self.owner = Owner::new(owner),
+            Some(Control::Shutdown) if self.stopping.is_some() => {}
             Some(Control::Shutdown) => {
                 self.observer.recorder.record(kvd_timeline::Event::Stopping);
-                self.stopping
-                    .get_or_insert(tokio::time::Instant::now() + STOP_PATIENCE);
-                self.shared.driver.step(Input::Shutdown);
+                self.stopping = Some(tokio::time::Instant::now() + STOP_PATIENCE);
+                let (farewell, inbox) = (self.farewell.clone(), self.inbox.clone());
+                tokio::spawn(async move {
+                    farewell.run().await;
+                    // The send fails if the loop has ended.
+                    let _ = inbox.send(Input::Shutdown).await;
+                });
             }
             Some(Control::Ping(answer)) => {
                 // The caller may have stopped waiting.

@@ -22,6 +22,7 @@ use crate::node::commits::CommitNotices;
 use crate::node::control::Control;
 use crate::node::disk::{Disk, SnapshotTasks};
 use crate::node::etcd::{self, Backend, Board, Service};
+use crate::node::farewell::Farewell;
 use crate::node::http::{self, LiveCache, Site, WatcherPlaces, share_descriptors};
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
@@ -100,26 +101,41 @@ impl EventLoop {
         links.connect(&endpoint, booted.peers);
         let endpoint = Arc::new(endpoint);
         let (etcd_places, descriptors) = share_with_etcd(config);
-        let (http, http_watchers) = serve_http(
-            config,
-            descriptors,
-            &asker,
-            &logins,
-            &endpoint,
-            &metrics,
-            &recent,
-        )
-        .await?;
+        let (connections, watchers) =
+            share_descriptors(descriptors, config.http_clients, config.http_watchers);
+        let farewell = Farewell::default();
+        let site = Site {
+            asker: asker.clone(),
+            logins: logins.clone(),
+            metrics: metrics.clone(),
+            recent: recent.clone(),
+            live: LiveCache::default(),
+            cluster: config.cluster.clone(),
+            node: config.node.name.clone(),
+            endpoint: endpoint.clone(),
+            watchers: WatcherPlaces::new(watchers),
+            farewell: farewell.clone(),
+            request_bytes: config.limits.request_bytes,
+        };
+        let http = serve_http(config, connections, site).await?;
         let backend = Backend {
             asker: asker.clone(),
             board: Board::default(),
+            problems: KnownProblems::default(),
             budget: found.budget,
             logins: logins.clone(),
             metrics: metrics.clone(),
             endpoint: endpoint.clone(),
         };
         backend.board.post(cluster, &booted.driver);
-        let etcd = serve_etcd(config, etcd_places, backend, member_address).await?;
+        let etcd = serve_etcd(
+            config,
+            etcd_places,
+            backend,
+            member_address,
+            farewell.clone(),
+        )
+        .await?;
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
             unix_socket::listen(path, socket_clients, frame_bytes_max)?;
@@ -178,7 +194,7 @@ impl EventLoop {
             disk,
             clients,
             http: http.map(|(_, thread)| thread),
-            http_watchers,
+            farewell,
             logins,
             etcd,
             backups,
@@ -223,6 +239,7 @@ async fn serve_etcd(
     connections_max: usize,
     backend: Backend,
     member_address: Option<String>,
+    farewell: Farewell,
 ) -> Result<Option<etcd::Listener>, Failure> {
     let Some(settings) = &config.etcd else {
         return Ok(None);
@@ -235,43 +252,24 @@ async fn serve_etcd(
         access: config.access,
         member_address: member_address.or_else(configured),
         connections_max,
+        farewell,
     };
     let listener = etcd::Listener::start(&config.node.name, service).await?;
     Ok(Some(listener))
 }
 
-/// Opens the HTTP endpoint, if one is configured. Returns its address, its thread and the places
-/// of its watchers.
+/// Opens the HTTP endpoint, if one is configured. Returns its address and its thread.
 async fn serve_http(
     config: &Config,
-    descriptors: u64,
-    asker: &Asker,
-    logins: &Logins,
-    endpoint: &Arc<Endpoint>,
-    metrics: &Arc<Metrics>,
-    recent: &Arc<Recent>,
-) -> Result<(Option<(SocketAddr, ApiThread)>, WatcherPlaces), Failure> {
-    let (connections, watchers) =
-        share_descriptors(descriptors, config.http_clients, config.http_watchers);
-    let watchers = WatcherPlaces::new(watchers);
+    connections: usize,
+    site: Site,
+) -> Result<Option<(SocketAddr, ApiThread)>, Failure> {
     let Some(listen) = config.http.listen else {
-        return Ok((None, watchers));
-    };
-    let site = Site {
-        asker: asker.clone(),
-        logins: logins.clone(),
-        metrics: metrics.clone(),
-        recent: recent.clone(),
-        live: LiveCache::default(),
-        cluster: config.cluster.clone(),
-        node: config.node.name.clone(),
-        endpoint: endpoint.clone(),
-        watchers: watchers.clone(),
-        request_bytes: config.limits.request_bytes,
+        return Ok(None);
     };
     let thread = ApiThread::start(format!("kvd-http-{}", config.node.name)).await?;
     let address = thread.run(http::serve(listen, connections, site)).await?;
-    Ok((Some((address, thread)), watchers))
+    Ok(Some((address, thread)))
 }
 
 fn no_thread(error: io::Error) -> Failure {

@@ -142,6 +142,11 @@ pub(super) async fn admit(
     let response = serve_at(&place, request, next)
         .await
         .map(|body| charged(body, holder));
+    let response = if site.farewell.has_begun() {
+        close(response)
+    } else {
+        response
+    };
     // The store refuses an anonymous caller only while auth is enabled.
     match may_log_in && response.status() == StatusCode::FORBIDDEN {
         true => in_place_of(&response, login_required()),

@@ -26,12 +26,13 @@ use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
+use crate::node::entrance::Entrance;
+use crate::node::farewell::Presence;
 use crate::node::lobby::Seat;
-use crate::node::memory::pace_connections;
 
 /// How long a connection may be idle.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -72,11 +73,6 @@ impl WatcherPlaces {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let places = Arc::new(Semaphore::new(count as usize));
         WatcherPlaces { places, count }
-    }
-
-    /// Waits until the connections of all watchers are closed.
-    pub(crate) async fn all_free(&self) {
-        drop(self.places.acquire_many(self.count).await);
     }
 }
 
@@ -232,23 +228,14 @@ impl Places {
 
 /// A listener that serves a limited number of connections at a time.
 pub(super) struct Bounded {
-    listener: TcpListener,
-    account: Arc<Account>,
+    entrance: Entrance,
     places: Places,
 }
 
 impl Bounded {
-    pub(super) fn new(
-        listener: TcpListener,
-        connections_max: usize,
-        account: Arc<Account>,
-    ) -> Bounded {
+    pub(super) fn new(entrance: Entrance, connections_max: usize) -> Bounded {
         let places = Places::new(connections_max);
-        Bounded {
-            listener,
-            account,
-            places,
-        }
+        Bounded { entrance, places }
     }
 }
 
@@ -257,15 +244,14 @@ impl Listener for Bounded {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        pace_connections(&self.account).await;
-        let (stream, remote) = Listener::accept(&mut self.listener).await;
+        let (stream, remote, presence) = self.entrance.accept().await;
         let place = self.places.find().await;
-        let holder = self.account.connect(Door::Http);
-        (Connection::new(stream, place, holder), remote)
+        let holder = self.entrance.account.connect(Door::Http);
+        (Connection::new(stream, place, holder, presence), remote)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
+        Ok(self.entrance.address)
     }
 }
 
@@ -280,16 +266,18 @@ pub(super) struct Connection {
     /// When something was last read or written.
     active: Instant,
     check: Pin<Box<Sleep>>,
+    _presence: Presence,
 }
 
 impl Connection {
-    fn new(stream: TcpStream, place: Place, holder: Arc<Holder>) -> Connection {
+    fn new(stream: TcpStream, place: Place, holder: Arc<Holder>, presence: Presence) -> Connection {
         Connection {
             stream: Metered::new(stream, holder),
             place,
             dismissal: None,
             active: Instant::now(),
             check: Box::pin(sleep(CHECK_EVERY)),
+            _presence: presence,
         }
     }
 
@@ -299,10 +287,11 @@ impl Connection {
         seat: Seat,
         places: UsualPlaces,
         account: &Arc<Account>,
+        presence: Presence,
     ) -> Connection {
         let place = Place::new(None, Kind::Lobby);
         place.0.lock().guest = Some(Guest { seat, places });
-        Connection::new(stream, place, account.connect(Door::Lobby))
+        Connection::new(stream, place, account.connect(Door::Lobby), presence)
     }
 
     /// Frees the seat of a client that has shown its certificate.
@@ -444,11 +433,20 @@ mod tests {
     /// Idle connections take all places; a later one is served all the same.
     #[tokio::test]
     async fn idle_connections_make_room_for_others() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("loopback");
         let address = listener.local_addr().expect("it is bound");
         let router = Router::new().route("/", get(|| async { "here" }));
         tokio::spawn(async move {
-            axum::serve(Bounded::new(listener, 2, Arc::default()), router).await
+            axum::serve(
+                Bounded::new(
+                    Entrance::new(listener, Arc::default(), Default::default())?,
+                    2,
+                ),
+                router,
+            )
+            .await
         });
         let connect = || async { TcpStream::connect(address).await.expect("it listens") };
         let idle = [connect().await, connect().await, connect().await];

@@ -8,15 +8,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::serve::Listener;
-use kvd_account::Account;
 use raft_net::{Endpoint, SecureStream};
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use super::connections::{Connection, Places, UsualPlaces};
+use crate::node::entrance::Entrance;
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::Lobby;
-use crate::node::memory::pace_connections;
 use crate::node::tls::certified::{certified, dismissal};
 
 /// Health checkers often speak HTTP/1.0.
@@ -37,7 +35,6 @@ pub(super) struct Secured {
 #[derive(Clone)]
 struct Reception {
     endpoint: Arc<Endpoint>,
-    account: Arc<Account>,
     problems: KnownProblems,
     places: UsualPlaces,
     waiting: mpsc::Sender<Accepted>,
@@ -46,37 +43,40 @@ struct Reception {
 
 impl Secured {
     pub(super) fn new(
-        listener: TcpListener,
+        entrance: Entrance,
         connections_max: usize,
         endpoint: Arc<Endpoint>,
-        account: Arc<Account>,
-    ) -> io::Result<Secured> {
-        let address = listener.local_addr()?;
+    ) -> Secured {
+        let address = entrance.address;
         let (served, accepted) = mpsc::channel(1);
         let (waiting, clients) = mpsc::channel(WAITING_MAX);
         let places = Places::new(connections_max);
         let reception = Reception {
             endpoint,
-            account,
             problems: KnownProblems::default(),
             places: places.usual.clone(),
             waiting,
             served: served.clone(),
         };
         tokio::spawn(place_all(clients, places, served));
-        tokio::spawn(reception.accept_all(listener));
-        Ok(Secured { address, accepted })
+        tokio::spawn(reception.accept_all(entrance));
+        Secured { address, accepted }
     }
 }
 
 impl Reception {
-    async fn accept_all(self, mut listener: TcpListener) {
+    async fn accept_all(self, mut entrance: Entrance) {
         let lobby = Lobby::new();
         loop {
-            pace_connections(&self.account).await;
-            let (stream, remote) = Listener::accept(&mut listener).await;
+            let (stream, remote, presence) = entrance.accept().await;
             let seat = lobby.enter(remote.ip()).await;
-            let connection = Connection::in_lobby(stream, seat, self.places.clone(), &self.account);
+            let connection = Connection::in_lobby(
+                stream,
+                seat,
+                self.places.clone(),
+                &entrance.account,
+                presence,
+            );
             tokio::spawn(self.clone().receive(connection, remote));
         }
     }

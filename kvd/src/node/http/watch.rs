@@ -15,6 +15,7 @@ use futures_util::stream;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
+use kvd_etcd::Phase;
 
 use self::events::Events;
 use super::authors::Authors;
@@ -187,11 +188,11 @@ async fn next_part(
     let (endpoint, query) = (&watcher.endpoint, &watcher.query);
     let answer = match watcher.first.take() {
         Some(changes) => Ok(changes),
-        None => {
-            endpoint
-                .changes(query, watcher.shows_authors, WAIT_MS)
-                .await
-        }
+        None => tokio::select! {
+            biased;
+            () = endpoint.site.farewell.reached(Phase::Leaving) => Err(Response::Refused(Refusal::Stopping)),
+            answer = endpoint.changes(query, watcher.shows_authors, WAIT_MS) => answer,
+        },
     };
     // The stream is one request, so its certificate and token are not checked anywhere else again.
     if let Err(why) = watcher.proofs.principal(&endpoint.site).await {

@@ -19,7 +19,7 @@ const SHORT_GRACE: Duration = Duration::from_millis(100);
 const CROWD: usize = SEATS / 2;
 
 /// The connections in the lobby. Each has a `T`, which is dropped when it is displaced.
-pub(super) struct Guests<T> {
+pub(crate) struct Guests<T> {
     /// By number, and so the oldest first.
     seated: BTreeMap<u64, Guest<T>>,
     arrivals: u64,
@@ -35,7 +35,7 @@ struct Guest<T> {
 
 impl<T> Guests<T> {
     /// Returns the number of the connection.
-    pub(super) fn add(&mut self, from: IpAddr, now: Instant, stay: T) -> u64 {
+    pub(crate) fn add(&mut self, from: IpAddr, now: Instant, stay: T) -> u64 {
         if self.seated.len() < CROWD {
             self.strangers = 0;
         }
@@ -50,7 +50,7 @@ impl<T> Guests<T> {
     }
 
     /// Notes that a connection has left, whether or not it was displaced before.
-    pub(super) fn remove(&mut self, number: u64, is_client: bool) {
+    pub(crate) fn remove(&mut self, number: u64, is_client: bool) {
         self.seated.remove(&number);
         self.strangers = match is_client {
             true => self.strangers.saturating_sub(1),
@@ -74,7 +74,12 @@ impl<T> Guests<T> {
         now + SHORT_GRACE
     }
 
-    fn oldest_of_busiest_address(&self) -> Option<(u64, Instant)> {
+    pub(crate) fn count(&self) -> usize {
+        self.seated.len()
+    }
+
+    /// Returns its number and the time of its arrival.
+    pub(crate) fn oldest_of_busiest_address(&self) -> Option<(u64, Instant)> {
         let mut seats = BTreeMap::<IpAddr, usize>::new();
         for guest in self.seated.values() {
             *seats.entry(guest.from).or_default() += 1;

@@ -1,5 +1,6 @@
 //! Tests the service `Auth`, tokens, and the rights in the other services.
 
+mod crowds;
 mod rights;
 mod tokens;
 

@@ -64,7 +64,7 @@ pub(crate) async fn range_stream(
     }
     let _view = sink.holder.keep_view();
     let mut pace = Pace::new();
-    let count = selection.count(&mut pace).await?;
+    let count = selection.count(&call.shared.counts, &mut pace).await?;
     let wanted = if request.count_only {
         0
     } else {

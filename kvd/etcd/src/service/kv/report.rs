@@ -87,7 +87,8 @@ impl<'a> Report<'a> {
         if request.revision > 0 {
             (selection.revision, selection.written) = (request.revision.cast_unsigned(), None);
         }
-        let count = selection.count(&mut self.lister.pace).await?;
+        let counts = &self.call.shared.counts;
+        let count = selection.count(counts, &mut self.lister.pace).await?;
         let mut head = RangeResponse {
             header: self.header(is_whole),
             count: count.cast_signed(),

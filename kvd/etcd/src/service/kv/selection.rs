@@ -10,6 +10,7 @@ use kvd_store::history::{Item, Visits};
 use kvd_store::view::View;
 use tonic::Status;
 
+use crate::counts::Counts;
 use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
 use crate::service::keys::key_value;
@@ -58,19 +59,14 @@ pub(super) struct Cursor<'a> {
 }
 
 impl Selection {
-    pub(super) async fn count(&self, pace: &mut Pace) -> Result<u64, Status> {
-        let mut count = 0;
-        if self.written.is_some() {
-            let mut cursor = self.cursor(pace).await?;
-            while cursor.next(pace).await.is_some() {
-                count += 1;
-            }
-            return Ok(count);
+    pub(super) async fn count(&self, counts: &Counts, pace: &mut Pace) -> Result<u64, Status> {
+        if self.written.is_none() {
+            let store = &self.view.store;
+            return counts.count(store, &self.span, self.revision, pace).await;
         }
-        let steps = self.view.store.visit_count(&self.span, self.revision);
-        for step in steps.map_err(of_lost_revision)? {
-            count = count.wrapping_add_signed(step);
-            pace.step().await;
+        let (mut cursor, mut count) = (self.cursor(pace).await?, 0);
+        while cursor.next(pace).await.is_some() {
+            count += 1;
         }
         Ok(count)
     }

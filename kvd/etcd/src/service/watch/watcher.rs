@@ -10,6 +10,7 @@ use kvd_api::limits::CommandLimits;
 use kvd_api::span::Span;
 use kvd_etcd_proto::{Event, EventType, FilterType, KeyValue, WatchCreateRequest, WatchResponse};
 use kvd_store::history::{self, Visits};
+use kvd_store::store::Store;
 use kvd_store::view::View;
 use prost::Message;
 use tonic::{Code, Status};
@@ -37,6 +38,8 @@ pub(super) struct Watcher {
     start: u64,
     /// The first revision that it has not had.
     pub(super) next: u64,
+    /// Its start was compacted before it was created.
+    is_too_late: bool,
     wanted: Wanted,
     may_fragment: bool,
     wants_progress: bool,
@@ -71,7 +74,7 @@ struct Events {
 }
 
 impl Watcher {
-    pub(super) fn new(create: &WatchCreateRequest, present: u64) -> Watcher {
+    pub(super) fn new(create: &WatchCreateRequest, store: &Store) -> Watcher {
         let key = if create.key.is_empty() {
             &[0][..]
         } else {
@@ -84,10 +87,11 @@ impl Watcher {
             span: keys::span(bound(key), bound(&create.range_end)),
             start,
             next: if create.start_revision == 0 {
-                present + 1
+                store.revision() + 1
             } else {
                 start
             },
+            is_too_late: create.start_revision != 0 && start < store.oldest_change(),
             wanted: Wanted {
                 puts: !has_filter(FilterType::NoPut),
                 deletes: !has_filter(FilterType::NoDelete),
@@ -132,7 +136,7 @@ impl Watcher {
         if let Err(reason) = self.authorize(call, &view)? {
             return Ok(Served::Ended(self.refused(call, reason)));
         }
-        if self.next < view.store.oldest_change() {
+        if self.is_too_late || self.next < view.store.oldest_held_change() {
             return Ok(Served::Ended(self.compacted(call, &view)));
         }
         let mut events = Events {
@@ -219,7 +223,7 @@ impl Events {
         let visits = self
             .view
             .store
-            .visit_events(&self.span, *self.revisions.start());
+            .visit_held_events(&self.span, *self.revisions.start());
         let visits = visits.map_err(of_lost_revision)?;
         let inside = visits.take_while(|(revision, _)| revision <= self.revisions.end());
         Ok(Box::new(inside.map(|(revision, event)| {

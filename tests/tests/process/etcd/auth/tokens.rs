@@ -7,15 +7,14 @@ use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use kvd_etcd_proto::{Empty, Error, Method, WatchCreateRequest, WatchRequest};
 use kvd_tests::{
-    Cluster, EtcdAccess, EtcdFiles, Https, PATIENCE, Presented, etcd_client, http_request,
-    open_runtime,
+    Cluster, EtcdAccess, EtcdFiles, PATIENCE, etcd_client, http_request, open_runtime,
 };
 
 use super::{PASSWORD, admin, bearing, change_password, done, enable, log_in, read};
 use crate::etcd::calls::{Watching, assert_refused, put, put_of, soon, try_put, with_cluster};
 
 /// A client with TLS and no certificate, on a connection of its own.
-fn without_certificate(cluster: &Cluster) -> Client {
+pub(super) fn without_certificate(cluster: &Cluster) -> Client {
     let tls = ClientTlsConfig::new()
         .domain_name(raft_net::ANY_NODE_NAME)
         .ca_certificate(Certificate::from_pem(cluster.secret("ca.pem")));
@@ -122,11 +121,6 @@ fn caller_without_a_certificate_is_served_only_with_a_password_and_while_auth_is
         let mut stream = Watching::open(&bearing(&guest(), &token)).await;
         stream.create("app/", WatchCreateRequest::default()).await;
 
-        // A later connection that shows nothing is closed, and the first one stays.
-        let stranger = bearing(&guest(), "wrong");
-        let mut refused = Watching::open(&stranger).await;
-        let closed = tokio::time::timeout(PATIENCE, refused.answers.message()).await;
-        closed.unwrap().unwrap_err();
         put(&admin, "app/a", "").await;
         assert_eq!(stream.next().await.events.len(), 1);
 
@@ -202,35 +196,24 @@ fn restore_keeps_the_password_and_ends_its_tokens() {
 }
 
 #[test]
-fn token_ends_after_its_lifetime() {
+#[ignore = "slow"]
+fn token_lasts_while_it_is_used_but_not_beyond_its_password() {
     let builder = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain);
-    let cluster = builder.set("limits", "token_lifetime", "1s").build();
+    let cluster = builder.set("limits", "token_lifetime", "3s").build();
     open_runtime().block_on(async {
         let plain = cluster.etcd_client(0);
         enable(&plain).await;
         let app = bearing(&plain, &log_in(&plain, PASSWORD).await.unwrap());
-        soon("the end", async || read(&app, "app/").await.is_err()).await;
+        let idle = bearing(&plain, &log_in(&plain, PASSWORD).await.unwrap());
+        for round in 0..40 {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            read(&app, "app/").await.unwrap();
+            if round == 5 {
+                read(&idle, "app/").await.unwrap();
+            }
+        }
+        assert_refused(read(&idle, "app/").await, Error::InvalidAuthToken);
+        change_password(&admin(&cluster), PASSWORD).await;
         assert_refused(read(&app, "app/").await, Error::InvalidAuthToken);
     });
-}
-
-/// A login may have to wait for many others. Any other connection without a certificate has five
-/// seconds.
-#[test]
-#[ignore = "slow"]
-fn connection_that_logs_in_may_stay_longer() {
-    let cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
-    open_runtime().block_on(async { enable(&admin(&cluster)).await });
-    let (to, ca) = (cluster.nodes[0].etcd(), cluster.secret("ca.pem"));
-    let mut connection = Https::connect(to, &ca, Presented::Nothing).unwrap();
-    let body = r#"{"name":"app","password":"wrong"}"#;
-    let length = body.len();
-    let head = format!(
-        "POST /v3/auth/authenticate HTTP/1.1\r\nHost: node.kvd\r\nContent-Length: {length}"
-    );
-    for pause in [0, 7] {
-        std::thread::sleep(Duration::from_secs(pause));
-        connection.send(&format!("{head}\r\n\r\n{body}")).unwrap();
-        connection.read_until("HTTP/1.1 400").unwrap();
-    }
 }
