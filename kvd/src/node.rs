@@ -4,7 +4,6 @@
 //! more than the protocol itself. The log has a thread of its own, because a sync blocks. Nothing
 //! on the first thread waits for a disk.
 
-mod api_thread;
 mod asker;
 mod backup;
 mod boot;

@@ -148,8 +148,23 @@ impl Call {
     /// A view that includes every acknowledged write, or the node's own state.
     pub(crate) async fn view(&self, is_local: bool) -> Result<Arc<View>, Status> {
         match is_local {
-            true => self.shared.local.next().await.map_err(refusals::of_refusal),
+            true => self.local_view().await,
             false => self.linearizable_view().await,
+        }
+    }
+
+    /// Waits while the node replays its log.
+    async fn local_view(&self) -> Result<Arc<View>, Status> {
+        let give_up_at = self.give_up_at();
+        loop {
+            match self.shared.local.next().await {
+                Ok(view) if view.has_old_keys && give_up_at <= Instant::now() => {
+                    return Err(rights::catching_up());
+                }
+                Ok(view) if view.has_old_keys => {}
+                viewed => return viewed.map_err(refusals::of_refusal),
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 

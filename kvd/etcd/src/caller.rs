@@ -163,7 +163,7 @@ impl Peer {
         }
     }
 
-    /// The same for the list of members, which Patroni asks for before it logs in.
+    /// The same for the calls that Patroni and scripts make before they log in.
     pub(crate) fn user_or_stranger(&self) -> Result<Arc<User>, Status> {
         match self.proof {
             Proof::Missing(_) if self.has_auth() => Ok(User::new(

@@ -103,7 +103,11 @@ pub(crate) async fn stream(
     }
     Rule::of(method).check(call).await?;
     match method {
-        Method::Watch => watch::watch(call, requests, sink).await,
+        Method::Watch => {
+            // Waits for the end of a replay.
+            call.view(true).await?;
+            watch::watch(call, requests, sink).await
+        }
         Method::LeaseKeepAlive => lease::keep_alive(call, requests, sink).await,
         Method::RangeStream => kv::range_stream(call, requests.only().await?, sink).await,
         Method::Observe => election::observe(call, requests.only().await?, sink).await,

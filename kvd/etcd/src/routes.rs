@@ -84,7 +84,9 @@ impl Routes {
         }
         let user = match token(encoding, headers) {
             Some(token) => Box::pin(self.peer.bearer(token)).await,
-            None if method == Method::MemberList => self.peer.user_or_stranger(),
+            None if matches!(method, Method::MemberList | Method::AuthStatus) => {
+                self.peer.user_or_stranger()
+            }
             None => self.peer.user(),
         };
         match user {

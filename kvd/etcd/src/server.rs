@@ -16,7 +16,7 @@ use http::{HeaderValue, Version, header};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use kvd_account::Metered;
+use kvd_account::{Holder, Kind, Metered};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::authority::AnyAuthority;
@@ -117,7 +117,7 @@ impl Server {
             tokio::select! {
                 biased;
                 served = &mut connection => return served,
-                () = self.time_to_go(&is_http2) => connection.as_mut().graceful_shutdown(),
+                () = self.time_to_go(&is_http2, &peer.holder) => connection.as_mut().graceful_shutdown(),
             }
             connection.await
         };
@@ -131,10 +131,18 @@ impl Server {
 
     /// Waits until a connection should take no further calls. HTTP/1.1 cannot say that between two
     /// requests, so a busy client first gets the time to hear it in an answer.
-    async fn time_to_go(&self, is_http2: &AtomicBool) {
+    async fn time_to_go(&self, is_http2: &AtomicBool, holder: &Holder) {
         let mut is_drained = self.shared.is_drained.subscribe();
+        let drained = async {
+            while is_drained.changed().await.is_ok() {
+                // A stream would keep this connection, so its client would take a second place.
+                if *is_drained.borrow() && holder.held(Kind::Watcher) == 0 {
+                    break;
+                }
+            }
+        };
         tokio::select! {
-            _ = is_drained.changed() => {}
+            () = drained => {}
             () = self.shared.reached(Phase::Leaving) => {}
         }
         if !is_http2.load(Ordering::Relaxed) {

@@ -6,6 +6,7 @@ mod backend;
 mod foreign;
 mod places;
 mod reception;
+mod thread;
 mod url;
 mod users;
 
@@ -21,8 +22,8 @@ use tokio::sync::watch;
 pub(super) use self::backend::{Backend, Board};
 use self::foreign::ForeignFiles;
 use self::reception::Reception;
+use self::thread::ApiThread;
 use self::users::Users;
-use super::api_thread::ApiThread;
 use super::entrance::Entrance;
 use super::farewell::Farewell;
 use crate::config::EtcdConfig;

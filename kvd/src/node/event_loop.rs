@@ -21,7 +21,6 @@ use kvd_store::machine::Machines;
 use raft_net::NetEvent;
 use tokio::sync::mpsc;
 
-use super::api_thread::ApiThread;
 use super::asker::Asker;
 use super::backup::Backups;
 use super::clients::Clients;
@@ -104,7 +103,7 @@ struct EventLoop {
     inbox: Inbox,
     disk: Disk,
     clients: Clients,
-    http: Option<ApiThread>,
+
     farewell: Farewell,
     logins: Logins,
     etcd: Option<etcd::Listener>,
@@ -156,8 +155,7 @@ enum End {
 impl EventLoop {
     async fn run(mut self, mut inputs: Inputs) -> Result<(), Failure> {
         let end = self.serve(&mut inputs).await;
-        // Without an orderly stop, the listeners end here.
-        let _http = self.http.filter(|_| matches!(end, Ok(End::Stopped)));
+        // Without an orderly stop, the listener ends here.
         let _etcd = self.etcd.filter(|_| matches!(end, Ok(End::Stopped)));
         self.backups.stop().await;
         if let Err(failure) = &end

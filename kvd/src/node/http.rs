@@ -23,6 +23,7 @@ mod list;
 mod live;
 mod login;
 mod openapi;
+mod pace;
 mod page;
 mod probe;
 mod secure;
@@ -52,6 +53,7 @@ use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
+use kvd_core::driver::answer_bytes;
 use kvd_etcd::Phase;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -93,6 +95,7 @@ pub(super) struct Site {
     pub(super) metrics: Arc<Metrics>,
     pub(super) recent: Arc<Recent>,
     pub(super) live: LiveCache,
+    pub(super) pace: pace::Pace,
     pub(super) cluster: ClusterConfig,
     /// Name of this node.
     pub(super) node: String,
@@ -405,7 +408,12 @@ impl Endpoint {
     }
 
     async fn ask(&self, request: Request) -> Response {
-        self.connection.lock().await.ask_or_refuse(request).await
+        let response = self.connection.lock().await.ask_or_refuse(request).await;
+        self.site
+            .pace
+            .wait_for_turn(answer_bytes(&response), &self.holder)
+            .await;
+        response
     }
 
     /// As [`ask`](Endpoint::ask), for a request that needs past revisions. A new cluster keeps them

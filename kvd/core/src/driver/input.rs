@@ -189,6 +189,9 @@ pub enum Note {
     Usage(super::Usage),
     /// The bytes of answers that the next turn may build. Without room only small ones are built.
     AnswerRoom(usize),
+    /// The node has closed its ports, and is about to stop.
+    #[doc(hidden)]
+    Leaving,
     /// Ends the paged reads that began before this [turnover](super::Driver::turnover).
     EndViews(u64),
     /// The memory is fragmented: all records are to be moved, a few at each tick.

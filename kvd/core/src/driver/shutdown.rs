@@ -4,14 +4,19 @@
 use super::replica::Replica;
 use super::time::Tick;
 use super::{Driver, Output};
+use crate::tick::TICK_MS;
 
 /// Election timeouts that a stopping leader waits for its hand-over.
 const HAND_OVER_TIMEOUTS: u64 = 4;
+
+/// How long it stays after that. Followers forward writes to it until they hear of its successor.
+const LINGER_TICKS: u64 = 100 / TICK_MS;
 
 /// A stop in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stopping {
     deadline: Tick,
+    not_before: Tick,
     /// The node was the leader when it was told to stop.
     leads: bool,
     /// [`Output::Stopped`] was returned.
@@ -25,6 +30,7 @@ impl Replica {
         }
         self.stopping = Some(Stopping {
             deadline: self.now + HAND_OVER_TIMEOUTS * self.options.election_timeout_ticks,
+            not_before: self.now,
             leads: self.is_leader(),
             is_reported: false,
         });
@@ -48,11 +54,15 @@ impl Driver {
     /// the deadline has passed.
     pub(super) fn maybe_stop(&mut self) {
         let replica = &mut self.replica;
-        let Some(stopping) = replica.stopping.filter(|it| !it.is_reported) else {
+        let Some(mut stopping) = replica.stopping.filter(|it| !it.is_reported) else {
             return;
         };
         let is_idle = self.writes.is_idle() && self.reads.is_idle();
-        let is_done = is_idle && replica.has_handed_over(stopping);
+        if !replica.has_handed_over(stopping) {
+            stopping.not_before = replica.now + LINGER_TICKS;
+            replica.stopping = Some(stopping);
+        }
+        let is_done = is_idle && stopping.not_before <= replica.now;
         if !is_done && replica.now < stopping.deadline {
             return;
         }

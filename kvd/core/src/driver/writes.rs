@@ -82,6 +82,8 @@ pub(super) struct Writes {
     /// After a leader's refusal, nothing is sent before this tick. Otherwise two nodes that each
     /// consider the other the leader would spin.
     not_before: Tick,
+    /// Former leaders, and the tick until which they may answer what was forwarded to them.
+    deposed: Vec<(NodeId, Tick)>,
     /// The last batch ended at a write that may not fit into memory.
     is_held_for_memory: bool,
     pending: Pending,
@@ -284,7 +286,7 @@ impl Writes {
     /// Role, term or leader has changed. `before` is the previous leader.
     pub(super) fn leadership_changed(&mut self, before: Option<NodeId>, replica: &mut Replica) {
         if let Some(old) = before.filter(|old| Some(*old) != replica.leader) {
-            self.reroute_forwarded_to(old, replica);
+            self.note_deposed(old, replica);
         }
         if !replica.is_leader() {
             self.stopwatch.forget();
@@ -298,6 +300,7 @@ impl Writes {
 
     /// Answers the writes whose time is over, and keeps deletes and renewals from waiting so long.
     pub(super) fn expire(&mut self, replica: &mut Replica) {
+        self.give_up_deposed(replica);
         let is_held = self.is_held_for_memory() && Budgets::of(replica).exhausted().is_some();
         if is_held || self.is_forwarding_full() {
             self.waiting.let_light_writes_pass();

@@ -75,6 +75,6 @@ impl Call {
     }
 }
 
-fn catching_up() -> Status {
+pub(super) fn catching_up() -> Status {
     Status::unavailable("kvd: this node is catching up after its start")
 }

@@ -115,7 +115,10 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
     let Response::Status(status) = response else {
         return Err(refusals::of_response(response));
     };
-    let (view, standing) = (call.view(true).await.ok(), call.shared.node.standing());
+    let (view, standing) = (
+        call.shared.local.next().await.ok(),
+        call.shared.node.standing(),
+    );
     let no_leader = standing
         .leader
         .is_none()

@@ -224,9 +224,7 @@ async fn leave(call: &Call, when: Vec<Comparison>, key: &Bytes) -> Result<Comman
 impl Drop for Waiter {
     fn drop(&mut self) {
         let runtime = tokio::runtime::Handle::try_current();
-        // The client of a node that stops repeats its call elsewhere, and keeps its turn.
-        let stays = self.has_won || *self.call.shared.phase.borrow() >= Phase::Closing;
-        let Some(runtime) = runtime.ok().filter(|_| !stays) else {
+        let Some(runtime) = runtime.ok().filter(|_| !self.has_won) else {
             return;
         };
         let (call, key) = (self.call.clone(), self.key.clone());

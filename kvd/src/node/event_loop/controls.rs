@@ -32,6 +32,7 @@ impl EventLoop {
             Some(Control::Shutdown) => {
                 self.observer.recorder.record(kvd_timeline::Event::Stopping);
                 self.stopping = Some(tokio::time::Instant::now() + STOP_PATIENCE);
+                self.shared.driver.step(Note::Leaving.into());
                 let (farewell, inbox) = (self.farewell.clone(), self.inbox.clone());
                 tokio::spawn(async move {
                     farewell.run().await;
@@ -52,8 +53,8 @@ impl EventLoop {
                 ..Impairment::default()
             }),
             Some(Control::Pause { paused, resume }) => {
-                let _etcd = self.etcd.as_ref().map(|listener| listener.thread.pause());
-                let _http = self.http.as_ref().map(|thread| thread.pause());
+                let _pause = self.etcd.as_ref().map(|listener| listener.thread.pause());
+
                 // If the caller is gone, its end of `resume` is closed too, and the wait below ends
                 // at once.
                 let _ = paused.send(());

@@ -1,7 +1,6 @@
 //! Starts the parts of the loop: sockets, threads and tasks.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,7 +12,6 @@ use tokio::sync::mpsc;
 use super::{Bound, EventLoop, Queues};
 use crate::config::{Config, FoundBudget};
 use crate::exit::Failure;
-use crate::node::api_thread::ApiThread;
 use crate::node::asker::Asker;
 use crate::node::backup::Backups;
 use crate::node::boot;
@@ -110,6 +108,7 @@ impl EventLoop {
             metrics: metrics.clone(),
             recent: recent.clone(),
             live: LiveCache::default(),
+            pace: Default::default(),
             cluster: config.cluster.clone(),
             node: config.node.name.clone(),
             endpoint: endpoint.clone(),
@@ -117,7 +116,10 @@ impl EventLoop {
             farewell: farewell.clone(),
             request_bytes: config.limits.request_bytes,
         };
-        let http = serve_http(config, connections, site).await?;
+        let http = match config.http.listen {
+            Some(listen) => Some(http::serve(listen, connections, site).await?),
+            None => None,
+        };
         let backend = Backend {
             asker: asker.clone(),
             board: Board::default(),
@@ -166,7 +168,7 @@ impl EventLoop {
         // The receiver is `Node::start`, which waits for this.
         let _ = ready.send(Bound {
             address,
-            http: http.as_ref().map(|(address, _)| *address),
+            http,
             etcd: etcd.as_ref().map(|listener| listener.port.address),
             asker,
         });
@@ -193,7 +195,7 @@ impl EventLoop {
             inbox,
             disk,
             clients,
-            http: http.map(|(_, thread)| thread),
+
             farewell,
             logins,
             etcd,
@@ -256,20 +258,6 @@ async fn serve_etcd(
     };
     let listener = etcd::Listener::start(&config.node.name, service).await?;
     Ok(Some(listener))
-}
-
-/// Opens the HTTP endpoint, if one is configured. Returns its address and its thread.
-async fn serve_http(
-    config: &Config,
-    connections: usize,
-    site: Site,
-) -> Result<Option<(SocketAddr, ApiThread)>, Failure> {
-    let Some(listen) = config.http.listen else {
-        return Ok(None);
-    };
-    let thread = ApiThread::start(format!("kvd-http-{}", config.node.name)).await?;
-    let address = thread.run(http::serve(listen, connections, site)).await?;
-    Ok(Some((address, thread)))
 }
 
 fn no_thread(error: io::Error) -> Failure {

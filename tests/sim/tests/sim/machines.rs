@@ -257,7 +257,7 @@ fn right_machine_with_a_large_state_passes() {
         state.put(state.index().to_string(), vec![7; 8000]);
         Ok(0)
     };
-    assert!(bank(keeps_much).runs(4).run().snapshots_sent > 0);
+    assert!(bank(keeps_much).runs(10).run().snapshots_sent > 0);
 }
 
 #[test]

@@ -72,8 +72,7 @@ fn second_signal_ends_a_node_that_cannot_hand_over() {
     }
     cluster.nodes[leader].terminate();
     eventually("the node to know that it is to stop", || {
-        let ready = cluster.nodes[leader].get("/readyz");
-        ready.is_some_and(|answer| answer.text().contains("stopping"))
+        cluster.nodes[leader].get("/readyz").is_none()
     });
     cluster.nodes[leader].terminate();
     let status = cluster.nodes[leader].wait_exit(Duration::from_secs(20));

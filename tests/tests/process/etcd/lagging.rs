@@ -2,7 +2,8 @@
 
 use kvd_etcd_proto::client::tonic::Code;
 use kvd_etcd_proto::{
-    CompactionRequest, HeaderResponse, Method, RangeRequest, RangeResponse, WatchCreateRequest,
+    CompactionRequest, HeaderResponse, Method, RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    TxnResponse, WatchCreateRequest,
 };
 
 use super::calls::*;
@@ -27,12 +28,24 @@ fn restarted_node_without_a_quorum_serves_its_last_state_and_no_earlier_one() {
             ..prefixed("flag")
         };
         soon("a local read", async || {
-            let read = client
-                .call::<RangeResponse>(Method::Range, local.clone())
-                .await;
-            match &read {
-                Ok(found) => assert_eq!(found.kvs[0].value, "new"),
-                Err(status) => assert_eq!(status.code(), Code::Unavailable),
+            let step = RequestOp {
+                request_range: Some(local.clone().into()),
+                ..RequestOp::default()
+            };
+            let txn = TxnRequest {
+                success: vec![step],
+                ..TxnRequest::default()
+            };
+            let (read, nested) = tokio::join!(
+                client.call::<RangeResponse>(Method::Range, local.clone()),
+                client.call::<TxnResponse>(Method::Txn, txn)
+            );
+            let nested = nested.map(|it| it.responses[0].response_range.clone().unwrap().kvs);
+            for found in [read.clone().map(|it| it.kvs), nested] {
+                match found {
+                    Ok(kvs) => assert_eq!(kvs[0].value, "new"),
+                    Err(status) => assert_eq!(status.code(), Code::Unavailable),
+                }
             }
             read.is_ok()
         })

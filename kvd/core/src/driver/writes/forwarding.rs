@@ -72,6 +72,29 @@ impl Writes {
         }
     }
 
+    /// A leader that has handed over still answers. The writes that cannot be repeated wait for that.
+    pub(super) fn note_deposed(&mut self, leader: NodeId, replica: &Replica) {
+        for ticket in self
+            .forwarded
+            .take_if(|to, it| to == leader && it.is_repeatable())
+        {
+            self.doubt(ticket);
+        }
+        self.deposed
+            .push((leader, replica.now + replica.options.election_timeout_ticks));
+    }
+
+    pub(super) fn give_up_deposed(&mut self, replica: &mut Replica) {
+        while let Some(&(leader, until)) = self.deposed.first()
+            && until <= replica.now
+        {
+            self.deposed.remove(0);
+            if replica.leader != Some(leader) {
+                self.reroute_forwarded_to(leader, replica);
+            }
+        }
+    }
+
     /// `peer` has lost its link or its leadership, so the writes that were forwarded to it may
     /// never be answered.
     pub(in crate::driver) fn reroute_forwarded_to(&mut self, peer: NodeId, replica: &mut Replica) {

@@ -25,10 +25,10 @@ async fn clients(cluster: &Cluster) -> (Client, Client) {
 #[test]
 fn only_administrators_operate() {
     use Method::{
-        AuthDisable, AuthEnable, AuthStatus, Compact, Defragment, Downgrade, Hash, HashKv,
-        MemberAdd, MemberList, MemberPromote, MemberRemove, MemberUpdate, MoveLeader, RoleAdd,
-        RoleDelete, RoleGet, RoleGrantPermission, RoleList, RoleRevokePermission, Snapshot, Status,
-        UserAdd, UserChangePassword, UserDelete, UserGet, UserGrantRole, UserList, UserRevokeRole,
+        AuthDisable, AuthEnable, Compact, Defragment, Downgrade, Hash, HashKv, MemberAdd,
+        MemberList, MemberPromote, MemberRemove, MemberUpdate, MoveLeader, RoleAdd, RoleDelete,
+        RoleGet, RoleGrantPermission, RoleList, RoleRevokePermission, Snapshot, Status, UserAdd,
+        UserChangePassword, UserDelete, UserGet, UserGrantRole, UserList, UserRevokeRole,
     };
     let maintenance = [Compact, Defragment, Downgrade, Hash, HashKv, Snapshot];
     let members = [
@@ -38,7 +38,7 @@ fn only_administrators_operate() {
         MemberUpdate,
         MoveLeader,
     ];
-    let auth = [AuthDisable, AuthEnable, AuthStatus, UserList, RoleList];
+    let auth = [AuthDisable, AuthEnable, UserList, RoleList];
     let users = [
         UserAdd,
         UserChangePassword,

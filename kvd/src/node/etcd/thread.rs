@@ -1,4 +1,4 @@
-//! A thread for the connections of one API. However long their answers take to encode, the loop
+//! The thread for the connections. However long their answers take to encode, the loop
 //! goes on sending heartbeats and measuring the memory.
 
 use std::sync::mpsc;
@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::exit::Failure;
 
 /// Dropping it ends all its tasks at once.
-pub(super) struct ApiThread {
+pub(crate) struct ApiThread {
     runtime: Handle,
     /// The thread runs while the sender exists. `None` only during the drop.
     running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
@@ -49,7 +49,7 @@ impl ApiThread {
     }
 
     /// Stops the thread until the result is dropped.
-    pub(super) fn pause(&self) -> mpsc::Sender<()> {
+    pub(crate) fn pause(&self) -> mpsc::Sender<()> {
         let (pause, resume) = mpsc::channel();
         self.runtime
             .spawn(async move { while resume.recv().is_ok() {} });
@@ -63,7 +63,7 @@ impl Drop for ApiThread {
         if let Some((keep, thread)) = self.running.take() {
             drop(keep);
             if thread.join().is_err() {
-                tracing::error!("the thread of an API panicked");
+                tracing::error!("the thread of the etcd listener panicked");
             }
         }
     }
