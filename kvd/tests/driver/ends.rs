@@ -19,6 +19,9 @@ fn leader_hands_over_and_then_says_once_that_it_stopped() {
     world.settle();
     assert!(!world.is_leader(1));
     assert!(world.is_leader(2) || world.is_leader(3));
+    // Forwarded writes may still be on their way.
+    assert_eq!(world.node(1).stopped, 0);
+    world.run(ET);
     assert_eq!(world.node(1).stopped, 1);
     world.handle(1, Input::Shutdown);
     world.run(5 * ET);
@@ -39,6 +42,7 @@ fn stopping_leader_stays_until_it_has_heard_its_successor() {
     world.allow_appends();
     world.run(2);
     assert!(world.node(1).driver.leader().is_some());
+    world.run(ET);
     assert_eq!(world.node(1).stopped, 1);
 }
 

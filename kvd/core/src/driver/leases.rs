@@ -58,8 +58,6 @@ pub(super) struct Leases {
     ending: Option<EntryId>,
     /// The uptime from which renewals are refused again if the disks are full.
     next_refusal: Uptime,
-    /// The node has closed its ports.
-    pub(super) is_leaving: bool,
 }
 
 impl Leases {
@@ -147,9 +145,7 @@ impl Leases {
     }
 
     fn propose_ends(&mut self, replica: &mut Replica) -> bool {
-        // No other node can take the renewals of an only voter.
-        let is_shut = self.is_leaving && replica.node.configuration().voters.len() == 1;
-        if is_shut || self.ending.is_some() || replica.store.leases().is_empty() {
+        if self.ending.is_some() || replica.store.leases().is_empty() {
             return false;
         }
         let now = replica.log_time();

@@ -98,6 +98,8 @@ pub(crate) struct Replica {
     pub(super) helper: Helper,
     pub(super) laggards: Laggards,
     pub(super) stopping: Option<Stopping>,
+    /// The node has closed its ports. Its clients may find no other node to renew their leases.
+    pub(super) is_leaving: bool,
     /// The effects of this turn, in order.
     pub(super) effects: Vec<Output>,
 }
@@ -137,6 +139,7 @@ impl Replica {
             helper: Helper::default(),
             laggards: Laggards::default(),
             stopping: None,
+            is_leaving: false,
             effects: Vec::new(),
             watchers_max: WATCHERS_MAX,
             leases_max: LEASES_MAX,

@@ -82,7 +82,7 @@ impl Replica {
         }
         let is_held_up = self.is_held_up() || !self.hears_quorum();
         self.time.uptime = self.uptime() + ms;
-        if self.can_renew() && !is_held_up {
+        if self.can_renew() && !is_held_up && !self.is_leaving {
             self.time.counted = self.log_time() + ms.min(PAUSE_MS);
         }
         self.time.awake_ms += ms.min(PAUSE_MS);

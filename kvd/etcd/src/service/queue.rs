@@ -11,6 +11,7 @@ use kvd_api::span::Span;
 use kvd_etcd_proto::{Error, KeyValue, LeaseGrantRequest};
 use kvd_store::history::Item;
 use kvd_store::view::View;
+use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
 use super::keys::key_value;
@@ -60,9 +61,15 @@ pub(super) async fn win(call: &Call, name: &[u8], lease: i64, value: Bytes) -> R
     let won = call
         .shared
         .until(Phase::Closing, wait(call, &queue, &mut waiter))
-        .await?;
-    waiter.has_won = true;
-    Ok(won)
+        .await;
+    waiter.is_settled = won.is_ok();
+    // A node that stops waits only for its open calls.
+    if let Some(leaving) = waiter.leave()
+        && call.shared.is_stopping()
+    {
+        leaving.await.map_err(|_| Error::Stopped)?;
+    }
+    won
 }
 
 /// Go prints a negative number with its sign.
@@ -177,7 +184,8 @@ struct Waiter {
     /// While it holds, no call has been told that this key is the holder: this call has created the
     /// key, or another participant is still ahead.
     is_not_holder: Comparison,
-    has_won: bool,
+    /// It has won, or begun to leave.
+    is_settled: bool,
 }
 
 impl Waiter {
@@ -203,8 +211,25 @@ impl Waiter {
             call,
             key,
             revision: result.revision,
-            has_won: false,
+            is_settled: false,
         })
+    }
+
+    /// Begins to remove the key, unless the call is settled or the server has ended.
+    fn leave(&mut self) -> Option<JoinHandle<()>> {
+        if std::mem::replace(&mut self.is_settled, true) {
+            return None;
+        }
+        let runtime = tokio::runtime::Handle::try_current().ok()?;
+        let (call, key) = (self.call.clone(), self.key.clone());
+        let is_last_call = equals(&key, Field::ModRevision(self.revision.cast_signed()));
+        let when = vec![is_last_call, self.is_not_holder.clone()];
+        Some(runtime.spawn(async move {
+            if let Err(status) = leave(&call, when, &key).await {
+                let (key, why) = (key.escape_ascii(), status.message());
+                tracing::info!(%key, why, "the key of a cancelled waiter stays until its lease ends");
+            }
+        }))
     }
 }
 
@@ -223,18 +248,6 @@ async fn leave(call: &Call, when: Vec<Comparison>, key: &Bytes) -> Result<Comman
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let runtime = tokio::runtime::Handle::try_current();
-        let Some(runtime) = runtime.ok().filter(|_| !self.has_won) else {
-            return;
-        };
-        let (call, key) = (self.call.clone(), self.key.clone());
-        let is_last_call = equals(&key, Field::ModRevision(self.revision.cast_signed()));
-        let when = vec![is_last_call, self.is_not_holder.clone()];
-        runtime.spawn(async move {
-            if let Err(status) = leave(&call, when, &key).await {
-                let (key, why) = (key.escape_ascii(), status.message());
-                tracing::info!(%key, why, "the key of a cancelled waiter stays until its lease ends");
-            }
-        });
+        self.leave();
     }
 }

@@ -78,7 +78,7 @@ fn followers_fail_no_write_while_the_leader_stops() {
 
 #[test]
 #[ignore = "slow"]
-fn leases_of_an_only_node_do_not_age_while_it_waits_for_a_client() {
+fn leases_do_not_age_while_their_leader_waits_for_a_client() {
     let mut cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
     cluster.kvctl_line("set first 1").ok();
     let _silent = TcpStream::connect(cluster.nodes[0].etcd()).unwrap();
@@ -86,7 +86,10 @@ fn leases_of_an_only_node_do_not_age_while_it_waits_for_a_client() {
     connection.send("PUT", "/set/a?ttl=2s", b"").unwrap();
     assert_eq!(connection.answer().unwrap().code, 200);
     std::thread::sleep(Duration::from_millis(200));
-    cluster.nodes[0].stop();
+    cluster.nodes[0].terminate();
+    // Each write records the time.
+    while cluster.kvctl_line("set other 1 --timeout 1s").code == 0 {}
+    cluster.nodes[0].wait_exit(PATIENCE);
     cluster.nodes[0].start();
     let read = wait_for("a read", PATIENCE, || {
         cluster.nodes[0].get("/get/a").filter(|it| it.code != 503)
@@ -109,8 +112,8 @@ fn waiter_for_a_lock_leaves_no_key_when_its_node_stops() {
         soon("the waiter's key", async || keys().await == 2).await;
         cluster.nodes[1].terminate();
         waiting.await.unwrap().unwrap_err();
-        cluster.nodes[1].wait_exit(PATIENCE);
         assert_eq!(keys().await, 1);
+        cluster.nodes[1].wait_exit(PATIENCE);
     });
 }
 

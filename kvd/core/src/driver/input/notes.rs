@@ -32,7 +32,7 @@ impl Driver {
             Note::EndViews(before) => self.reads.views.end_before(before),
             Note::Repack => _ = replica.memory.repacking.get_or_insert_default(),
             Note::OtherWatchers(count) => self.watches.others = count,
-            Note::Leaving => self.leases.is_leaving = true,
+            Note::Leaving => replica.is_leaving = true,
             Note::HasReserve => replica.space.reserve.exists = true,
             Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,
