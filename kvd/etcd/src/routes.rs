@@ -236,7 +236,7 @@ impl Routes {
                     let guarded = call.guard(wire::unless_ended(&holder, streamed));
                     call.shared.until(last_phase(method), guarded).await
                 };
-                // A client that asks for a leader wants to hear that there is none.
+                // Only a watch with `hasleader` ends with the error `no leader`.
                 let is_told = call.needs_leader && *call.shared.is_cut_off.borrow();
                 let ended = if method == Method::Watch && !is_told {
                     ended.map_err(passing)

@@ -2,6 +2,7 @@
 
 mod authority;
 mod complaints;
+mod filtered;
 mod frames;
 
 use std::convert::Infallible;
@@ -19,15 +20,15 @@ use hyper_util::server::conn::auto::Builder;
 use kvd_account::{Holder, Kind, Metered};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use self::authority::AnyAuthority;
 use self::complaints::Complaints;
+use self::filtered::Filtered;
 use crate::caller::Caller;
 use crate::node::Node;
 use crate::phase::Phase;
 use crate::routes::Routes;
 use crate::shared::Shared;
 use crate::upkeep;
-use crate::wire::{Windows, Yielding};
+use crate::wire::Windows;
 
 /// The bytes of one answer that may wait for a client.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
@@ -73,7 +74,8 @@ impl Server {
         );
     }
 
-    /// Ends all streams with the status that the server has stopped.
+    /// Ends all streams with the status that the server has stopped. Each connection closes after
+    /// its last answer.
     pub fn stop(&self) {
         self.enter(Phase::Stopped);
     }
@@ -90,7 +92,7 @@ impl Server {
         caller: Caller,
     ) {
         let routes = Arc::new(Routes::new(self.shared.clone(), caller));
-        let io = AnyAuthority::new(Metered::new(Yielding::new(io), routes.holder().clone()));
+        let io = Filtered::new(Metered::new(io, routes.holder().clone()));
         let is_http2 = io.is_http2.clone();
         let (peer, is_refused) = (routes.peer.clone(), routes.peer.is_refused());
         let windows = routes.windows;

@@ -12,7 +12,6 @@ mod read_ahead;
 mod response;
 mod sink;
 mod windows;
-mod yielding;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +33,6 @@ pub(crate) use list::{List, Lister, Out, SHORT_BYTES};
 pub(crate) use response::{json, refusal, stream, text, typed, unary, wrong_method};
 pub(crate) use sink::{Sink, unless_ended};
 pub(crate) use windows::Windows;
-pub(crate) use yielding::Yielding;
 
 /// How long a client may stall in the middle of a request. The server holds memory meanwhile.
 const STALL_MAX: Duration = Duration::from_secs(30);

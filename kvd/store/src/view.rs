@@ -15,7 +15,7 @@ pub struct View {
     /// The node is catching up after its start, and its rights may be those of long ago. Only
     /// administrators may read keys from this view.
     pub has_old_rights: bool,
-    /// The node is replaying its log, so the keys may be those of long ago. Nobody may read them.
+    /// The node is replaying its log, so the keys may be stale and must not be served.
     pub has_old_keys: bool,
 }
 

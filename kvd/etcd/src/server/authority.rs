@@ -5,24 +5,6 @@
 //! changes its length. A compressed value then takes less room in the table of headers than the
 //! client counts. That only keeps old entries for longer: indexes begin at the newest (RFC 7541, 2.3.3).
 
-use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
-
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use super::frames::Frames;
-
-/// A connection whose requests are changed in this way.
-pub(super) struct AnyAuthority<S> {
-    stream: S,
-    frames: Frames,
-    field: Field,
-    pub(super) is_http2: Arc<AtomicBool>,
-}
-
 /// The name without and with compression, each after its length.
 const PLAIN_NAME: &[u8] = b"\x0a:authority";
 const PACKED_NAME: &[u8] = b"\x88\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
@@ -35,7 +17,7 @@ const HIGH_BIT: u8 = 0x80;
 
 /// What the next byte of a header is (RFC 7541, 6).
 #[derive(Clone, Copy)]
-enum Field {
+pub(super) enum Field {
     First,
     Index {
         has_value: bool,
@@ -53,7 +35,7 @@ enum Field {
 }
 
 #[derive(Clone, Copy)]
-enum Text {
+pub(super) enum Text {
     /// With the bytes that must follow if it is `:authority`.
     Name(Option<&'static [u8]>),
     Authority,
@@ -61,7 +43,7 @@ enum Text {
 }
 
 impl Field {
-    fn take(self, byte: &mut u8) -> Field {
+    pub(super) fn take(self, byte: &mut u8) -> Field {
         let (is_high, low) = (*byte & HIGH_BIT != 0, usize::from(*byte & !HIGH_BIT));
         match self {
             Field::First => Field::after_first(*byte),
@@ -148,69 +130,12 @@ impl Text {
     }
 }
 
-impl<S> AnyAuthority<S> {
-    pub(super) fn new(stream: S) -> AnyAuthority<S> {
-        AnyAuthority {
-            stream,
-            frames: Frames::default(),
-            field: Field::First,
-            is_http2: Arc::default(),
-        }
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for AnyAuthority<S> {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let (this, before) = (self.get_mut(), buffer.filled().len());
-        ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
-        let new = &mut buffer.filled_mut()[before..];
-        this.frames
-            .visit_headers(new, |byte| this.field = this.field.take(byte));
-        this.is_http2
-            .store(this.frames.is_http2(), Ordering::Relaxed);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for AnyAuthority<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt as _;
 
     use super::*;
+    use crate::server::filtered::Filtered;
     use crate::server::frames::PREFACE;
 
     /// It looks like the header, and stands wherever no header can be.
@@ -245,7 +170,7 @@ mod tests {
     }
 
     async fn filtered(bytes: &[u8], read_bytes: usize) -> Vec<u8> {
-        let (mut stream, mut result) = (AnyAuthority::new(bytes), vec![0; bytes.len()]);
+        let (mut stream, mut result) = (Filtered::new(bytes), vec![0; bytes.len()]);
         for part in result.chunks_mut(read_bytes) {
             stream.read_exact(part).await.unwrap();
         }

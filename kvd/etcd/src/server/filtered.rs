@@ -1,30 +1,44 @@
-//! Lets the calls of a connection run between its reads.
+//! Adapts the reads of a connection to the HTTP/2 library.
 //!
-//! The HTTP/2 library reads for as long as the socket has bytes. A burst of short frames would
-//! exceed its limit before any task could [take them](super::read_ahead).
+//! The filter overwrites each [`:authority`](super::authority), and yields after each burst. The
+//! library reads for as long as the socket has bytes, so short frames would exceed its limit before
+//! any task could take them.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::authority::Field;
+use super::frames::Frames;
 
 /// The bytes that are read in a row: at most a thousand frames with a message each.
 const BURST_BYTES: usize = 16 << 10;
 
-/// A connection that yields after each burst.
-pub(crate) struct Yielding<T> {
+pub(super) struct Filtered<T> {
     io: T,
     read_bytes: usize,
+    frames: Frames,
+    field: Field,
+    pub(super) is_http2: Arc<AtomicBool>,
 }
 
-impl<T> Yielding<T> {
-    pub(crate) fn new(io: T) -> Yielding<T> {
-        Yielding { io, read_bytes: 0 }
+impl<T> Filtered<T> {
+    pub(super) fn new(io: T) -> Filtered<T> {
+        Filtered {
+            io,
+            read_bytes: 0,
+            frames: Frames::default(),
+            field: Field::First,
+            is_http2: Arc::default(),
+        }
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for Yielding<T> {
+impl<T: AsyncRead + Unpin> AsyncRead for Filtered<T> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -35,14 +49,19 @@ impl<T: AsyncRead + Unpin> AsyncRead for Yielding<T> {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.io).poll_read(context, buffer);
-        self.read_bytes += buffer.filled().len() - before;
-        polled
+        let (this, before) = (self.get_mut(), buffer.filled().len());
+        ready!(Pin::new(&mut this.io).poll_read(context, buffer))?;
+        let new = &mut buffer.filled_mut()[before..];
+        this.read_bytes += new.len();
+        this.frames
+            .visit_headers(new, |byte| this.field = this.field.take(byte));
+        this.is_http2
+            .store(this.frames.is_http2(), Ordering::Relaxed);
+        Poll::Ready(Ok(()))
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for Yielding<T> {
+impl<T: AsyncWrite + Unpin> AsyncWrite for Filtered<T> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
