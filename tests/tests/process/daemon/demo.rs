@@ -169,8 +169,9 @@ fn bad_conditions_damage_and_a_drawing() {
             assert!(text.contains(line), "{line}:\n{text}");
         }
         let drawn = std::fs::read_to_string(home.path().join(file)).expect("it was drawn");
+        // Single events may share a pixel, but the term of a leader is always named.
         assert!(
-            drawn.starts_with(begin) && drawn.contains("elected"),
+            drawn.starts_with(begin) && drawn.contains(" term "),
             "{drawn}"
         );
     }
