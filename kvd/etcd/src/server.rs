@@ -48,6 +48,8 @@ pub struct Server {
     shared: Arc<Shared>,
     client_url: Arc<str>,
     complaints: Complaints,
+    /// [`Server::stop`] was called.
+    keeps_connections: Arc<AtomicBool>,
 }
 
 impl Server {
@@ -58,6 +60,7 @@ impl Server {
             shared: Arc::new(Shared::new(node)),
             client_url: client_url.into(),
             complaints: Complaints::new(),
+            keeps_connections: Arc::default(),
         }
     }
 
@@ -74,13 +77,13 @@ impl Server {
         );
     }
 
-    /// Ends all streams with the status that the server has stopped. Each connection closes after
-    /// its last answer.
+    /// Ends all streams with the status that the server has stopped. Their connections stay open.
     pub fn stop(&self) {
+        self.keeps_connections.store(true, Ordering::Relaxed);
         self.enter(Phase::Stopped);
     }
 
-    /// Takes a step of an orderly stop.
+    /// Takes a step of an orderly stop. Each connection closes after its last answer.
     pub fn enter(&self, phase: Phase) {
         self.shared.phase.send_replace(phase);
     }
@@ -146,6 +149,9 @@ impl Server {
         tokio::select! {
             () = drained => {}
             () = self.shared.reached(Phase::Leaving) => {}
+        }
+        if self.keeps_connections.load(Ordering::Relaxed) {
+            return std::future::pending().await;
         }
         if !is_http2.load(Ordering::Relaxed) {
             self.shared.reached(Phase::Closing).await;

@@ -9,4 +9,5 @@ mod keys;
 mod locks;
 mod served;
 mod slow_clients;
+mod stops;
 mod watches;

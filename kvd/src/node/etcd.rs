@@ -99,15 +99,16 @@ impl Port {
             service.connections_max,
         ));
         tokio::spawn(files.follow());
-        let running = server.clone();
-        tokio::spawn(async move { running.run().await });
+        // One task: no call would end if the port stayed open after a panic of the server.
         tokio::spawn(async move {
-            for phase in [Phase::Leaving, Phase::Closing, Phase::Stopped] {
-                service.farewell.reached(phase).await;
-                server.enter(phase);
-            }
+            let stop = async {
+                for phase in [Phase::Leaving, Phase::Closing, Phase::Stopped] {
+                    service.farewell.reached(phase).await;
+                    server.enter(phase);
+                }
+            };
+            tokio::join!(server.run(), stop, reception.accept_all(entrance));
         });
-        tokio::spawn(reception.accept_all(entrance));
         Ok(Port { address, foreign })
     }
 }

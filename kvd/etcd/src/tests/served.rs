@@ -29,7 +29,7 @@ const URL: &str = "http://localhost";
 
 /// A running server whose callers are administrators.
 #[derive(Clone)]
-pub(super) struct Served(Server);
+pub(super) struct Served(pub(super) Server);
 
 /// Runs a test on a server of its own.
 pub(super) fn with_server(test: impl AsyncFnOnce(&Served)) {
