@@ -6,7 +6,7 @@ use kvd::kv::command::{CmpOp, Command, KeyRange, Op, OpResult, RangeQuery, Txn};
 use kvd::kv::history::HistoryChange;
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Step, Transaction};
-use kvd::wire::client::{Consistency, Refusal, Request, Response};
+use kvd::wire::client::{Consistency, MemberRequest, Refusal, Request, Response};
 use kvd_api::nested::{Action, Comparison, Field, NestedTxn};
 use kvd_api::span::Span;
 
@@ -101,6 +101,18 @@ fn node_goes_on_with_the_state_before_a_heavy_entry_and_later_entries_wait() {
     assert_eq!(world.written(deletion).revision, 2);
     assert_eq!(world.written(later).revision, 3);
     assert!(world.found(fresh).0.is_empty());
+}
+
+#[test]
+fn change_of_members_waits_for_a_leader_that_is_applying() {
+    let mut world = cluster();
+    write(&mut world, delete("d/"));
+    let removal = world.change(1, vec![MemberRequest::Remove { name: "n3".into() }]);
+    world.settle();
+    assert!(world.is_unanswered(removal));
+    help(&mut world, 1);
+    world.run(ET);
+    assert_eq!(world.changed(removal).1.voters, 2);
 }
 
 #[test]

@@ -562,6 +562,8 @@ impl Requests {
             _ if refusal.is_out_of_memory() => self.give_up(ticket, open, refusal),
             // After an open attempt, only another one can tell the outcome.
             Refusal::Overloaded { .. } if self.retry_overloaded || open => Step::Later,
+            // The change that is under way may be the open attempt.
+            Refusal::MembersBusy { .. } if open => Step::Later,
             Refusal::SessionExpired if !open => self.begin_session(ticket, fresh_name),
             _ => self.give_up(ticket, open, refusal),
         }
@@ -728,6 +730,22 @@ mod tests {
             assert_eq!(requests.expire(deadline).len(), 1);
         }
         assert_eq!(requests.sessions.len(), 2);
+    }
+
+    #[test]
+    fn repeated_change_of_members_waits_for_its_first_attempt() {
+        let mut requests = Requests::new(1, false);
+        let change = Request::ChangeMembers {
+            changes: Vec::new(),
+            dry_run: false,
+            timeout_ms: 1_000,
+        };
+        requests.add(Call::Other(change), Duration::from_secs(2));
+        requests.take_to_send(Duration::ZERO);
+        requests.on_link_lost();
+        let (frames, _) = requests.take_to_send(Duration::ZERO);
+        let busy = Response::Refused(Refusal::MembersBusy { why: "".into() });
+        assert_eq!(requests.on_response(frames[0].id, busy, || 2), Step::Later);
     }
 
     #[test]

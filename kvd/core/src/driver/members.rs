@@ -47,6 +47,7 @@ const ASKED_MAX: usize = 64;
 
 /// Why a new leader does not change members yet.
 const JUST_ELECTED: &str = "the leader has just been elected, and has committed nothing yet";
+const APPLYING: &str = "the leader is applying earlier entries";
 
 /// Changes in progress. This state may be lost, because the log is enough to complete a change.
 #[derive(Debug, Default)]
@@ -148,12 +149,8 @@ impl Members {
     }
 
     fn take_asked(&mut self, replica: &mut Replica) -> bool {
-        if replica.is_leader() && !replica.node.status().own_term_committed {
-            // A new leader knows the members only when its first entry is committed, which takes a
-            // moment. The requests wait for it.
-            return false;
-        }
-        let Some((deadline, asked)) = self.asked.pop_front() else {
+        let is_due = |_: &mut _| !replica.is_leader() || why_members_are_unknown(replica).is_none();
+        let Some((deadline, asked)) = self.asked.pop_front_if(is_due) else {
             return false;
         };
         self.begin_change(asked, deadline, replica);
@@ -347,7 +344,7 @@ impl Members {
             asked.partition(|(deadline, _)| *deadline <= now);
         self.asked = open;
         for (_, asked) in late {
-            let why = JUST_ELECTED.into();
+            let why = why_members_are_unknown(replica).unwrap_or(APPLYING).into();
             asked
                 .origin
                 .answer(Response::Refused(Refusal::MembersBusy { why }), replica);
@@ -381,6 +378,14 @@ impl Members {
         let members = replica.members();
         replica.effects.push(Output::Members { members, removed });
     }
+}
+
+/// Why the table of a leader may be out of date. That passes in a moment, so requests wait.
+fn why_members_are_unknown(replica: &Replica) -> Option<&'static str> {
+    if !replica.node.status().own_term_committed {
+        return Some(JUST_ELECTED);
+    }
+    (!replica.is_all_applied()).then_some(APPLYING)
 }
 
 fn too_many_asked() -> Refusal {
