@@ -8,8 +8,12 @@ use kvd_etcd_proto::Method::{
     Status, Unlock, Watch,
 };
 
+use crate::wire::SHORT_BYTES;
+
 /// The memory of a call without its request.
 const CALL_BYTES: usize = 6 << 10;
+/// The keys that a streamed range collects before it waits for room, with their allocations.
+const FIRST_PART_BYTES: usize = 3 * SHORT_BYTES;
 
 /// Probes, renewals and calls that free something have room that others cannot take.
 pub(super) fn of_new_call(
@@ -32,6 +36,10 @@ pub(super) fn of_new_call(
 pub(super) fn of_method(method: Method, charge: Charge, holder: &Arc<Holder>) -> Option<Charge> {
     match method {
         Watch | Observe | Lock | Campaign => holder.try_charge(Kind::Watcher, CALL_BYTES),
+        // The calls of one packet were all admitted before any had its stream, so these ask again.
+        Method::RangeStream | Method::Snapshot => {
+            holder.try_charge(Kind::Request, CALL_BYTES + FIRST_PART_BYTES)
+        }
         LeaseKeepAlive => {
             let is_modest = holder.held(Kind::Request) <= ALLOWANCE_BYTES / 2;
             holder
@@ -39,5 +47,24 @@ pub(super) fn of_method(method: Method, charge: Charge, holder: &Arc<Holder>) ->
                 .or(is_modest.then_some(charge))
         }
         _ => Some(charge),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvd_account::{Account, Door};
+
+    use super::*;
+
+    #[test]
+    fn without_room_a_connection_gets_one_streamed_range_of_a_burst() {
+        let account = Arc::new(Account::default());
+        account.tick(0, 0);
+        let holder = account.connect(Door::Etcd);
+        let admit = |_| of_new_call(&holder, || Some(Method::RangeStream));
+        let admitted: Vec<Charge> = (0..15).filter_map(admit).collect();
+        let begin = |charge| of_method(Method::RangeStream, charge, &holder);
+        let streams: Vec<Charge> = admitted.into_iter().filter_map(begin).collect();
+        assert_eq!(streams.len(), 1);
     }
 }

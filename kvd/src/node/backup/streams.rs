@@ -4,14 +4,14 @@
 //! view, because it can take long to free the values that were overwritten meanwhile.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SendError, Sender, channel};
-use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use kvd_account::{Account, Kind};
+use kvd_account::{Account, Charge, Kind, ViewGuard};
 use kvd_api::cause::Limit;
-use kvd_api::protocol::Response;
+use kvd_api::protocol::{Refusal, Response};
 use kvd_client::backup::BackupHeader;
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 
@@ -23,6 +23,9 @@ use crate::node::clients::Reply;
 const STREAMS_MAX: usize = 4;
 /// Bytes of one answer.
 const PIECE_BYTES: usize = 512 << 10;
+
+/// The memory of a backup: its growing buffer, and a piece on its way.
+const STREAM_BYTES: usize = 4 * PIECE_BYTES;
 /// How long the state of a backup is kept while its client takes no piece.
 const IDLE: Duration = Duration::from_secs(60);
 /// How often a thread looks whether its slow client has caught up.
@@ -34,13 +37,14 @@ pub(crate) struct BackupStreams {
     names: (String, String),
     account: Arc<Account>,
     open: HashMap<ClientId, Stream>,
+    /// Each thread holds a clone. It may outlast its client.
+    threads: Arc<()>,
 }
 
 struct Stream {
     /// Receives the requests that are to be answered.
     asked: Sender<Reply>,
-    /// Dead once the thread has ended.
-    thread: Weak<()>,
+
     /// The turnover when its view was taken.
     taken_at: u64,
 }
@@ -51,6 +55,7 @@ impl BackupStreams {
             names: (cluster.to_owned(), node.to_owned()),
             account,
             open: HashMap::new(),
+            threads: Arc::default(),
         }
     }
 
@@ -65,21 +70,32 @@ impl BackupStreams {
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        self.open.values().any(|it| it.thread.strong_count() > 0)
+        Arc::strong_count(&self.threads) > 1
+    }
+
+    /// Takes a place and the memory for a new backup. The first one always gets them.
+    fn admit(&self) -> Result<(Arc<()>, ViewGuard, Charge), Refusal> {
+        let running = Arc::strong_count(&self.threads) - 1;
+        if running >= STREAMS_MAX || running > 0 && self.account.room(Kind::Request) < STREAM_BYTES
+        {
+            return Err(Limit::Backups.overloaded(running as u64));
+        }
+        let holder = self.account.own();
+        Ok((
+            self.threads.clone(),
+            holder.keep_view(),
+            holder.charge(Kind::Request, STREAM_BYTES),
+        ))
     }
 
     /// Passes a request to the thread of its backup.
     pub(crate) fn follow(&mut self, order: BackupOrder, reply: Reply, turnover: u64) {
         if let Some(state) = order.begins {
             self.open.remove(&order.client);
-            self.open
-                .retain(|_, stream| stream.thread.strong_count() > 0);
-            if self.open.len() >= STREAMS_MAX {
-                return reply.send(Response::Refused(
-                    Limit::Backups.overloaded(STREAMS_MAX as u64),
-                ));
-            }
-            self.open.insert(order.client, self.begin(*state, turnover));
+            match self.begin(*state, turnover) {
+                Ok(stream) => self.open.insert(order.client, stream),
+                Err(refusal) => return reply.send(Response::Refused(refusal)),
+            };
         }
         let Some(stream) = self.open.get(&order.client) else {
             return refuse_unknown(reply);
@@ -89,7 +105,12 @@ impl BackupStreams {
         }
     }
 
-    fn begin(&self, (store, context): (Store, SnapshotContext), taken_at: u64) -> Stream {
+    fn begin(
+        &self,
+        (store, context): (Store, SnapshotContext),
+        taken_at: u64,
+    ) -> Result<Stream, Refusal> {
+        let place = self.admit()?;
         let (asked, questions) = channel();
         let (cluster_name, node) = self.names.clone();
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -101,15 +122,8 @@ impl BackupStreams {
             program: env!("KVD_VERSION").to_owned(),
             keys: store.key_count() as u64,
         };
-        let holder = self.account.own();
-        let alive = Arc::new(());
-        let thread = Arc::downgrade(&alive);
         tokio::task::spawn_blocking(move || {
-            let _kept = (
-                alive,
-                holder.keep_view(),
-                holder.charge(Kind::Request, 2 * PIECE_BYTES),
-            );
+            let _place = place;
             let pieces = Pieces {
                 waiting: header.encode()[..].into(),
                 blocks: SnapshotWriter::new(store, context),
@@ -121,11 +135,7 @@ impl BackupStreams {
                 .chain(questions.try_iter())
                 .for_each(refuse_unknown);
         });
-        Stream {
-            asked,
-            thread,
-            taken_at,
-        }
+        Ok(Stream { asked, taken_at })
     }
 }
 
@@ -178,5 +188,22 @@ impl Pieces {
             self.waiting.extend_from_slice(&block);
         }
         (self.waiting.split_to(PIECE_BYTES).freeze(), true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backups_count_without_a_client_and_only_one_runs_without_room() {
+        for (limit, expected) in [(usize::MAX, STREAMS_MAX), (0, 1)] {
+            let streams = BackupStreams::new("cluster", "n1", Arc::default());
+            streams.account.tick(limit, 0);
+            let places: Vec<_> = (0..10).flat_map(|_| streams.admit()).collect();
+            assert_eq!(places.len(), expected);
+            drop(places);
+            assert!(!streams.is_running());
+        }
     }
 }

@@ -208,7 +208,7 @@ fn clients_per_identity(cluster: &Cluster, limit: usize) -> String {
 }
 
 fn assert_probes_answer(cluster: &Cluster) {
-    for path in ["/livez", "/readyz", "/metrics"] {
+    for path in ["/livez", "/readyz", "/status", "/metrics"] {
         assert_eq!(cluster.nodes[0].get(path).map(|it| it.code), Some(200));
     }
 }
