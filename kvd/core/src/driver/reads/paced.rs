@@ -5,7 +5,7 @@
 //! has not read the earlier ones. Large answers also wait for memory.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::Bound::{Excluded, Included};
 
 use kvd_api::command::{KeyValue, OpResult, RangeResult};
 use kvd_api::history::KeyChange;
@@ -75,6 +75,8 @@ struct Queues<T> {
     by_client: BTreeMap<ClientId, VecDeque<T>>,
     /// The client that was served last.
     last: ClientId,
+    /// The last client of this round. Newcomers have higher ids, and could prolong it for ever.
+    end: ClientId,
 }
 
 impl<T> Paced<T> {
@@ -153,11 +155,17 @@ impl<T> Queues<T> {
     }
 
     fn next(&mut self, readers: &Readers) -> Option<T> {
-        let after = self.by_client.range((Excluded(self.last), Unbounded));
-        let mut clients = after
-            .chain(self.by_client.range(..=self.last))
-            .map(|(client, _)| *client);
-        self.last = clients.find(|client| !readers.slow.contains(client))?;
+        let is_ready = |client: &ClientId| !readers.slow.contains(client);
+        let rest = self
+            .by_client
+            .range((Excluded(self.last), Included(self.end)));
+        (self.last, self.end) = match rest.map(|(client, _)| *client).find(is_ready) {
+            Some(client) => (client, self.end),
+            None => {
+                let first = self.by_client.keys().copied().find(is_ready)?;
+                (first, *self.by_client.keys().next_back()?)
+            }
+        };
         let queue = self.by_client.get_mut(&self.last)?;
         let request = queue.pop_front();
         if queue.is_empty() {
@@ -172,6 +180,7 @@ impl<T> Default for Paced<T> {
         let empty = || Queues {
             by_client: BTreeMap::new(),
             last: ClientId(0),
+            end: ClientId(0),
         };
         Paced {
             ready: empty(),
@@ -218,4 +227,22 @@ pub fn answer_bytes(response: &Response) -> usize {
         0
     };
     ITEM_BYTES + items
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_client_gets_its_turn_while_new_ones_keep_coming() {
+        let (mut paced, readers) = (Paced::default(), Readers::default());
+        paced.push_large(ClientId(1), 1);
+        paced.push_large(ClientId(1), 1);
+        let serve_after_arrival = |id| {
+            paced.push_large(ClientId(id), id);
+            paced.next_large(&readers)
+        };
+        let served: Vec<u64> = (2..7).filter_map(serve_after_arrival).collect();
+        assert_eq!(served, [1, 2, 1, 3, 4]);
+    }
 }
