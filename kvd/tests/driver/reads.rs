@@ -2,7 +2,8 @@
 //! marked as local.
 
 use kvd::driver::Input;
-use kvd::wire::client::{Consistency, Refusal};
+use kvd::kv::auth::{Principal, Role};
+use kvd::wire::client::{Consistency, Refusal, Request};
 use raft_core::{LogIndex, Message, NodeId};
 
 use crate::driver::world::{CLIENT, ET, Packet, World, Write, is_heartbeat, put};
@@ -239,4 +240,16 @@ fn node_that_learns_of_its_removal_refuses_the_reads_that_it_forwarded() {
     world.handle(2, Input::Removed { by: NodeId(1) });
     let elsewhere = Refusal::NotLeader { leader: None };
     assert_eq!(world.refusal_at_once(2, read), &elsewhere);
+}
+
+#[test]
+fn no_backup_begins_for_a_client_that_has_left_in_the_same_turn() {
+    let mut world = World::led_by_n1(3);
+    let backup = Request::Backup {
+        consistency: Local,
+        timeout_ms: 1_000,
+    };
+    world.ask_as(1, Principal::new(Role::Admin, "root"), backup);
+    world.handle(1, Input::ClientGone(CLIENT));
+    assert!(world.node_mut(1).driver.take_backup_orders().is_empty());
 }

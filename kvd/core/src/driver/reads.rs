@@ -135,6 +135,7 @@ impl Reads {
             .for_each(|round| forget(&mut round.reads));
         self.confirmed.values_mut().for_each(forget);
         self.count -= gone;
+        self.backups.retain(|order| order.client != client);
         self.due.forget(client);
         self.views.forget(client);
     }
