@@ -104,14 +104,16 @@ fn node_goes_on_with_the_state_before_a_heavy_entry_and_later_entries_wait() {
 }
 
 #[test]
-fn change_of_members_waits_for_a_leader_that_is_applying() {
+fn members_change_although_the_leader_never_has_applied_everything() {
     let mut world = cluster();
-    write(&mut world, delete("d/"));
+    let heavy = || Op::Range(RangeQuery::new(KeyRange::All));
+    write(&mut world, heavy());
     let removal = world.change(1, vec![MemberRequest::Remove { name: "n3".into() }]);
-    world.settle();
-    assert!(world.is_unanswered(removal));
-    help(&mut world, 1);
-    world.run(ET);
+    for _ in 0..5 {
+        write(&mut world, heavy());
+        help(&mut world, 1);
+    }
+    assert!(world.node(1).heavy.is_some());
     assert_eq!(world.changed(removal).1.voters, 2);
 }
 

@@ -47,7 +47,6 @@ const ASKED_MAX: usize = 64;
 
 /// Why a new leader does not change members yet.
 const JUST_ELECTED: &str = "the leader has just been elected, and has committed nothing yet";
-const APPLYING: &str = "the leader is applying earlier entries";
 
 /// Changes in progress. This state may be lost, because the log is enough to complete a change.
 #[derive(Debug, Default)]
@@ -149,8 +148,12 @@ impl Members {
     }
 
     fn take_asked(&mut self, replica: &mut Replica) -> bool {
-        let is_due = |_: &mut _| !replica.is_leader() || why_members_are_unknown(replica).is_none();
-        let Some((deadline, asked)) = self.asked.pop_front_if(is_due) else {
+        if replica.is_leader() && !replica.has_applied_earlier_terms() {
+            // A new leader knows the members only when its first entry is applied, which takes a
+            // moment. The requests wait for it.
+            return false;
+        }
+        let Some((deadline, asked)) = self.asked.pop_front() else {
             return false;
         };
         self.begin_change(asked, deadline, replica);
@@ -344,7 +347,7 @@ impl Members {
             asked.partition(|(deadline, _)| *deadline <= now);
         self.asked = open;
         for (_, asked) in late {
-            let why = why_members_are_unknown(replica).unwrap_or(APPLYING).into();
+            let why = JUST_ELECTED.into();
             asked
                 .origin
                 .answer(Response::Refused(Refusal::MembersBusy { why }), replica);
@@ -355,11 +358,12 @@ impl Members {
         }
     }
 
-    /// Whether no change of the configuration or the table is in progress.
+    /// Whether no change of the configuration or the table is in progress. In its own term only the
+    /// leader edits the table, so other entries need not be applied: under load some never are.
     fn is_settled(&self, replica: &Replica) -> bool {
         replica.is_configuration_committed()
             && self.edit.is_none()
-            && replica.is_all_applied()
+            && replica.has_applied_earlier_terms()
             && due_edits(replica).is_empty()
     }
 
@@ -378,14 +382,6 @@ impl Members {
         let members = replica.members();
         replica.effects.push(Output::Members { members, removed });
     }
-}
-
-/// Why the table of a leader may be out of date. That passes in a moment, so requests wait.
-fn why_members_are_unknown(replica: &Replica) -> Option<&'static str> {
-    if !replica.node.status().own_term_committed {
-        return Some(JUST_ELECTED);
-    }
-    (!replica.is_all_applied()).then_some(APPLYING)
 }
 
 fn too_many_asked() -> Refusal {

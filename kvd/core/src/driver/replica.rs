@@ -374,7 +374,7 @@ impl Replica {
         committed && !self.node.configuration().is_joint()
     }
 
-    /// Whether the store has applied everything that is committed, so that its table is the newest.
+    /// Whether the store has applied everything that is committed.
     pub(super) fn is_all_applied(&self) -> bool {
         LogIndex(self.store.applied_index()) == self.node.commit_index()
     }

@@ -16,7 +16,7 @@ impl Members {
         let table = replica.store.members();
         if table.is_empty()
             || self.edit.is_some()
-            || !replica.is_all_applied()
+            || !replica.has_applied_earlier_terms()
             || !replica.is_configuration_committed()
         {
             return false;
