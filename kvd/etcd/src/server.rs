@@ -83,7 +83,8 @@ impl Server {
         self.enter(Phase::Stopped);
     }
 
-    /// Takes a step of an orderly stop. Each connection closes after its last answer.
+    /// Takes a step of an orderly stop. Each connection closes after its last answer, unless
+    /// [`Server::stop`] was called.
     pub fn enter(&self, phase: Phase) {
         self.shared.phase.send_replace(phase);
     }

@@ -99,7 +99,7 @@ impl Port {
             service.connections_max,
         ));
         tokio::spawn(files.follow());
-        // One task: no call would end if the port stayed open after a panic of the server.
+        // One task, so that a panic of the server closes the port.
         tokio::spawn(async move {
             let stop = async {
                 for phase in [Phase::Leaving, Phase::Closing, Phase::Stopped] {
