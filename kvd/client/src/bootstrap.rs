@@ -19,10 +19,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{LazyLock, Mutex, PoisonError};
 
 use kvd_api::names::{before_port, check_address, check_name};
 use kvd_api::protocol::MemberAddress;
@@ -35,11 +34,13 @@ use crate::durable_file;
 
 mod extras;
 mod hosts;
+mod ports;
 #[cfg(test)]
 mod tests;
 
 pub use extras::{EtcdAddress, Extras, FurtherHost};
 pub use hosts::node_hosts;
+pub use ports::free_addresses;
 
 /// The port for peers and clients if an address names none.
 pub const DEFAULT_PORT: u16 = 7400;
@@ -546,39 +547,6 @@ fn listen_ip(host: &str) -> IpAddr {
         Err(_) if bare == "localhost" => IpAddr::V4(Ipv4Addr::LOCALHOST),
         Err(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
     }
-}
-
-/// Finds free loopback addresses. Another program may take one before the node starts; the start
-/// then fails with a message that says so.
-///
-/// # Errors
-/// There is no free port.
-pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
-    // Below the ephemeral ports (from 32768 on Linux). Any client could get one of those by chance
-    // while the node is down.
-    const FIRST: u16 = 20_000;
-    const PORTS: u16 = 10_000;
-    // Each search continues the last one, whose nodes may not listen yet.
-    static OFFSET: LazyLock<Mutex<u16>> = LazyLock::new(|| rand::random_range(0..PORTS).into());
-
-    let mut offset = OFFSET.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut free = Vec::new();
-    for _ in 0..PORTS {
-        if free.len() == count {
-            return Ok(free);
-        }
-        *offset = (*offset + 1) % PORTS;
-        match UdpSocket::bind((Ipv4Addr::LOCALHOST, FIRST + *offset)) {
-            Ok(socket) => free.push(socket.local_addr()?),
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            Err(error) => return Err(error),
-        }
-    }
-    let why = format!(
-        "too few free UDP ports from {FIRST} to {}",
-        FIRST + PORTS - 1
-    );
-    Err(io::Error::new(io::ErrorKind::AddrInUse, why))
 }
 
 /// Creates the directory. An existing one must be empty: keys of a cluster are never overwritten.

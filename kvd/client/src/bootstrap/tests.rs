@@ -88,16 +88,3 @@ fn what_is_written_can_be_used_and_is_never_overwritten() {
         Err(BootstrapError::NotEmpty { .. })
     ));
 }
-
-#[test]
-fn free_ports_differ_and_are_neither_ephemeral_nor_in_use() {
-    let addresses = (0..500).flat_map(|_| free_addresses(2).unwrap());
-    let ports: std::collections::BTreeSet<u16> = addresses.map(|it| it.port()).collect();
-    assert!(ports.last() < Some(&32_768), "{:?}", ports.last());
-    assert_eq!(ports.len(), 1000);
-
-    let held = UdpSocket::bind(free_addresses(1).unwrap()[0]).unwrap();
-    // More addresses than there are ports to choose from.
-    let mut addresses = (0..200).flat_map(|_| free_addresses(100).unwrap());
-    assert!(addresses.all(|address| address != held.local_addr().unwrap()));
-}

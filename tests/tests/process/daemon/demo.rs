@@ -406,7 +406,10 @@ fn the_printed_lines_work() {
         .count()
         < 3
     {
-        let line = lines.next().expect("three curl lines come").expect("text");
+        let Some(Ok(line)) = lines.next() else {
+            let log = std::fs::read_to_string(home.path().join("stderr"));
+            panic!("the demo has ended after {printed:?}: {log:?}");
+        };
         printed.push(line.trim().to_owned());
     }
     for line in printed.iter().filter(|line| line.contains("kvctl")) {
