@@ -104,6 +104,8 @@ tests:
     input_series:
       - {series: 'kvd_tls_cert_expiry_timestamp_seconds{instance="n1"}', values: 1728000+0x70}
       - {series: 'kvd_tls_cert_expiry_timestamp_seconds{instance="n2"}', values: 31536000+0x70}
+      - {series: 'kvd_tls_client_cert_expiry_timestamp_seconds{instance="n1"}', values: 31536000+0x70}
+      - {series: 'kvd_tls_client_cert_expiry_timestamp_seconds{instance="n2"}', values: 86400+0x70}
       - {series: 'kvd_backup_interval_seconds{instance="failing"}', values: 600+0x70}
       - {series: 'kvd_backup_last_success_timestamp_seconds{instance="failing"}', values: 60+0x70}
       - {series: 'kvd_backup_interval_seconds{instance="well"}', values: 60+0x70}
@@ -115,6 +117,7 @@ tests:
         eval_time: 65m
         exp_samples:
           - {value: 1, labels: 'ALERTS{alertname="KvdCertificateEnds", alertstate="firing", instance="n1", severity="warning"}'}
+          - {value: 1, labels: 'ALERTS{alertname="KvdClientCertificateEnds", alertstate="firing", instance="n2", severity="warning"}'}
           - {value: 1, labels: 'ALERTS{alertname="KvdBackupOld", alertstate="firing", instance="failing", severity="warning"}'}
 
   - name: two releases in one job raise an alert, and one release in each of two jobs does not

@@ -74,6 +74,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in less than 30 days"
           description: "Run `kvctl cert renew` where ca.key is. The cluster keeps serving."
+      - alert: KvdClientCertificateEnds
+        expr: kvd_tls_client_cert_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of a client of {{ $labels.instance }} expires in less than 30 days"
+          description: "Run `kvctl cert list`, and renew or revoke it."
       - alert: KvdBackupOld
         expr: time() - kvd_backup_last_success_timestamp_seconds > 2 * kvd_backup_interval_seconds + 120 and kvd_backup_interval_seconds > 0
         for: 30m

@@ -34,7 +34,7 @@ pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
 pub(crate) use records::{DebugArgs, SourceArgs, TimelineArgs, WhyVerb};
 pub(crate) use rights::{
-    AuthVerb, LevelArgs, MembershipArgs, PasswordArgs, PermissionArgs, RoleVerb, UserVerb,
+    AuthVerb, HttpDoor, LevelArgs, MembershipArgs, PasswordArgs, PermissionArgs, RoleVerb, UserVerb,
 };
 pub(crate) use token::{BundleTokenArgs, TokenVerb};
 
@@ -609,6 +609,10 @@ pub(crate) struct InitArgs {
     /// nodes of the same host.
     #[arg(long, value_name = "NODE=ADDR")]
     pub(crate) http: Vec<String>,
+    /// Serve only probes, status and metrics over plain HTTP without a login; the default with --etcd
+    /// beyond loopback and without --http.
+    #[arg(long)]
+    pub(crate) close_http: bool,
     #[command(flatten)]
     pub(crate) extras: ExtraArgs,
     /// Validity of the certificates, in days.

@@ -78,6 +78,11 @@ impl Session {
         })
     }
 
+    /// The files of the certificate in use. A caller on the admin socket needs none.
+    pub(crate) fn files(&self) -> Option<&CertificateFiles> {
+        self.files.as_ref()
+    }
+
     /// A client for the cluster.
     pub(crate) fn client(&self) -> Client {
         self.client_with(self.options.clone())

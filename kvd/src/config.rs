@@ -189,6 +189,8 @@ pub struct EtcdConfig {
     pub certificate: Option<EtcdCertificate>,
     /// File with further authorities for clients. The common name of such a client is its user.
     pub client_ca: Option<PathBuf>,
+    /// File with revocation lists of those authorities.
+    pub client_crl: Option<PathBuf>,
     /// Whether callers without TLS are administrators.
     pub anonymous_admin: bool,
 }
@@ -202,6 +204,7 @@ impl EtcdConfig {
             advertise: None,
             certificate: None,
             client_ca: None,
+            client_crl: None,
             anonymous_admin: false,
         }
     }

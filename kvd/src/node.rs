@@ -5,6 +5,7 @@
 //! on the first thread waits for a disk.
 
 mod asker;
+mod audit;
 mod backup;
 mod boot;
 mod clients;
@@ -15,6 +16,7 @@ mod entrance;
 mod etcd;
 mod event_loop;
 mod farewell;
+mod gate;
 mod http;
 mod inbox;
 mod intake;
@@ -42,6 +44,8 @@ use kvd_store::machine::Machines;
 use tokio::sync::{mpsc, oneshot};
 
 use self::control::{Control, Crash};
+#[doc(hidden)]
+pub use self::gate::Proof;
 pub use self::memory::Allocator;
 use crate::config::Config;
 use crate::exit::Failure;

@@ -184,8 +184,7 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
     let (identity, served) = match check_client(&shared, &connection) {
         Ok(checked) => checked,
         Err(error) => {
-            close_refused(&connection, error.refusal());
-            return refused(&shared, remote, error.to_string());
+            return refuse_client(&shared, &connection, &error);
         }
     };
     let accepted = accept_stream(
@@ -212,6 +211,19 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
     }
 }
 
+fn refuse_client(shared: &Shared, connection: &quinn::Connection, error: &PeerError) {
+    close_refused(connection, error.refusal());
+    let serial = crate::tls::peer_chain(connection)
+        .first()
+        .and_then(crate::serial_of)
+        .unwrap_or_default();
+    refused(
+        shared,
+        canonical(connection.remote_address()),
+        format!("{error}, certificate {serial}"),
+    );
+}
+
 /// Checks role, deny list and limits. A node's certificate is refused on this protocol: if it were
 /// stolen, it must not give access to the data as well. A node that forwards requests of its
 /// clients does so on the peer protocol.
@@ -219,13 +231,10 @@ fn check_client(
     shared: &Shared,
     connection: &quinn::Connection,
 ) -> Result<(Identity, ClientPlace), PeerError> {
-    let identity = shared.identify_client(connection)?;
-    match &identity {
-        Identity::Node { .. } => Err(PeerError::Refused(identity, Refusal::WrongRole)),
-        Identity::Client { .. } | Identity::Admin { .. } => match shared.clients.enter(&identity) {
-            Some(place) => Ok((identity, place)),
-            None => Err(PeerError::Refused(identity, Refusal::TooManyConnections)),
-        },
+    let (identity, _) = shared.identify_client(connection)?;
+    match shared.clients.enter(&identity) {
+        Some(place) => Ok((identity, place)),
+        None => Err(PeerError::Refused(identity, Refusal::TooManyConnections)),
     }
 }
 
@@ -238,20 +247,18 @@ async fn serve_client(
     mut gone: tokio::sync::oneshot::Receiver<std::convert::Infallible>,
 ) {
     let mut reloads = shared.reloads.subscribe();
-    // A reload between the handshake and this moment counts too.
-    reloads.mark_changed();
     shared.emit(NetEvent::Client(stream)).await;
     loop {
+        shared.tls.load().close_if_retired(connection);
+        let valid_for = match shared.identify_client(connection) {
+            Ok((_, time)) => time,
+            Err(error) => return refuse_client(shared, connection, &error),
+        };
         tokio::select! {
             _ = connection.closed() => return,
             _ = &mut gone => break,
-            Ok(()) = reloads.changed() => {
-                shared.tls.load().close_if_retired(connection);
-                if let Err(error) = shared.identify_client(connection) {
-                    close_refused(connection, error.refusal());
-                    return refused(shared, canonical(connection.remote_address()), error.to_string());
-                }
-            }
+            Ok(()) = reloads.changed() => {}
+            () = tokio::time::sleep(valid_for) => {}
         }
     }
     drop(served);

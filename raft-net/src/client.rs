@@ -323,11 +323,13 @@ pub(crate) async fn accept_stream(
         ));
     }
     send.write_all(&[CLIENT_TAG]).await?;
-    let serial = tls::peer_chain(connection).first().and_then(serial_of);
+    let chain = tls::peer_chain(connection);
+    let serial = chain.first().and_then(serial_of);
     let serial = serial.ok_or_else(|| CloseReason::protocol("a client needs a certificate"))?;
     let (alive, gone) = tokio::sync::oneshot::channel();
     let guard = Arc::new(ServedClient {
         serial,
+        chain,
         _gone: alive,
     });
     let stream = ClientStream {

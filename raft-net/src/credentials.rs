@@ -287,6 +287,15 @@ impl Credentials {
         verify_at(&self.inner.roots, chain, UnixTime::now()).is_ok()
     }
 
+    /// The trusted authority under which a client's chain is valid at this moment.
+    #[must_use]
+    pub fn issuer_of(&self, chain: &[CertificateDer<'static>]) -> Option<&CertificateDer<'static>> {
+        let has_issued = |roots| verify_at(&roots, chain, UnixTime::now()).is_ok();
+        self.authorities()
+            .iter()
+            .find(|it| roots_of(std::slice::from_ref(it)).is_ok_and(has_issued))
+    }
+
     /// The names and certificates that are refused.
     #[must_use]
     pub fn deny_list(&self) -> &DenyList {

@@ -26,6 +26,7 @@ use crate::foreign::Foreign;
 use crate::handshake::{Admission, Hello, Refusal, close_code};
 use crate::identity::Identity;
 use crate::impair::{ImpairedSocket, Impairer, Impairment};
+use crate::judge::{Judge, Verdict};
 use crate::lane::PushError;
 use crate::options::EndpointOptions;
 use crate::peer::{Link, Peer, PeerAddress, PeerStats};
@@ -72,6 +73,7 @@ pub(crate) struct Shared {
     pub(crate) clients: Clients,
     pub(crate) seen: SeenClients,
     revoked: ArcSwap<RevokedClients>,
+    judge: ArcSwap<Option<Judge>>,
     /// Counts reloads and revocations. Connections check the lists again when it changes.
     pub(crate) reloads: watch::Sender<u64>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
@@ -110,11 +112,31 @@ impl Shared {
         }
     }
 
+    /// The client of a connection, and when to ask again. Closes a connection whose certificate has
+    /// ended.
     pub(crate) fn identify_client(
         &self,
         connection: &quinn::Connection,
-    ) -> Result<Identity, PeerError> {
-        self.client_owner(&tls::peer_certificate(connection)?)
+    ) -> Result<(Identity, Duration), PeerError> {
+        let verdict = self
+            .judge
+            .load()
+            .as_ref()
+            .as_ref()
+            .map(|judge| judge(&tls::peer_chain(connection)));
+        let identity = self.client_owner(&tls::peer_certificate(connection)?)?;
+        match verdict {
+            _ if matches!(identity, Identity::Node { .. }) => {
+                Err(PeerError::Refused(identity, Refusal::WrongRole))
+            }
+            None => Ok((identity, Duration::MAX)),
+            Some(Verdict::ValidFor(time)) => Ok((identity, time)),
+            Some(Verdict::Denied) => Err(PeerError::Refused(identity, Refusal::Denied)),
+            Some(Verdict::Ended(why)) => {
+                connection.close(close_code::DONE.into(), why.as_bytes());
+                Ok((identity, Duration::MAX))
+            }
+        }
     }
 
     /// Orders handshakes by their beginning.
@@ -194,6 +216,7 @@ impl Endpoint {
             clients: Clients::new(options.clients_max, options.clients_per_identity_max),
             seen: SeenClients::default(),
             revoked: ArcSwap::default(),
+            judge: ArcSwap::default(),
             reloads: watch::Sender::new(0),
             peers: Mutex::default(),
             sequence: AtomicU64::new(0),
@@ -402,6 +425,16 @@ impl Endpoint {
     pub fn revoke_clients(&self, entries: BTreeSet<String>) {
         let revoked = Arc::new(RevokedClients::of(entries));
         self.shared.revoked.store(revoked);
+        self.shared.reloads.send_modify(|count| *count += 1);
+    }
+
+    /// Lets `judge` decide about every client with QUIC, also about those that are connected. It gets
+    /// their chain, and must not block. It replaces the judge of the last call, which counts as a reload.
+    pub fn judge_clients(
+        &self,
+        judge: impl Fn(&[CertificateDer<'static>]) -> Verdict + Send + Sync + 'static,
+    ) {
+        self.shared.judge.store(Arc::new(Some(Box::new(judge))));
         self.shared.reloads.send_modify(|count| *count += 1);
     }
 

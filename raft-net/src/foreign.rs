@@ -15,6 +15,9 @@ use crate::credentials::{
 };
 use crate::tls::without_resumption;
 
+#[cfg(feature = "pki")]
+mod revocation_lists;
+
 /// What [`Endpoint::secure_foreign`](crate::Endpoint::secure_foreign) uses beside the credentials
 /// of the node. The default is nothing. Cheap to clone.
 #[derive(Clone, Default)]
@@ -22,6 +25,8 @@ pub struct Foreign {
     own: Option<Arc<Own>>,
     roots: Option<Arc<RootCertStore>>,
     authorities: Arc<[CertificateDer<'static>]>,
+    #[cfg(feature = "pki")]
+    revoked: Arc<revocation_lists::Revoked>,
 }
 
 /// What the server shows.

@@ -24,7 +24,7 @@ pub(crate) enum CertVerb {
     },
     /// Let all nodes refuse a person or a program, and close their connections.
     Revoke(RevokeArgs),
-    /// Undo a revocation.
+    /// Free a revoked name for new certificates, or undo the revocation of a serial number.
     Allow(AllowArgs),
     /// Renew the certificates of all nodes and of this user with the key of the CA.
     Renew(RenewArgs),
@@ -113,7 +113,8 @@ pub(crate) struct RenewArgs {
     /// files.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Vec<PathBuf>,
-    /// Give each node a new P-256 key; with --file, each NAME.pem one that replaces NAME.key.
+    /// Give each node a new P-256 key; with --file, each NAME.pem one that replaces NAME.key. The old key
+    /// of a client is revoked.
     #[arg(long)]
     pub(crate) new_key: bool,
     /// Renew only this node, and this user; repeated for several nodes.

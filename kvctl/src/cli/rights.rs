@@ -24,6 +24,23 @@ pub(crate) enum AuthVerb {
     },
     /// Show whether users and roles count.
     Status,
+    /// List everybody who may do everything.
+    #[command(after_help = "It ends with code 1 if a node could not be asked.")]
+    Admins,
+    /// Decide what plain HTTP serves without a login, on all present and later members.
+    Http {
+        /// What to do with it.
+        door: HttpDoor,
+    },
+}
+
+/// The argument of `auth http`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum HttpDoor {
+    /// Serve only probes, status and metrics.
+    Close,
+    /// Serve all keys to every local user, while auth is disabled.
+    Open,
 }
 
 /// The subcommands of `user`.

@@ -1,6 +1,9 @@
 //! Commands for users, roles and their rights.
 
+mod admins;
 pub(super) mod auth;
+pub(super) mod http;
+pub(super) mod known;
 mod password;
 pub(super) mod permission;
 pub(super) mod role;

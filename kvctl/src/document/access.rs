@@ -78,15 +78,17 @@ pub(crate) struct ClientCertificate {
     pub(crate) role: &'static str,
     /// Its serial number.
     pub(crate) serial: String,
-    /// When it expires; null if it was only seen.
+    /// When it expires; null if only an older node has seen it.
     pub(crate) expires: Option<String>,
+    /// It has less than 30 days left.
+    pub(crate) ends_soon: bool,
     /// The administrator who issued it; null if it was only seen.
     pub(crate) issued_by: Option<String>,
     /// When it was issued; null if that is unknown.
     pub(crate) issued_at: Option<String>,
     /// When it last had a connection; null if no node that answers has seen it since its start.
     pub(crate) last_seen: Option<String>,
-    /// Its name or its serial number is revoked, at least on one node.
+    /// It is revoked, at least on one node.
     pub(crate) revoked: bool,
 }
 
@@ -159,6 +161,8 @@ pub(crate) struct Revocation {
     pub(crate) replicated: bool,
     /// The entries of the `deny` files that were put into the table too.
     pub(crate) copied: Vec<String>,
+    /// Why the client may still get in; null if nothing but the nodes below suggests that.
+    pub(crate) incomplete: Option<String>,
     /// The result on each node.
     pub(crate) nodes: Vec<NodeRevocation>,
 }
@@ -187,6 +191,8 @@ pub(crate) struct Allowance {
     pub(crate) table_error: Option<String>,
     /// Other entries of the table that refuse a certificate of the same client.
     pub(crate) still_revoked: Vec<String>,
+    /// The certificate with this serial number stays refused for its name or its key.
+    pub(crate) still_refused: bool,
     /// The result on each node.
     pub(crate) nodes: Vec<NodeAllowance>,
 }

@@ -13,6 +13,41 @@ pub(crate) struct AuthStatus {
     pub(crate) users: usize,
     /// The number of roles.
     pub(crate) roles: usize,
+    /// Plain HTTP without a login serves only probes, status and metrics, also while auth is disabled.
+    pub(crate) http_closed: bool,
+}
+
+/// Plain HTTP was closed or opened.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct HttpSwitched {
+    /// Always true.
+    pub(crate) ok: bool,
+    /// Without a login, it serves only probes, status and metrics.
+    pub(crate) http_closed: bool,
+}
+
+/// Everybody who may do everything. It is printed with exit code 1 too.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Administrators {
+    /// All nodes have answered.
+    pub(crate) complete: bool,
+    /// Those of the cluster, and then those of single nodes.
+    pub(crate) administrators: Vec<Administrator>,
+}
+
+/// One way to be an administrator.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Administrator {
+    /// `certificate`, `user`, `authority`, `socket` or `anonymous`.
+    pub(crate) kind: &'static str,
+    /// The name of the client, or the file or address that makes administrators.
+    pub(crate) name: String,
+    /// The serial number of a certificate; otherwise null.
+    pub(crate) serial: Option<String>,
+    /// The node on which it holds; null for all.
+    pub(crate) node: Option<String>,
+    /// Who that is, in words.
+    pub(crate) about: String,
 }
 
 /// Auth was enabled or disabled.

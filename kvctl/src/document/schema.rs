@@ -53,6 +53,8 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("auth disable", &[one::<rights::AuthSwitched>()]),
     ("auth enable", &[one::<rights::AuthSwitched>()]),
     ("auth status", &[one::<rights::AuthStatus>()]),
+    ("auth admins", &[one::<rights::Administrators>()]),
+    ("auth http", &[one::<rights::HttpSwitched>()]),
     ("backup inspect", &[one::<files::Backup>()]),
     ("backup save", &[one::<files::Backup>()]),
     ("bench", &[one::<bench::Benchmark>()]),

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 mod credential;
 
-pub use credential::Credential;
+pub use credential::{CertifiedKey, Credential};
+pub(crate) use credential::{hash_of, serial_hash};
 
 /// The name of the administrator who connects without a certificate, where a node allows that. No
 /// certificate can have this name.

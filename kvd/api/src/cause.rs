@@ -47,7 +47,7 @@ macro_rules! limits {
             }
 
             fn named(what: &str) -> Option<Limit> {
-                match what {
+                match what.split_once(OF_USER).map_or(what, |(limit, _)| limit) {
                     $($what => Some(Limit::$name),)*
                     _ => None,
                 }
@@ -174,7 +174,19 @@ impl Limit {
         let what = self.what().into();
         Refusal::Overloaded { what, limit }
     }
+
+    /// As [`Limit::overloaded`], for a user who holds its share of this many places.
+    pub fn overloaded_by(self, user: &str, held: usize) -> Refusal {
+        let what = format!("{}{OF_USER}{user}", self.what());
+        Refusal::Overloaded {
+            what,
+            limit: held as u64,
+        }
+    }
 }
+
+/// Stands between the name of a limit and the user who has reached its share.
+const OF_USER: &str = " of user ";
 
 impl Phrase {
     /// The words.

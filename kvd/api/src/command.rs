@@ -313,6 +313,14 @@ pub enum Command {
         /// How many sessions may stay.
         keep: u64,
     },
+    /// As [`Command::Clock`], and gives the table of rights its [`Guard`](crate::rights::Guard). From
+    /// then on, each value keeps its author. Only the cluster issues it. Since version 7.
+    Guard {
+        /// Milliseconds since 1970.
+        unix_ms: u64,
+        /// Closes plain HTTP, unless an administrator has decided that.
+        closes_http: bool,
+    },
 }
 
 /// The hash of the state after one log entry.

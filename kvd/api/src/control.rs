@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::auth::CertifiedKey;
 use crate::bounded::vec_at_most;
 
 /// The most configuration keys in one list of [`Reloaded`].
@@ -84,6 +85,39 @@ pub struct SeenClient {
     pub is_admin: bool,
     /// When it last had a connection, in milliseconds since 1970.
     pub last_ms: u64,
+}
+
+/// What only one node knows about callers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Callers {
+    /// The certificates that it has seen since its start; the last one first.
+    #[serde(deserialize_with = "vec_at_most::<_, _, SEEN_CLIENTS_MAX>")]
+    pub seen: Vec<SeenCertificate>,
+    /// The path of its admin socket.
+    pub socket: Option<String>,
+    /// The file of `etcd.client_ca`.
+    pub client_ca: Option<String>,
+    /// The address at which `etcd.anonymous_admin` holds.
+    pub anonymous_admin: Option<String>,
+    /// The address at which plain HTTP serves all keys without a login.
+    pub open_http: Option<String>,
+    /// The address at which the etcd API does that.
+    pub open_etcd: Option<String>,
+}
+
+/// A [`SeenClient`] with the details of its certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeenCertificate {
+    /// The owner.
+    pub client: SeenClient,
+    /// The key.
+    pub key: CertifiedKey,
+    /// The end of the certificate, in milliseconds since 1970.
+    pub expires_ms: u64,
+    /// The serial number of the cluster's authority that has issued it, if the node trusts that.
+    pub authority: Option<String>,
+    /// The node refuses it for its end, its authority or a revocation list of that.
+    pub is_refused: bool,
 }
 
 #[cfg(test)]

@@ -78,7 +78,9 @@ features! {
 
     // Not released yet.
     /// Members keep one account of their memory, and end idle sessions.
-    ACCOUNT = (7, 5, 6, 6);
+    ACCOUNT = (7, 6, 6, 6);
+    /// Keys are revoked, plain HTTP can be closed, and present values keep their authors.
+    GUARD = (7, 6, 6, 6);
 }
 
 impl Feature {

@@ -108,6 +108,18 @@ pub struct KeyChange {
     pub previous: Option<KeyValue>,
 }
 
+/// The change that has written this value, without the previous one.
+impl From<KeyValue> for KeyChange {
+    fn from(now: KeyValue) -> KeyChange {
+        KeyChange {
+            revision: now.mod_revision,
+            key: now.key.clone(),
+            now: Some(now),
+            previous: None,
+        }
+    }
+}
+
 /// The next changes for a watcher.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {

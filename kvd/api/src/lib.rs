@@ -23,6 +23,8 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod access;
+#[doc(hidden)]
+pub mod audit;
 pub mod auth;
 pub mod bounded;
 pub mod cause;
@@ -44,6 +46,8 @@ pub mod names;
 pub mod nested;
 pub mod protocol;
 pub mod rights;
+#[doc(hidden)]
+pub mod share;
 pub mod span;
 pub mod status;
 pub mod table;

@@ -13,10 +13,10 @@ use super::status::NodeStatus;
 use crate::bounded::vec_at_most;
 use crate::cause::{Cause, Limit, beyond_the_limit, overload, setting_of};
 use crate::command::{
-    ANSWER_ITEMS_CEILING, CommandResult, Custom, KeyValue, RangeQuery, RangeResult,
+    ANSWER_ITEMS_CEILING, CommandResult, Custom, KeyRange, KeyValue, RangeQuery, RangeResult,
 };
 use crate::control::{
-    NodeOrder, PreparedRenewal, Reloaded, SEEN_CLIENTS_MAX, SeenClient, TrustChange,
+    Callers, NodeOrder, PreparedRenewal, Reloaded, SEEN_CLIENTS_MAX, SeenClient, TrustChange,
 };
 use crate::envelope::SessionRef;
 use crate::feature::Feature;
@@ -27,7 +27,7 @@ use crate::limits::LimitError;
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
 use crate::memory::MemoryStatus;
-use crate::rights::{OwnRights, RightsTable};
+use crate::rights::{Guard, OwnRights, RightsTable};
 use crate::wording::counted;
 use crate::{DecodeError, codec};
 
@@ -414,6 +414,28 @@ pub enum Request {
     SeenClients,
     /// Asks what takes the memory of this node. Response: [`Response::Memory`].
     Memory,
+    /// Reads the part of the table of rights that [`Request::Rights`] leaves out. Response:
+    /// [`Response::Guard`].
+    Guard {
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// Asks what only this node knows about callers. Response: [`Response::Callers`].
+    Callers {
+        /// Include the certificates that it has seen.
+        lists_seen: bool,
+    },
+    /// Reads a key with the author of its value. Response: [`Response::Authored`].
+    Authored {
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// One key. Of a range, the first one is read.
+        key: KeyRange,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
 }
 
 impl Request {
@@ -720,6 +742,12 @@ pub enum Response {
     },
     /// To [`Request::Memory`].
     Memory(Box<MemoryStatus>),
+    /// To [`Request::Guard`].
+    Guard(Option<Box<Guard>>),
+    /// To [`Request::Callers`].
+    Callers(Box<Callers>),
+    /// To [`Request::Authored`]. `None` if the key does not exist, or its value has no author.
+    Authored(Option<Box<(KeyValue, Authorship)>>),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

@@ -1,6 +1,6 @@
 //! The replicated table of users, roles and denied clients.
 //!
-//! A user is a [`Role::Client`](crate::auth::Role::Client) principal, named by a certificate or a
+//! A user is a [`Role::Client`] principal, named by a certificate or a
 //! token. While the table [is enabled](RightsTable::is_enabled), it may use only the keys of its
 //! roles. Denied clients are refused in either case. [`RightsChange`] changes the table.
 
@@ -9,20 +9,23 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::auth::{Credential, Principal};
+use crate::auth::{CertifiedKey, Credential, Principal, Role};
 use crate::control::TrustChange;
 use crate::span::Span;
 
 mod change;
+mod denials;
+mod guard;
 #[cfg(feature = "passwords")]
 pub mod password;
 #[cfg(test)]
 mod tests;
 
 pub use change::{RightsChange, RightsRefusal};
+pub use denials::{Denial, Denials};
+pub use guard::{CUT_OFFS_MAX, Guard, REVOKED_KEYS_MAX};
 
-/// The role whose users are administrators while the table is enabled, and the user that clients of
-/// etcd expect to have it.
+/// The role whose users are administrators, and the user that clients of etcd expect to have it.
 pub const ROOT: &str = "root";
 
 // Replicas check these limits when they apply a change, so they must never change. Together they
@@ -81,9 +84,37 @@ pub struct RightsTable {
     pub trust: Vec<(TrustChange, Stamp)>,
     /// The join tokens that were not used, by the id of their node.
     pub join_tokens: BTreeMap<u64, JoinToken>,
+    /// `None` until all members know it. It is encoded apart from the table.
+    #[serde(skip)]
+    pub guard: Option<Guard>,
 }
 
 impl RightsTable {
+    /// Whether the role [`ROOT`] makes an administrator of a user with a certificate.
+    pub fn counts_root(&self) -> bool {
+        self.is_enabled || self.guard.is_some()
+    }
+
+    /// Whether plain HTTP without a login is closed; `None` if nobody has decided that.
+    pub fn closes_http(&self) -> Option<bool> {
+        self.guard.as_ref()?.closes_http
+    }
+
+    /// The key of a certificate, if the cluster was told of it.
+    pub fn key_of(&self, serial: &str) -> Option<CertifiedKey> {
+        self.guard.as_ref()?.key_of(serial)
+    }
+
+    /// The owner of a certificate in [`RightsTable::issued`], with its credential.
+    pub fn owner_of(&self, serial: &str, issued: &Issued) -> Principal {
+        let role = if issued.is_admin {
+            Role::Admin
+        } else {
+            Role::Client
+        };
+        Principal::new(role, &issued.name).with_certificate(serial, self.key_of(serial))
+    }
+
     /// A copy in which all password hashes are blank.
     #[must_use]
     pub fn without_secrets(&self) -> RightsTable {

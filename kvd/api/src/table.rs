@@ -172,6 +172,12 @@ impl Request {
             Request::Rights { consistency, .. } => {
                 row(ManageRights, Feature::RIGHTS, state(*consistency))
             }
+            Request::Guard { consistency, .. } => {
+                row(ManageRights, Feature::GUARD, state(*consistency))
+            }
+            Request::Authored {
+                consistency, key, ..
+            } => row(Read, Feature::GUARD, state(*consistency)).reading(key),
             Request::OwnRights { consistency, .. } => {
                 row(Status, Feature::RIGHTS, state(*consistency))
             }
@@ -187,6 +193,7 @@ impl Request {
             Request::Deny { .. } => Row::certificates(Operate, Feature::DENY).changing(),
             Request::Allow { .. } => Row::certificates(Operate, Feature::RIGHTS).changing(),
             Request::SeenClients => Row::certificates(Operate, Feature::RIGHTS),
+            Request::Callers { .. } => Row::certificates(Operate, Feature::GUARD),
             Request::Trust(_) => Row::certificates(Operate, Feature::CONTROL).changing(),
             Request::TrustOnly { .. } => Row::certificates(Operate, Feature::RIGHTS).changing(),
         }

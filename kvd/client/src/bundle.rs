@@ -16,6 +16,7 @@ use std::time::SystemTime;
 
 use kvd_api::names::{check_address, check_name};
 use kvd_api::protocol::MemberAddress;
+use kvd_api::rights::Denials;
 use raft_net::ClusterId;
 use serde::{Deserialize, Serialize};
 
@@ -26,9 +27,11 @@ pub use token::TOKEN_PREFIX;
 
 /// First word of the file.
 const MAGIC: &str = "kvd-bundle";
-/// The highest version that this program reads, and the version of bundles with an etcd address or
-/// with revoked clients.
-const VERSION: u32 = 4;
+/// The highest version that this program reads, and the version of bundles that close plain HTTP. An
+/// older node would leave it open.
+const VERSION: u32 = 5;
+/// Version of bundles with an etcd address or with revoked clients.
+const REVOKED_VERSION: u32 = 4;
 /// Version of bundles with other [`JoinTerms`].
 const TERMS_VERSION: u32 = 3;
 /// Version of bundles for nodes that join later.
@@ -88,7 +91,7 @@ pub struct JoinTerms {
 pub struct RevokedTerms {
     /// The position of the log at which they were read.
     pub index: u64,
-    /// Their names and serial numbers.
+    /// Their entries for [`Denials`].
     pub entries: Vec<String>,
 }
 
@@ -252,8 +255,15 @@ impl Bundle {
             why: error.to_string(),
         })?;
         let version = match self.later {
-            _ if terms.revoked.is_some() => VERSION,
-            _ if terms.etcd.is_some() => VERSION,
+            _ if terms
+                .revoked
+                .iter()
+                .flat_map(|it| &it.entries)
+                .any(|it| it == Denials::HTTP_CLOSED) =>
+            {
+                VERSION
+            }
+            _ if terms.revoked.is_some() || terms.etcd.is_some() => REVOKED_VERSION,
             _ if !terms.is_empty() => TERMS_VERSION,
             true => LATER_VERSION,
             false => FOUNDER_VERSION,

@@ -295,7 +295,10 @@ impl Driver {
             self.apply_waiting();
         }
         if !self.halted {
-            if self.writes.has_waiting() || !self.replica.store.leases().is_empty() {
+            if self.writes.has_waiting()
+                || !self.replica.store.leases().is_empty()
+                || self.clock.must_close_http(&self.replica)
+            {
                 self.clock.state_time(&mut self.replica);
             }
             self.writes.route(&mut self.replica);

@@ -8,15 +8,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use kvd_account::{Charge, Holder};
+use kvd_api::audit::{Deed, Trail};
 use kvd_api::auth::Principal;
 use kvd_api::command::{Command, CommandResult};
-use kvd_api::protocol::{Refusal, Request, Response};
+use kvd_api::protocol::{Outcome, Refusal, Request, Response};
 use kvd_etcd_proto::{Error, HeaderResponse, ResponseHeader};
 use kvd_store::view::{Freshness, View};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::node::Connection;
 use crate::refusals;
 use crate::shared::Shared;
 use crate::wire::{Answer, Encoding, Lister, Wire};
@@ -60,6 +62,7 @@ pub(crate) struct Call {
     /// The memory of the call and its request.
     pub(crate) charge: Arc<Mutex<Charge>>,
     pub(crate) user: Arc<User>,
+    pub(crate) trail: Option<Arc<dyn Trail>>,
     pub(crate) encoding: Encoding,
     /// When the client gives up.
     pub(crate) deadline: Option<Instant>,
@@ -201,13 +204,25 @@ impl Call {
             return Err(too_late());
         }
         let had_written = self.may_have_written.swap(true, Relaxed);
+        let deed = self
+            .trail
+            .as_ref()
+            .and_then(|trail| Deed::of_command(trail, &self.user.principal, command));
         match self.user.writer.write(command, self.timeout_ms()).await {
-            Ok(result) => Ok(result),
+            Ok(result) => {
+                if let Some(deed) = deed {
+                    deed.ran(&result);
+                }
+                Ok(result)
+            }
             Err(status) => {
                 let is_unknown = Error::of(&status) == Some(Error::Timeout);
                 self.may_have_written
                     .store(had_written || is_unknown, Relaxed);
-                Err(Box::pin(self.explain(status)).await)
+                if let Some(deed) = deed.filter(|_| !is_unknown) {
+                    deed.failed(Outcome::Definite);
+                }
+                Err(Box::pin(self.explain(status, command.access())).await)
             }
         }
     }
@@ -238,7 +253,20 @@ impl Call {
 
     /// Makes a request with the caller's rights.
     pub(crate) async fn ask(&self, request: Request) -> Response {
-        self.user.writer.connection.ask(request).await
+        self.ask_at(&*self.user.writer.connection, request).await
+    }
+
+    /// The same on another connection of the caller.
+    pub(crate) async fn ask_at(&self, connection: &dyn Connection, request: Request) -> Response {
+        let deed = self
+            .trail
+            .as_ref()
+            .and_then(|trail| Deed::of_request(trail, &self.user.principal, &request));
+        let response = connection.ask(request).await;
+        if let Some(deed) = deed {
+            deed.answered(&response);
+        }
+        response
     }
 
     /// Refuses a call while an alarm that was raised by hand forbids it.

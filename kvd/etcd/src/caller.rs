@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kvd_account::{ALLOWANCE_BYTES, Door, Holder, Kind};
 use kvd_api::access::Access;
+use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal, Role};
 use kvd_etcd_proto::Error;
 use parking_lot::Mutex;
@@ -28,7 +29,7 @@ const LEADER_PATIENCE: Duration = Duration::from_secs(60);
 
 /// How often a connection that has only a token is checked. It is closed after two failures in a
 /// row, so that its client has the time to log in again.
-const RECHECK_EVERY: Duration = Duration::from_secs(3);
+pub(crate) const RECHECK_EVERY: Duration = Duration::from_secs(3);
 
 /// Where a connection without a certificate stays until it has shown a password or a token.
 pub trait Waiting: Send + Sync + 'static {
@@ -40,6 +41,14 @@ pub trait Waiting: Send + Sync + 'static {
     /// # Errors
     /// Why there is none. The calls then end as those [beyond the limit](Caller::beyond_limit).
     fn take_place(&self) -> Result<(), String>;
+
+    /// The same for those who count the places of each user.
+    ///
+    /// # Errors
+    /// As for [`Waiting::take_place`].
+    fn take_place_for(&self, _user: &Principal) -> Result<(), String> {
+        self.take_place()
+    }
 }
 
 /// Who is at the other end of a connection.
@@ -47,6 +56,7 @@ pub struct Caller {
     from: IpAddr,
     is_tls: bool,
     proof: Proof<Principal>,
+    trail: Option<Arc<dyn Trail>>,
 }
 
 enum Proof<U> {
@@ -63,15 +73,26 @@ impl Caller {
     pub fn known(principal: Principal, from: IpAddr, is_tls: bool) -> Caller {
         let proof = Proof::Known(principal);
         Caller {
+            trail: None,
             from,
             is_tls,
             proof,
         }
     }
 
+    /// Writes the actions, logins and refusals of the caller into a trail.
+    #[must_use]
+    pub fn audited(self, trail: Arc<dyn Trail>) -> Caller {
+        Caller {
+            trail: Some(trail),
+            ..self
+        }
+    }
+
     /// A caller with TLS but without a certificate.
     pub fn without_certificate(from: IpAddr, waiting: impl Waiting) -> Caller {
         Caller {
+            trail: None,
             from,
             is_tls: true,
             proof: Proof::Missing(Box::new(waiting)),
@@ -81,6 +102,7 @@ impl Caller {
     /// A caller whose certificate is refused for this reason. No token helps it.
     pub fn refused(why: &str, from: IpAddr) -> Caller {
         Caller {
+            trail: None,
             from,
             is_tls: true,
             proof: Proof::Refused(Status::unauthenticated(format!("kvd: {why}"))),
@@ -90,6 +112,7 @@ impl Caller {
     /// A caller for whom this node has no room. Its calls end with a code that sends it to another.
     pub fn beyond_limit(why: &str, from: IpAddr, is_tls: bool) -> Caller {
         Caller {
+            trail: None,
             from,
             is_tls,
             proof: Proof::Refused(no_room(why)),
@@ -103,6 +126,7 @@ pub(crate) struct Peer {
     pub(crate) holder: Arc<Holder>,
     pub(crate) from: IpAddr,
     pub(crate) is_tls: bool,
+    pub(crate) trail: Option<Arc<dyn Trail>>,
     proof: Proof<Arc<User>>,
     /// The result of [`Waiting::take_place`].
     place: OnceLock<Result<(), Status>>,
@@ -137,6 +161,7 @@ impl Peer {
             shared,
             from: caller.from,
             is_tls: caller.is_tls,
+            trail: caller.trail,
             proof,
             place: OnceLock::new(),
             last_owner: Mutex::default(),
@@ -233,9 +258,18 @@ impl Peer {
                 {
                     tokio::time::sleep(RETRY_PAUSE).await
                 }
-                checked => break checked?,
+                checked => break checked,
             }
         };
+        if let Some(trail) = self.trail.as_ref().filter(|_| self.has_auth()) {
+            let refusal = token.as_ref().err().map(Status::message);
+            trail.logged_in(
+                &name_and_password.0,
+                self.shared.node.rights().table(),
+                refusal,
+            );
+        }
+        let token = token?;
         // The token may have ended already. Its first use reports that.
         if let Ok(owner) = self.shared.node.bearer(&token).await {
             self.welcome(owner)?;
@@ -282,7 +316,12 @@ impl Peer {
             if self.place.get().is_none() {
                 continue;
             }
-            if passed_at == rights || self.has_password().await {
+            let is_admitted = self
+                .last_owner
+                .lock()
+                .iter()
+                .all(|it| self.shared.node.admit(&it.principal).is_ok());
+            if is_admitted && (passed_at == rights || self.has_password().await) {
                 (passed_at, failures) = (rights, 0);
             } else {
                 failures += 1;
@@ -306,7 +345,7 @@ impl Peer {
     fn admit(&self) -> Result<(), Status> {
         match &self.proof {
             Proof::Known(user) => {
-                let admitted = self.shared.node.rights().admit(user.principal.borrowed());
+                let admitted = self.shared.node.admit(&user.principal);
                 admitted.map_err(refusals::of_refusal)
             }
             Proof::Missing(_) => Ok(()),
@@ -318,7 +357,9 @@ impl Peer {
     fn welcome(&self, principal: Principal) -> Result<Arc<User>, Status> {
         if let Proof::Missing(waiting) = &self.proof {
             let take = || {
-                waiting.take_place().map_err(|why| no_room(&why))?;
+                waiting
+                    .take_place_for(&principal)
+                    .map_err(|why| no_room(&why))?;
                 self.holder.enter(Door::Etcd);
                 Ok(())
             };

@@ -11,8 +11,10 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvd_api::cause::Limit;
 use kvd_api::command::KeyRange;
 use kvd_api::protocol::Refusal;
+use kvd_api::share::{Portion, Shares};
 use kvd_api::span::Span;
 use kvd_etcd_proto::Error;
 use kvd_store::history::WatchIndex;
@@ -22,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tonic::Status;
 
+use crate::call::User;
 use crate::node::Node;
 use crate::pace::Pace;
 use crate::refusals;
@@ -55,6 +58,7 @@ struct State {
     index: WatchIndex,
     last_id: WatcherId,
     subscriptions: usize,
+    shares: Shares,
     /// Since when the node refuses to wait for changes, because it gets none.
     stalled_since: Option<Instant>,
 }
@@ -63,6 +67,7 @@ struct Watcher {
     range: KeyRange,
     mailbox: Arc<Mailbox>,
     is_parked: bool,
+    _portion: Portion,
 }
 
 #[derive(Default)]
@@ -84,6 +89,7 @@ pub(crate) struct Subscription {
     hub: Arc<Hub>,
     mailbox: Arc<Mailbox>,
     ids: HashSet<WatcherId>,
+    user: Arc<User>,
 }
 
 impl Hub {
@@ -95,13 +101,17 @@ impl Hub {
         }
     }
 
-    pub(crate) async fn subscribe(self: &Arc<Hub>) -> Result<Subscription, Status> {
+    pub(crate) async fn subscribe(
+        self: &Arc<Hub>,
+        user: Arc<User>,
+    ) -> Result<Subscription, Status> {
         self.state.lock().subscriptions += 1;
         self.wanted.notify_one();
         let subscription = Subscription {
             hub: self.clone(),
             mailbox: Arc::default(),
             ids: HashSet::new(),
+            user,
         };
         subscription.present().await?;
         Ok(subscription)
@@ -253,9 +263,20 @@ impl Subscription {
     /// Adds a watcher that is due.
     pub(crate) fn add(&mut self, span: &Span) -> Result<WatcherId, Status> {
         let mut state = self.hub.state.lock();
-        if state.watchers.len() >= self.hub.node.standing().watchers_max {
+        let (limit, who) = (
+            self.hub.node.standing().watchers_max,
+            self.user.principal.borrowed(),
+        );
+        let free = limit.saturating_sub(state.watchers.len());
+        if free == 0 {
             return Err(Error::TooManyRequests.into());
         }
+        let portion = state.shares.take(who, free, limit).map_err(|held| {
+            Status::resource_exhausted(format!(
+                "kvd: {}",
+                Limit::Watchers.overloaded_by(who.user(), held)
+            ))
+        })?;
         state.last_id += 1;
         let id = state.last_id;
         let range = span.covering();
@@ -264,6 +285,7 @@ impl Subscription {
             range,
             mailbox: self.mailbox.clone(),
             is_parked: false,
+            _portion: portion,
         };
         state.watchers.insert(id, watcher);
         self.hub.node.note_watchers(state.watchers.len());

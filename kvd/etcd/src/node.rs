@@ -54,6 +54,14 @@ pub trait Node: Send + Sync + 'static {
     /// The users and roles that the node has applied.
     fn rights(&self) -> Arc<Rights>;
 
+    /// Checks that a caller is not revoked. A node may know more about that than its store.
+    ///
+    /// # Errors
+    /// [`Refusal::NotAuthorised`].
+    fn admit(&self, who: &Principal) -> Result<(), Refusal> {
+        self.rights().admit(who.borrowed())
+    }
+
     /// Checks the password of a caller at this address, and returns a token.
     fn log_in<'a>(
         &'a self,

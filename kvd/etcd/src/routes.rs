@@ -167,6 +167,14 @@ impl Routes {
         status: Status,
     ) -> Response<Body> {
         self.shared.metrics.count(method, status.code());
+        if let Some(trail) = self
+            .peer
+            .trail
+            .as_ref()
+            .filter(|_| status.code() != Code::Unavailable)
+        {
+            trail.refused(None, status.message());
+        }
         let is_in_stream = method == Method::Watch && asks_for_login(&status);
         let place = match self.peer.admit_unproven() {
             Ok(place) => place,
@@ -216,6 +224,7 @@ impl Routes {
             holder: self.bounds.holder.clone(),
             charge,
             user,
+            trail: self.peer.trail.clone(),
             encoding,
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             needs_leader: text_of(headers, leader) == "true",
@@ -234,7 +243,11 @@ impl Routes {
                 let ended = {
                     let streamed = pin!(dispatch::stream(method, &call, incoming, &mut sink));
                     let guarded = call.guard(wire::unless_ended(&holder, streamed));
-                    call.shared.until(last_phase(method), guarded).await
+                    tokio::select! {
+                        biased;
+                        ended = call.shared.until(last_phase(method), guarded) => ended,
+                        status = call.denial_of_token() => Err(status),
+                    }
                 };
                 // Only a watch with `hasleader` ends with the error `no leader`.
                 let is_told = call.needs_leader && *call.shared.is_cut_off.borrow();

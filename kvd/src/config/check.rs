@@ -115,8 +115,9 @@ pub(crate) fn understand(
     }
     if reader.is_default("limits.clients_per_identity") {
         let limits = &mut config.limits;
-        // A `clients` of 0 is reported by itself.
-        limits.clients_per_identity = limits.clients_per_identity.min(limits.clients.max(1));
+        // One name leaves an eighth to the others. A `clients` of 0 is reported by itself.
+        let share = limits.clients - limits.clients / 8;
+        limits.clients_per_identity = limits.clients_per_identity.min(share.max(1));
     }
     reader.check(&config);
     Some(config)

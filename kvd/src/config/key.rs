@@ -126,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 42] = [
+pub static KEYS: [Key; 43] = [
     required(
         "cluster",
         "id",
@@ -360,6 +360,13 @@ pub static KEYS: [Key; 42] = [
         Kind::Path,
         "",
         "further CAs for clients, whose common name is the user; reloaded when changed",
+    ),
+    key(
+        "etcd",
+        "client_crl",
+        Kind::Path,
+        "",
+        "revocation lists of those CAs, in PEM or DER; reloaded when changed",
     ),
     key(
         "etcd",

@@ -14,10 +14,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvd_account::{Charge, Door, Holder};
-use kvd_api::auth::{Credential, Principal, Role};
-use kvd_api::protocol::{Refusal, Response, ResponseFrame};
+use kvd_api::audit::Trail;
+use kvd_api::auth::Principal;
+use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use kvd_store::view::View;
-use raft_net::{FrameReceiver, FrameSender, Identity};
+use raft_net::{FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
@@ -25,6 +26,8 @@ use tokio::task::JoinSet;
 use self::connection::Connector;
 use self::in_flight::InFlight;
 use self::stream::{read_requests, write_answers};
+use super::audit::Audit;
+use super::audit::requests::Audited;
 use super::inbox::{Inbox, ViewReply};
 use super::outlet::{Answers, Outlet};
 use kvd_core::driver::{ClientId, Input};
@@ -85,13 +88,22 @@ pub(super) struct Clients {
     slow: BTreeSet<ClientId>,
     writers: JoinSet<()>,
     ids: ClientIds,
+    pub(super) audit: Arc<Audit>,
 }
 
 impl Clients {
+    pub(super) fn new(audit: Arc<Audit>) -> Clients {
+        Clients {
+            audit,
+            ..Clients::default()
+        }
+    }
+
     /// Opens connections inside the process. To be called on the runtime of the node.
     pub(super) fn connector(&self, inbox: Inbox) -> Connector {
         Connector {
             ids: self.ids.clone(),
+            audit: self.audit.clone(),
             inbox,
             runtime: tokio::runtime::Handle::current(),
         }
@@ -137,14 +149,16 @@ impl Clients {
         W: AsyncWrite + Unpin + Send + 'static,
     {
         let holder = inbox.account.connect(client.door);
-        let (id, answers) = self.add(holder.clone());
+        let (id, principal) = (self.ids.next(), Arc::new(client.principal));
+        let (mut outlet, answers) = Outlet::new(holder.clone(), 1);
+        outlet.audited = Some(Audited::new(client.trail, principal.clone()));
+        self.attach(id, outlet);
         let outlet = self.outlets[&id].downgrade();
         while self.writers.try_join_next().is_some() {}
         let in_flight = Arc::new(InFlight::new(holder));
         self.writers
             .spawn(write_answers(client.sender, answers, in_flight.clone()));
-        let (principal, receiver) = (Arc::new(client.principal), client.receiver);
-        let place = client.place;
+        let (receiver, place) = (client.receiver, client.place);
         tokio::spawn(async move {
             tokio::select! {
                 biased;
@@ -157,6 +171,13 @@ impl Clients {
         });
     }
 
+    /// Shows a request to the audit trail, which may change its id.
+    pub(super) fn begin(&self, client: ClientId, frame: &mut RequestFrame) {
+        if let Some(audited) = self.outlets.get(&client).and_then(|it| it.audited.as_ref()) {
+            audited.begin(frame);
+        }
+    }
+
     /// Hands an answer to the client's writer. It is dropped if the client has disconnected. Returns
     /// whether the client has just become slow.
     pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) -> bool {
@@ -166,11 +187,8 @@ impl Clients {
             }
             return false;
         };
-        if !outlet.send(frame) {
-            self.outlets.remove(&client);
-            return false;
-        }
-        outlet.is_slow() && self.slow.insert(client)
+        // The outlet stays as long as requests may come, because it has their trail.
+        outlet.send(frame) && outlet.is_slow() && self.slow.insert(client)
     }
 
     /// The slow clients that have caught up or gone since the last call.
@@ -203,20 +221,10 @@ impl Clients {
 pub(crate) struct NewClient<R, W> {
     pub(super) door: Door,
     pub(super) principal: Principal,
+    pub(super) trail: Arc<dyn Trail>,
     pub(super) receiver: FrameReceiver<R>,
     pub(super) sender: FrameSender<W>,
     /// Its share of a bounded number of connections, if there is a bound. Released when the client
     /// stops sending requests.
     pub(super) place: Option<OwnedSemaphorePermit>,
-}
-
-/// The principal that a certificate stands for. Nodes use peer links and are not accepted as
-/// clients.
-pub(super) fn principal_of(identity: &Identity, serial: &str) -> Option<Principal> {
-    let role = match identity {
-        Identity::Client { .. } => Role::Client,
-        Identity::Admin { .. } => Role::Admin,
-        Identity::Node { .. } => return None,
-    };
-    Some(Principal::new(role, identity.name()).with_credential(Credential::of_serial(serial)))
 }

@@ -8,14 +8,13 @@ mod places;
 mod reception;
 mod thread;
 mod url;
-mod users;
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvd_etcd::{Phase, Server};
-use raft_net::{Endpoint, Foreign};
+use raft_net::Foreign;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 
@@ -23,9 +22,9 @@ pub(super) use self::backend::{Backend, Board};
 use self::foreign::ForeignFiles;
 use self::reception::Reception;
 use self::thread::ApiThread;
-use self::users::Users;
 use super::entrance::Entrance;
 use super::farewell::Farewell;
+use super::gate::Proof;
 use crate::config::EtcdConfig;
 use crate::exit::Failure;
 
@@ -36,8 +35,7 @@ const BACKLOG: u32 = 4096;
 pub(super) struct Service {
     pub(super) config: EtcdConfig,
     pub(super) backend: Backend,
-    /// Knows the certificates.
-    pub(super) endpoint: Arc<Endpoint>,
+
     /// Who may have access to a foreign key.
     pub(super) access: raft_net::Access,
     /// Where the other members reach this node, as `HOST:PORT`.
@@ -80,7 +78,11 @@ impl Listener {
 impl Port {
     fn open(service: Service) -> Result<Port, Failure> {
         let config = &service.config;
-        let files = ForeignFiles::load(config, service.access)?;
+        let (gate, audit) = (
+            service.backend.gate.clone(),
+            service.backend.asker.connector.audit.clone(),
+        );
+        let files = ForeignFiles::load(config, service.access, gate.foreign.clone())?;
         let what = format!("etcd listener {}", config.listen);
         let account = service.backend.asker.connector.account().clone();
         let entrance = bind(config.listen)
@@ -91,10 +93,14 @@ impl Port {
         tracing::info!(%address, url, "serving the etcd API");
         let server = Server::new(Arc::new(service.backend), url);
         let foreign = files.subscribe();
-        let users = Users::new(config, service.endpoint, foreign.clone());
+        let plain = config.allows_plain().then_some(Proof::PlainEtcd {
+            is_admin: config.anonymous_admin,
+        });
         let reception = Arc::new(Reception::new(
             server.clone(),
-            users,
+            gate,
+            audit,
+            plain,
             account,
             service.connections_max,
         ));

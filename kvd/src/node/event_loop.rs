@@ -31,6 +31,7 @@ use super::disk::Disk;
 use super::disk::log_thread::FromLog;
 use super::etcd;
 use super::farewell::Farewell;
+use super::gate::Gate;
 use super::inbox::{Inbox, Queued};
 use super::links::Links;
 use super::links::knocks::Handshake;
@@ -105,6 +106,7 @@ struct EventLoop {
     clients: Clients,
 
     farewell: Farewell,
+    gate: Arc<Gate>,
     logins: Logins,
     etcd: Option<etcd::Listener>,
     backups: Backups,

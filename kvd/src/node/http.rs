@@ -1,7 +1,8 @@
 //! The HTTP endpoint, for browsers, `curl`, load balancers and Prometheus.
 //!
 //! On a loopback address it is plain HTTP and gives everybody who can connect the rights of the
-//! client `http`. On any other address it requires TLS and a client certificate, which has the same
+//! client `http`, which has only the status if the cluster has closed plain HTTP.
+//! On any other address it requires TLS and a client certificate, which has the same
 //! rights as over QUIC; only `/livez` and `/readyz` need none. While auth is enabled, a token from
 //! `/login` takes the place of both. Web pages of others must not use the endpoint through a
 //! browser: a request with an `Origin` or from another site is refused, and on loopback one with a
@@ -47,11 +48,13 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use kvd_account::Holder;
-use kvd_api::auth::Principal;
+use kvd_api::audit::Trail;
+use kvd_api::auth::{Operation, Principal};
 use kvd_api::cause::Phrase;
 use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
+use kvd_api::rights::Denials;
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use kvd_core::driver::answer_bytes;
 use kvd_etcd::Phase;
@@ -61,12 +64,13 @@ use tokio::time::{Instant, sleep};
 use self::caller::{Caller, admit, shield};
 use self::conditions::{etag, instead_of_value, number, unknown};
 use self::connections::Bounded;
-pub(super) use self::connections::{WatcherPlaces, share_descriptors};
+pub(super) use self::connections::{UsualPlaces, WatcherPlaces, share_descriptors};
 pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
 use super::entrance::Entrance;
 use super::farewell::Farewell;
+use super::gate::Gate;
 
 use super::asker::Asker;
 use super::clients::connection::Connection;
@@ -91,6 +95,7 @@ const JSON_GROWTH: usize = 6;
 /// What the endpoint serves.
 pub(super) struct Site {
     pub(super) asker: Asker,
+    pub(super) gate: Arc<Gate>,
     pub(super) logins: Logins,
     pub(super) metrics: Arc<Metrics>,
     pub(super) recent: Arc<Recent>,
@@ -102,6 +107,7 @@ pub(super) struct Site {
     /// Knows the certificates.
     pub(super) endpoint: Arc<raft_net::Endpoint>,
     pub(super) watchers: WatcherPlaces,
+    pub(super) connections: UsualPlaces,
     pub(super) farewell: Farewell,
     /// `limits.request_bytes`.
     pub(super) request_bytes: u64,
@@ -111,19 +117,18 @@ pub(super) struct Site {
 struct Endpoint {
     site: Arc<Site>,
     holder: Arc<Holder>,
+    trail: Arc<dyn Trail>,
+    /// The client gets only the status, because plain HTTP is closed.
+    is_closed: bool,
     /// Ends with the request, so the node releases what a client that has left waited for.
     connection: tokio::sync::Mutex<Connection>,
 }
 
-/// Serves at most `connections_max` concurrent connections. Returns the address where it listens.
+///  Returns the address where it listens.
 ///
 /// # Errors
 /// The address is taken, or not one of this machine.
-pub(super) async fn serve(
-    listen: SocketAddr,
-    connections_max: usize,
-    site: Site,
-) -> Result<SocketAddr, Failure> {
+pub(super) async fn serve(listen: SocketAddr, site: Site) -> Result<SocketAddr, Failure> {
     let what = format!("{} {listen}", Phrase::HttpListener.text());
     let listener = tokio::net::TcpListener::bind(listen)
         .await
@@ -175,7 +180,7 @@ pub(super) async fn serve(
         .layer(axum::middleware::map_response(shield))
         .with_state(site.clone());
     if address.ip().is_loopback() {
-        let listener = Bounded::new(entrance, connections_max);
+        let listener = Bounded::new(entrance, site.connections.clone());
         let router = router.into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async {
             report(
@@ -185,7 +190,7 @@ pub(super) async fn serve(
             )
         });
     } else {
-        let listener = Secured::new(entrance, connections_max, site.endpoint.clone());
+        let listener = Secured::new(entrance, &site);
         let router = probe::in_front_of(router, site);
         let router = router.into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async {
@@ -394,20 +399,29 @@ fn passed(status: &NodeStatus) -> impl Iterator<Item = &'static str> {
 }
 
 impl Endpoint {
-    fn new(site: Arc<Site>, principal: Principal, holder: Arc<Holder>) -> Endpoint {
-        let connection = site
-            .asker
-            .connector
-            .open_for(principal, holder.clone(), JSON_GROWTH)
-            .into();
+    fn new(site: Arc<Site>, principal: Principal, caller: Caller) -> Endpoint {
+        let trail = caller.trail(&site);
+        let is_closed = site.gate.is_closed_to(principal.borrowed());
+        let connection =
+            site.asker
+                .connector
+                .open_for(principal, caller.holder.clone(), JSON_GROWTH);
         Endpoint {
             site,
-            holder,
-            connection,
+            holder: caller.holder,
+            connection: connection.audited(trail.clone()).into(),
+            trail,
+            is_closed,
         }
     }
 
     async fn ask(&self, request: Request) -> Response {
+        if self.is_closed && request.row().access.operation != Operation::Status {
+            self.trail.refused(None, Denials::HTTP_REFUSAL);
+            return Response::Refused(Refusal::NotAuthorised {
+                why: Denials::HTTP_REFUSAL.to_owned(),
+            });
+        }
         let response = self.connection.lock().await.ask_or_refuse(request).await;
         self.site
             .pace

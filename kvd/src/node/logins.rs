@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvd_api::auth::{Principal, Role};
+use kvd_api::auth::Principal;
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use kvd_api::rights::PasswordHash;
@@ -29,6 +29,7 @@ use self::known::KnownPasswords;
 use self::records::{Outcome, Source};
 use self::uses::{Use, Uses};
 use super::clients::connection::Connector;
+use super::gate::{Gate, Proof};
 use super::shared::now_ms;
 
 /// How long the node may take to catch up with the cluster.
@@ -71,6 +72,7 @@ pub(super) struct Logins(Arc<Inner>);
 
 struct Inner {
     connector: Connector,
+    gate: Arc<Gate>,
     cluster: u32,
     token_lifetime: Duration,
     /// The rights that the node has applied.
@@ -91,12 +93,14 @@ struct CaughtUp {
 impl Logins {
     pub(super) fn new(
         connector: Connector,
+        gate: Arc<Gate>,
         cluster: u32,
         token_lifetime: Duration,
         store: &Store,
     ) -> Logins {
         Logins(Arc::new(Inner {
             connector,
+            gate,
             cluster,
             token_lifetime,
             posted: watch::Sender::new(store.shared_rights()),
@@ -151,7 +155,7 @@ impl Logins {
                 LoginError::WrongPassword
             });
         };
-        admitted(&rights, user, &hash)?;
+        self.admitted(user, &hash)?;
         let expires_ms = now_ms().saturating_add(self.token_lifetime_ms());
         Ok(hash.token(&secret, (self.0.cluster, user), expires_ms)?)
     }
@@ -252,7 +256,7 @@ impl Logins {
         let user = table.users.get(token.user()).filter(|_| table.is_enabled);
         let hash = user.and_then(|user| user.password.as_ref());
         match hash.filter(|hash| hash.accepts(token, self.0.cluster, time_ms)) {
-            Some(hash) => admitted(rights, token.user(), hash),
+            Some(hash) => self.admitted(token.user(), hash),
             None => Err(no_owner(rights)),
         }
     }
@@ -270,13 +274,14 @@ impl Logins {
         let rights = view.await.map(|view| view.store.shared_rights());
         last.insert(CaughtUp { began, rights }).rights.clone()
     }
-}
 
-/// The principal of a user who has proved to know its password, unless it is denied.
-fn admitted(rights: &Rights, user: &str, hash: &PasswordHash) -> Result<Principal, LoginError> {
-    let principal = Principal::new(Role::Client, user).with_credential(hash.credential());
-    let admitted = rights.admit(principal.borrowed());
-    admitted.map(|()| principal).map_err(LoginError::Refused)
+    /// The principal of a user who has proved to know its password, unless it is denied.
+    fn admitted(&self, user: &str, hash: &PasswordHash) -> Result<Principal, LoginError> {
+        let visitor = self.0.gate.enter(Proof::Password(user, hash.credential()));
+        visitor
+            .map(|it| it.principal.clone())
+            .map_err(|why| LoginError::Refused(why.into()))
+    }
 }
 
 fn no_owner(rights: &Rights) -> LoginError {

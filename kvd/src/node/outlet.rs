@@ -8,6 +8,8 @@ use tokio::sync::mpsc;
 
 use kvd_core::driver::answer_bytes;
 
+use super::audit::requests::Audited;
+
 /// A batch of answers ends when it has this many bytes.
 pub(super) const BATCH_BYTES: usize = 128 << 10;
 
@@ -28,6 +30,8 @@ pub(super) struct Outlet {
     holder: Arc<Holder>,
     /// How many times larger an answer can become when it is encoded.
     growth: usize,
+    /// `None` for parts of the node, and for the etcd API, which writes its own trail.
+    pub(super) audited: Option<Arc<Audited>>,
 }
 
 /// An [`Outlet`] that does not keep the stream of its client open.
@@ -45,13 +49,17 @@ impl Outlet {
                 sender,
                 holder,
                 growth,
+                audited: None,
             },
             Answers(receiver),
         )
     }
 
     /// Returns `false` if the client has disconnected.
-    pub(super) fn send(&self, frame: ResponseFrame) -> bool {
+    pub(super) fn send(&self, mut frame: ResponseFrame) -> bool {
+        if let Some(audited) = &self.audited {
+            audited.end(&mut frame);
+        }
         let bytes = answer_bytes(&frame.body);
         let charge =
             (bytes > REQUEST_BYTES).then(|| self.holder.charge(Kind::Answer, bytes * self.growth));

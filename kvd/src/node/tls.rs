@@ -1,7 +1,7 @@
 //! The certificates of a running node.
 
 pub(crate) mod certificates;
-pub(crate) mod certified;
 mod changes;
+pub(super) mod client_expiry;
 pub(crate) mod expiry;
 pub(crate) mod revocations;

@@ -19,6 +19,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use kvd_api::auth::{Credential, Principal, Role};
 use kvd_client::bootstrap::{ADMIN, BootstrapError, NewCluster};
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
@@ -92,10 +93,13 @@ impl FirstState {
     /// authority may have that name too.
     #[must_use]
     pub fn admin_name(&self) -> String {
-        let denied = &self.0.rights().table().denied;
-        let numbered = (2..=denied.len() + 1).map(|number| format!("{ADMIN}-{number}"));
+        let numbered = (2..).map(|number| format!("{ADMIN}-{number}"));
         let mut names = [ADMIN.to_owned()].into_iter().chain(numbered);
-        let free = names.find(|name| !denied.contains_key(name));
+        // The state cannot tell the new certificate from an earlier one.
+        let unknown = |name: &String| {
+            Principal::new(Role::Admin, name).with_credential(Credential::Certificate(0))
+        };
+        let free = names.find(|name| self.0.admit(unknown(name).borrowed()).is_ok());
         free.expect("there are more names than revocations")
     }
 

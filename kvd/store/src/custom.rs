@@ -17,6 +17,7 @@ use super::transaction::{self, Changes};
 use crate::machine::{
     Context, Erased, Items, MachineError, Machines, Outcome, Read, State, View, Write,
 };
+use crate::mark::Mark;
 
 /// Why a command or a query of a state machine is refused before it runs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -100,7 +101,7 @@ pub(super) fn run(
         .get_mut(&custom.machine[..])
         .expect("a command of version 1 or more makes the state");
     let mut tree = StateWriter {
-        changes: Changes::new(&mut state.data, revision),
+        changes: Changes::new(&mut state.data, revision, Mark::default()),
         refused: None,
     };
     let outcome = machine.apply(&mut State::new(&mut tree, context), &custom.command);

@@ -71,6 +71,7 @@ mod data;
 mod first_state;
 mod hash;
 mod key;
+mod mark;
 mod nested;
 mod outcome;
 mod record;

@@ -36,7 +36,7 @@ impl Store {
             Ok(plan) => plan,
             Err(result) => return (self.without_change(result), Undo::new()),
         };
-        let mut changes = Changes::new(&mut self.data, self.revision);
+        let mut changes = Changes::new(&mut self.data, self.revision, self.authors.mark);
         let mut deleted = Vec::new();
         for action in actions {
             match action {

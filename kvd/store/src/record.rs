@@ -9,22 +9,24 @@ use bytes::Bytes;
 use kvd_api::command::KeyValue;
 use serde::{Deserialize, Serialize};
 
+use crate::mark::Mark;
+
 /// The most bytes of key and value in a packed record. A read copies such a value, and shares a
 /// longer one.
 const PACKED_BYTES_MAX: usize = 1024;
 /// The two lengths at the start of a packed record.
 const LENGTHS_BYTES: usize = 4;
-/// The longest encoding of [`Numbers`]: four integers of up to 10 bytes.
-const NUMBERS_BYTES_MAX: usize = 40;
+/// The longest encoding of [`Numbers`]: five integers of up to 10 bytes.
+const NUMBERS_BYTES_MAX: usize = 50;
 
-/// What the numbers of a key without a lease take at most, with revisions below 2^56.
+/// What the numbers of a key without a lease take, with revisions below 2^35.
 const NUMBERS_BYTES_USUAL: usize = 20;
 /// The two counters of an [`Arc`].
 const COUNTERS_BYTES: usize = 16;
 /// What a [`Bytes`] allocates when it is first shared.
 const SHARING_BYTES: usize = 24;
 
-/// The versions and the lease of a key.
+/// The versions, the lease and the author of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Numbers {
     pub(crate) create_revision: u64,
@@ -32,17 +34,24 @@ pub(crate) struct Numbers {
     pub(crate) version: u64,
     /// The lease that deletes the key when it ends; 0 for none.
     pub(crate) lease: u64,
+    /// Snapshots keep it only for present values.
+    pub(crate) mark: Mark,
 }
 
 impl Numbers {
+    fn encode(self, buffer: &mut [u8; NUMBERS_BYTES_MAX]) -> &[u8] {
+        postcard::to_slice(&self, buffer).expect("the longest numbers fit")
+    }
+
     /// The numbers of a key after a write at this revision.
-    pub(crate) fn after(old: Option<&Record>, revision: u64, lease: u64) -> Numbers {
+    pub(crate) fn after(old: Option<&Record>, revision: u64, lease: u64, mark: Mark) -> Numbers {
         let old = old.map(Record::numbers);
         Numbers {
             create_revision: old.map_or(revision, |old| old.create_revision),
             mod_revision: revision,
             version: old.map_or(1, |old| old.version + 1),
             lease,
+            mark,
         }
     }
 }
@@ -60,9 +69,10 @@ enum Layout {
 }
 
 struct Parts {
-    key: Box<[u8]>,
+    /// The key, and then the numbers in postcard.
+    head: Box<[u8]>,
+    key_bytes: usize,
     value: Bytes,
-    numbers: Numbers,
 }
 
 const _: () = assert!(size_of::<Record>() == 2 * size_of::<usize>());
@@ -78,10 +88,13 @@ impl Record {
 
     /// A record that has a [`Record::shared_value`], however short the value is.
     pub(crate) fn sharing(key: &[u8], value: Bytes, numbers: Numbers) -> Record {
+        let head = [key, numbers.encode(&mut [0; NUMBERS_BYTES_MAX])]
+            .concat()
+            .into();
         Record(Layout::Apart(Arc::new(Parts {
-            key: key.into(),
+            head,
+            key_bytes: key.len(),
             value,
-            numbers,
         })))
     }
 
@@ -89,9 +102,11 @@ impl Record {
     pub(crate) fn to_copy(&self) -> Record {
         match &self.0 {
             Layout::Packed(packed) => Record(Layout::Packed(packed[..].into())),
-            Layout::Apart(it) => {
-                Record::sharing(&it.key, Bytes::copy_from_slice(&it.value), it.numbers)
-            }
+            Layout::Apart(it) => Record::sharing(
+                self.key(),
+                Bytes::copy_from_slice(&it.value),
+                self.numbers(),
+            ),
         }
     }
 
@@ -99,7 +114,7 @@ impl Record {
     pub(crate) fn key(&self) -> &[u8] {
         match &self.0 {
             Layout::Packed(packed) => &packed[LENGTHS_BYTES..key_end(packed)],
-            Layout::Apart(parts) => &parts.key,
+            Layout::Apart(parts) => &parts.head[..parts.key_bytes],
         }
     }
 
@@ -112,11 +127,11 @@ impl Record {
     }
 
     pub(crate) fn numbers(&self) -> Numbers {
-        match &self.0 {
-            Layout::Packed(packed) => postcard::from_bytes(&packed[key_end(packed)..])
-                .expect("the numbers follow the key"),
-            Layout::Apart(parts) => parts.numbers,
-        }
+        let after_key = match &self.0 {
+            Layout::Packed(packed) => &packed[key_end(packed)..],
+            Layout::Apart(parts) => &parts.head[parts.key_bytes..],
+        };
+        postcard::from_bytes(after_key).expect("the numbers follow the key")
     }
 
     /// The value, if it has an allocation of its own.
@@ -142,7 +157,7 @@ impl Record {
     pub(crate) fn memory_bytes(&self) -> u64 {
         match &self.0 {
             Layout::Packed(_) => Record::memory_for(self.key().len(), self.value().len()),
-            Layout::Apart(parts) => memory_apart(parts.key.len(), parts.value.len()),
+            Layout::Apart(parts) => memory_apart(parts.key_bytes, parts.value.len()),
         }
     }
 
@@ -177,7 +192,12 @@ impl Record {
 
 fn memory_apart(key_bytes: usize, value_bytes: usize) -> u64 {
     let parts = COUNTERS_BYTES + size_of::<Parts>();
-    let blocks = [parts, key_bytes, value_bytes, SHARING_BYTES];
+    let blocks = [
+        parts,
+        key_bytes + NUMBERS_BYTES_USUAL,
+        value_bytes,
+        SHARING_BYTES,
+    ];
     blocks.into_iter().map(block_bytes).sum()
 }
 
@@ -190,7 +210,7 @@ fn block_bytes(bytes: usize) -> u64 {
 
 fn pack(key: &[u8], value: &[u8], numbers: Numbers) -> Arc<[u8]> {
     let mut buffer = [0; NUMBERS_BYTES_MAX];
-    let numbers = postcard::to_slice(&numbers, &mut buffer).expect("the longest numbers fit");
+    let numbers = numbers.encode(&mut buffer);
     let length = |part: &[u8]| u16::try_from(part.len()).expect("at most PACKED_BYTES_MAX");
     let lengths = [length(key).to_le_bytes(), length(numbers).to_le_bytes()];
     let parts = [lengths.as_flattened(), key, numbers, value];
@@ -251,6 +271,7 @@ mod tests {
             mod_revision: u64::MAX - 2,
             version: u64::MAX - 1,
             lease: u64::MAX,
+            mark: Mark(u64::MAX),
         };
         for key in lengths.map(|len| vec![b'k'; len]) {
             for value in lengths.map(|len| vec![b'v'; len]) {

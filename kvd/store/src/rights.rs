@@ -1,11 +1,11 @@
 //! The table of users, roles and denied clients, with what makes a check of it quick.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::OnceLock;
 
-use kvd_api::auth::{Credential, PrincipalRef, Role};
+use kvd_api::auth::{PrincipalRef, Role};
 use kvd_api::codec;
-use kvd_api::rights::{Level, OwnRights, ROOT, RightsTable, User};
+use kvd_api::rights::{Denials, Level, OwnRights, ROOT, RightsTable, User};
 
 use self::coverage::Coverage;
 use crate::hash::content_hash;
@@ -23,7 +23,7 @@ pub struct Rights {
     changed_at: u64,
     /// The hash and the size of the encoded table.
     digest: (u64, u64),
-    denied_serials: BTreeSet<Credential>,
+    denials: Denials,
     /// One for each user. It is computed at the user's first request. The map is only searched, so its
     /// order cannot make replicas differ.
     allowed: HashMap<String, OnceLock<Allowed>>,
@@ -39,15 +39,17 @@ struct Allowed {
 
 impl Rights {
     pub(crate) fn new(table: RightsTable, changed_at: u64) -> Rights {
-        let encoded = codec::extend(Vec::new(), &table);
-        let serials = table.denied.keys().map(|who| Credential::of_serial(who));
+        let encoded = table
+            .guard
+            .iter()
+            .fold(codec::extend(Vec::new(), &table), codec::extend);
         let users = table
             .users
             .keys()
             .map(|name| (name.clone(), OnceLock::new()));
         Rights {
             digest: (content_hash(&encoded), encoded.len() as u64),
-            denied_serials: serials.collect(),
+            denials: Denials::of(table.denial_entries()),
             allowed: users.collect(),
             changed_at,
             table,
@@ -71,7 +73,10 @@ impl Rights {
             Role::Internal => true,
             Role::Admin => !(self.table.is_enabled && who.is_anonymous()),
             Role::Client | Role::Http => {
-                self.table.is_enabled && self.allowed(who).is_some_and(|it| it.is_root)
+                // While auth is off, nobody checks passwords.
+                let counts =
+                    self.table.is_enabled || self.table.counts_root() && !who.has_password();
+                counts && self.allowed(who).is_some_and(|it| it.is_root)
             }
             _ => false,
         }

@@ -123,6 +123,8 @@ pub struct SessionTable {
     /// Sessions by the index of their last use. Log time does not decrease, so they also expire in
     /// this order.
     by_use: CowMap<u64, u64>,
+    /// The number of sessions of each name.
+    by_user: CowMap<String, usize>,
     kept_bytes: u64,
 }
 
@@ -140,6 +142,18 @@ impl SessionTable {
     /// The approximate size of all kept results, in bytes.
     pub fn kept_bytes(&self) -> u64 {
         self.kept_bytes
+    }
+
+    /// The number of sessions of the principals with this name.
+    pub fn count_of(&self, user: &str) -> usize {
+        self.by_user.get(user).copied().unwrap_or(0)
+    }
+
+    fn count_for(&mut self, user: &str, change: isize) {
+        match self.count_of(user).saturating_add_signed(change) {
+            0 => self.by_user.remove(user),
+            count => self.by_user.insert(user.to_owned(), count),
+        };
     }
 
     /// Whether a principal has a session with this name.
@@ -192,6 +206,7 @@ impl SessionTable {
         let window = session.next.checked_sub(session.done_below);
         let valid = session.kept_bytes == bytes && window == Some(session.kept.len() as u64);
         self.kept_bytes += bytes;
+        self.count_for(&session.principal.name, 1);
         valid
             && self.by_use.insert(session.used_at_index, id).is_none()
             && self
@@ -236,6 +251,7 @@ impl SessionTable {
             .expect("by_use names only sessions in by_id");
         self.by_name
             .remove(&(session.name, session.principal.clone()));
+        self.count_for(&session.principal.name, -1);
         self.kept_bytes -= session.kept_bytes;
     }
 
@@ -313,6 +329,7 @@ impl SessionTable {
             used_at_index: index,
             closed: false,
         };
+        self.count_for(&principal.name, 1);
         self.by_name.insert((name, principal), index);
         self.by_use.insert(index, index);
         self.by_id.insert(index, Arc::new(session));

@@ -8,6 +8,7 @@
 //!            version 4: Header, Members..., Sessions..., Machines..., Leases..., History,
 //!                       Past..., Changes..., LeasedData..., End
 //!            version 5: as version 4, with Etcd, Clock, Rights and LeaseOwners... after Changes
+//!            version 6: as version 5, with Guard, Authors... and MarkedData... for LeasedData...
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -15,8 +16,9 @@
 //! elements and a CRC of all previous bytes. The same state gives the same bytes on every replica.
 //!
 //! Version 2 added the blocks with members, version 3 those with the states of the users' state
-//! machines, version 4 leases and past revisions, and version 5 the table of etcd's API, rights
-//! and authors. A snapshot without such blocks has the lower version, so that older programs can
+//! machines, version 4 leases and past revisions, version 5 the table of etcd's API, rights
+//! and authors, and version 6 revoked keys and the authors of present values.
+//! A snapshot without such blocks has the lower version, so that older programs can
 //! read it.
 //!
 //! [`SnapshotWriter`] produces the blocks from a clone of the store. [`SnapshotReader`] takes bytes
@@ -35,6 +37,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use self::blocks::Block;
 use crate::history::{Dated, Signature};
+use crate::mark::Mark;
 use crate::record::{Numbers, Record};
 
 mod blocks;
@@ -53,10 +56,6 @@ pub const SNAPSHOT_MAGIC: [u8; 8] = *b"KVDSNAP\0";
 /// The highest version of the format that this program reads.
 pub const SNAPSHOT_VERSION: u32 = Feature::ALL.snapshot;
 const FIRST_VERSION: u32 = Feature::BASE.snapshot;
-/// The [`SnapshotHeader::cluster_version`] that stands for [`Feature::ACCOUNT`]. Releases ignore
-/// that field, so they still read such a backup.
-const ACCOUNT_CLUSTER_VERSION: u32 = 2;
-
 const PRELUDE_BYTES: usize = 16;
 const BLOCK_HEADER_BYTES: usize = 16;
 /// A block ends when it reaches this size. It is small, so that it can be sent and checked while
@@ -101,6 +100,12 @@ enum BlockKind {
     Rights = 14,
     /// Leases with their creators.
     LeaseOwners = 15,
+    /// The guard of the table of rights.
+    Guard = 16,
+    /// The authors of values, with their numbers.
+    Authors = 17,
+    /// Keys and values with their leases and marks, in place of `Data`.
+    MarkedData = 18,
 }
 
 impl BlockKind {
@@ -121,6 +126,9 @@ impl BlockKind {
             BlockKind::Clock,
             BlockKind::Rights,
             BlockKind::LeaseOwners,
+            BlockKind::Guard,
+            BlockKind::Authors,
+            BlockKind::MarkedData,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -141,8 +149,10 @@ impl BlockKind {
             BlockKind::Clock => 9,
             BlockKind::Rights => 10,
             BlockKind::LeaseOwners => 11,
-            BlockKind::Data | BlockKind::LeasedData => 12,
-            BlockKind::End => 13,
+            BlockKind::Guard => 12,
+            BlockKind::Authors => 13,
+            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 14,
+            BlockKind::End => 15,
         }
     }
 
@@ -162,6 +172,9 @@ impl BlockKind {
             BlockKind::Etcd => Feature::ETCD.snapshot,
             BlockKind::Clock => Feature::AUTHORS.snapshot,
             BlockKind::Rights | BlockKind::LeaseOwners => Feature::RIGHTS.snapshot,
+            BlockKind::Guard | BlockKind::Authors | BlockKind::MarkedData => {
+                Feature::GUARD.snapshot
+            }
         }
     }
 }
@@ -306,12 +319,13 @@ impl<'a> LeasedItem<'a> {
         }
     }
 
-    fn record(&self) -> Record {
+    fn record(&self, mark: Mark) -> Record {
         let numbers = Numbers {
             create_revision: self.item.create_revision,
             mod_revision: self.item.mod_revision,
             version: self.item.version,
             lease: self.lease,
+            mark,
         };
         Record::new(self.item.key, self.item.value, numbers)
     }

@@ -22,6 +22,7 @@ use super::map::CowMap;
 use super::record::Record;
 use super::session::Session;
 use super::store::Store;
+use crate::mark::Mark;
 
 /// Identifies the algorithm. Hashes of different algorithms are never compared. It includes
 /// [`HASH_ALGORITHM`](super::HASH_ALGORITHM) but has its own numbers: when that one changes, this
@@ -80,7 +81,7 @@ impl Store {
         if let Some(table) = self.etcd() {
             hasher.bytes(&codec::extend(Vec::new(), table));
         }
-        if self.rights.changed_at() > 0 {
+        if self.rights.changed_at() > 0 || self.is_guarded() {
             hasher.word(self.rights.digest());
             hasher.word(self.leases.owners.len() as u64);
         }
@@ -139,6 +140,9 @@ fn note_history(hasher: &mut Hasher, history: &History, chosen: u64) {
 fn note_data(hasher: &mut Hasher, data: &Data, chosen: u64) {
     hasher.word(data.len() as u64);
     slice(data.keys(), chosen, SLICE_KEYS, |key, _| {
+        if let Mark(mark @ 1..) = key.record().numbers().mark {
+            hasher.word(mark);
+        }
         note_record(hasher, key.record())
     });
 }

@@ -32,6 +32,7 @@ use super::rights::Rights;
 use super::session::{Decision, SessionTable};
 use super::transaction::{self, Undo};
 use crate::machine::{Context, Machines};
+use crate::mark::Authors;
 
 mod follow;
 mod leases;
@@ -212,8 +213,7 @@ pub struct Store {
     pub(super) rights: Arc<Rights>,
     /// `None` until the first [`Command::Clock`].
     pub(super) clock_offset_ms: Option<i64>,
-    /// A [`Command::EndSessions`] was applied, so all members know its feature. No result depends on this.
-    pub(super) knows_account: bool,
+    pub(super) authors: Authors,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -246,7 +246,7 @@ impl Store {
             etcd: None,
             rights: Arc::default(),
             clock_offset_ms: None,
-            knows_account: false,
+            authors: Authors::default(),
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
@@ -467,9 +467,16 @@ impl Store {
             Instruction::Etcd(change) => (self.change_etcd(change), Undo::new()),
             Instruction::Rights(changes) => (self.change_rights(who, changes), Undo::new()),
             Instruction::EndSessions { keep } => {
-                self.knows_account = true;
                 let limits = &self.limits.sessions;
                 self.sessions.end_oldest(keep, self.log_time_ms, limits);
+                (self.without_results(), Undo::new())
+            }
+            Instruction::Guard {
+                unix_ms,
+                closes_http,
+            } => {
+                self.set_clock(unix_ms);
+                self.begin_guard(who, closes_http);
                 (self.without_results(), Undo::new())
             }
             Instruction::Clock { unix_ms } => {
@@ -636,7 +643,7 @@ impl Store {
     #[doc(hidden)]
     pub fn feature(&self) -> Feature {
         let parts = [
-            (Feature::ACCOUNT, self.knows_account),
+            (Feature::GUARD, self.is_guarded()),
             (Feature::AUTHORS, self.clock_offset_ms.is_some()),
             (Feature::RIGHTS, self.rights.changed_at() > 0),
             (Feature::ETCD, self.etcd.is_some()),
@@ -647,6 +654,10 @@ impl Store {
         let used = parts.iter().filter(|(_, is_used)| *is_used);
         let latest = used.max_by_key(|(feature, _)| (feature.peer, feature.snapshot));
         latest.map_or(Feature::BASE, |(feature, _)| *feature)
+    }
+
+    pub(crate) fn is_guarded(&self) -> bool {
+        self.rights.table().guard.is_some()
     }
 
     /// The released name for: the state has parts of command version 6 or later.

@@ -18,6 +18,7 @@ use super::key::Key;
 use super::lease::LeaseTable;
 use super::record::{Numbers, Record};
 use super::store::Store;
+use crate::mark::Mark;
 
 /// The remaining room in an answer.
 pub(crate) struct Room {
@@ -208,6 +209,7 @@ pub(super) struct Changes<'a> {
     pub(super) data: &'a mut Data,
     /// The revision of all writes of the command.
     pub(super) revision: u64,
+    mark: Mark,
     pub(super) undo: Undo,
 }
 
@@ -224,7 +226,7 @@ impl Store {
     /// Begins to run a command that is not nested.
     pub(crate) fn execution(&mut self, reads: Reads) -> Execution<'_> {
         Execution {
-            changes: Changes::new(&mut self.data, self.revision),
+            changes: Changes::new(&mut self.data, self.revision, self.authors.mark),
             leases: &self.leases,
             limits: &self.limits,
             room: Room::new(&self.limits),
@@ -235,9 +237,10 @@ impl Store {
 
 impl<'a> Changes<'a> {
     /// Nothing is changed yet. `revision` is the revision of the store before the command.
-    pub(super) fn new(data: &'a mut Data, revision: u64) -> Changes<'a> {
+    pub(super) fn new(data: &'a mut Data, revision: u64, mark: Mark) -> Changes<'a> {
         Changes {
             data,
+            mark,
             revision: revision + 1,
             undo: Undo::new(),
         }
@@ -272,9 +275,9 @@ impl<'a> Changes<'a> {
         make: impl FnOnce(Numbers) -> Record,
     ) -> u64 {
         let revision = self.revision;
-        let (old, new) = self
-            .data
-            .write(key, |old| make(Numbers::after(old, revision, lease)));
+        let (old, new) = self.data.write(key, |old| {
+            make(Numbers::after(old, revision, lease, self.mark))
+        });
         let version = new.record().numbers().version;
         self.undo.push(Changed::by_write(old, new));
         version

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 
 use super::frame::{FrameBuffer, FrameError, PREFIX_BYTES, prefix};
@@ -249,6 +250,7 @@ pub(crate) type Guard = Arc<ServedClient>;
 pub(crate) struct ServedClient {
     /// The serial number of its certificate.
     pub(crate) serial: String,
+    pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) _gone: tokio::sync::oneshot::Sender<std::convert::Infallible>,
 }
 
@@ -265,6 +267,12 @@ impl FrameReceiver {
     #[must_use]
     pub fn client_serial(&self) -> Option<&str> {
         self.reader.guard.as_ref().map(|it| it.serial.as_str())
+    }
+
+    /// The chain of that certificate; empty for other receivers.
+    #[must_use]
+    pub fn client_chain(&self) -> &[CertificateDer<'static>] {
+        self.reader.guard.as_ref().map_or(&[], |it| &it.chain)
     }
 }
 

@@ -23,21 +23,29 @@ use raft_net::pki::read_certificate;
 use super::authorities::Authorities;
 use crate::cli::{CertVerb, Global};
 use crate::command::Answer;
-use crate::connect::Session;
+use crate::connect::{Session, certificate_files};
 use crate::fault::Fault;
 use crate::memory::Memory;
 
 pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Result<Answer, Fault> {
     // The node on this machine may belong to another cluster than the certificates.
     let session = || Session::without_socket(global, memory);
+    // These commands need no certificate, so without one the admin socket serves.
+    let any_session = || {
+        if certificate_files(global).is_ok() {
+            session()
+        } else {
+            Session::new(global, memory)
+        }
+    };
     match verb {
         CertVerb::Issue(args) => issue::run(&args, global, session).await,
-        CertVerb::List => list::run(global, &session()?).await,
+        CertVerb::List => list::run(&any_session()?).await,
         CertVerb::Inspect { files } => list::inspect(&files),
         CertVerb::Renew(args) => renew::run(&args, global, session).await,
         CertVerb::Retire(args) => retire::run(&args, global, &session()?).await,
-        CertVerb::Allow(args) => allow::run(&args, global, &session()?).await,
-        CertVerb::Revoke(args) => revoke::run(&args, global, &session()?).await,
+        CertVerb::Allow(args) => allow::run(&args, global, &any_session()?).await,
+        CertVerb::Revoke(args) => revoke::run(&args, global, &any_session()?).await,
     }
 }
 

@@ -14,6 +14,7 @@ use raft_net::pki::PkiError;
 use serde_json::Value;
 
 use crate::cli::InitArgs;
+use crate::command::rights::http::open_door;
 use crate::connect::contexts_file;
 use crate::document::Document as _;
 use crate::document::cluster::{ClusterCreated, ClusterName, FoundingNode};
@@ -34,7 +35,13 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         .clone()
         .unwrap_or_else(|| PathBuf::from(&args.name));
     let founding = NewCluster::of(&args.name, nodes, args.days)?;
-    let founding = founding.with_extras(args.extras.to_extras())?;
+    let extras = args.extras.to_extras();
+    let closes_http = args.close_http || extras.opens_etcd() && args.http.is_empty();
+    let founding = founding.with_extras(if closes_http {
+        extras.with_http_closed()
+    } else {
+        extras
+    })?;
     founding.write(&dir)?;
     let context = match &context_file {
         Some(file) => Some(add_context(file, &args.name, &dir, founding.nodes())?),
@@ -45,6 +52,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         cluster: founding.cluster(),
         nodes: founding.nodes().to_vec(),
         extras: founding.extras().clone(),
+        closes_http,
         dir,
         context,
     })
@@ -152,6 +160,7 @@ pub(crate) struct Made {
     dir: PathBuf,
     nodes: Vec<NewNode>,
     extras: Extras,
+    closes_http: bool,
     context: Option<Added>,
 }
 
@@ -189,6 +198,21 @@ impl Made {
         lines.push("With etcdctl:".to_owned());
         lines.push(format!("  {command} endpoint health"));
         lines
+    }
+
+    fn http_line(&self) -> Option<String> {
+        if self.closes_http {
+            return Some("Plain HTTP serves only probes, status and metrics; kvctl auth http open changes that.".to_owned());
+        }
+        let is_on_servers =
+            self.extras.opens_etcd() || self.nodes.iter().any(|it| !it.listen.ip().is_loopback());
+        let plain = self
+            .nodes
+            .iter()
+            .filter(|it| it.http.is_some_and(|it| it.ip().is_loopback()));
+        let warning = open_door(&Vec::from_iter(plain.map(|it| it.name.clone())))
+            .filter(|_| is_on_servers)?;
+        Some(format!("Warning: {warning}."))
     }
 
     fn shown_dir(&self) -> String {
@@ -253,6 +277,7 @@ impl View for Made {
         ));
         lines.push("Then:                                    kvctl health --wait 30s".to_owned());
         lines.extend(self.etcd_lines());
+        lines.extend(self.http_line());
         lines.push(String::new());
         lines.join("\n").into_bytes()
     }

@@ -60,6 +60,12 @@ async fn kept_changes(client: &Client, key: &Bytes, details: Details) -> Result<
                 .map(|it| details.of(it, authorship)),
         );
     }
+    if kept.is_empty()
+        && details.authors
+        && let Some((present, author)) = client.authored(key.clone()).await?
+    {
+        kept.push(details.of(present.into(), Some(&author)));
+    }
     Ok(kept)
 }
 

@@ -1,16 +1,14 @@
 //! `kvctl auth`: decides whether users and roles count.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kvd_api::control::SeenClient;
 use kvd_api::rights::{ROOT, RightsChange, RightsTable};
 use kvd_api::wording::counted;
-use kvd_client::client::NodeError;
 
+use super::known::Known;
 use super::table::{Editor, with_table};
-use super::{Shown, listed};
-use crate::cli::{AuthVerb, Global};
+use super::{Shown, admins, http, listed};
+use crate::cli::{AuthVerb, Global, HttpDoor};
 use crate::command::Answer;
 use crate::connect::Session;
 use crate::document::rights::{AuthStatus, AuthSwitched};
@@ -26,13 +24,16 @@ pub(crate) async fn run(
         AuthVerb::Enable { dry_run } => enable(editor, dry_run).await,
         AuthVerb::Disable { dry_run } => disable(editor, dry_run).await,
         AuthVerb::Status => Ok(status(&editor.table)),
+        AuthVerb::Admins => Ok(admins::list(editor).await),
+        AuthVerb::Http { door } => http::switch(editor, door == HttpDoor::Close).await,
     })
     .await
 }
 
 async fn enable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
-    let seen = seen_clients(editor).await;
-    let without_access = without_access(&editor.table, &seen, SystemTime::now());
+    let known = editor.known().await;
+    known.note_gaps(&editor.printer);
+    let without_access = without_access(&editor.table, &known);
     let losses = losses(&without_access);
     let facts = AuthSwitched {
         ok: true,
@@ -53,7 +54,8 @@ async fn enable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
 }
 
 async fn disable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
-    const EFFECT: &str = "Every client that is not revoked will read and write all keys.";
+    const EFFECT: &str = "Every client with a certificate that is not revoked will read and write all keys, and so will \
+        callers on loopback, unless plain HTTP is closed. Clients with TLS and only a password are shut out.";
     let facts = AuthSwitched {
         ok: true,
         dry_run,
@@ -90,36 +92,10 @@ fn state(is_enabled: bool) -> &'static str {
     if is_enabled { "enabled" } else { "disabled" }
 }
 
-/// The clients that the nodes have seen. The table lacks certificates that an older release issued.
-async fn seen_clients(editor: &Editor<'_>) -> Vec<SeenClient> {
-    let mut seen = Vec::new();
-    for node in &editor.client.cluster_status().await.nodes {
-        let clients = match &node.status {
-            Ok(_) => editor.client.seen_clients(node).await,
-            Err(found) => Err(NodeError::Unreachable(found.clone())),
-        };
-        match clients {
-            Ok(clients) => seen.extend(clients),
-            Err(error) => {
-                let name = node.name.as_ref().unwrap_or(&node.address);
-                let note = format!("note: the clients of {name} are not known: {error}");
-                editor.printer.note(note);
-            }
-        }
-    }
-    seen
-}
-
 /// The users, and the owners of certificates in use or still valid, that have no right to any key.
-fn without_access(table: &RightsTable, seen: &[SeenClient], now: SystemTime) -> Vec<String> {
-    let certificates = table.issued.iter().filter(|(serial, (it, _))| {
-        let is_valid = UNIX_EPOCH + Duration::from_millis(it.expires_ms) > now;
-        is_valid && !it.is_admin && !table.denied.contains_key(*serial)
-    });
-    let owners = certificates.map(|(_, (it, _))| &it.name);
-    let is_served = |it: &&SeenClient| !it.is_admin && !table.denied.contains_key(&it.serial);
-    let visitors = seen.iter().filter(is_served).map(|it| &it.name);
-    let names: BTreeSet<&String> = owners.chain(visitors).chain(table.users.keys()).collect();
+fn without_access(table: &RightsTable, known: &Known) -> Vec<String> {
+    let owners = known.valid().filter(|it| !it.is_admin).map(|it| &it.name);
+    let names: BTreeSet<&String> = owners.chain(table.users.keys()).collect();
     let gives_keys =
         |role: &String| role == ROOT || table.roles.get(role).is_some_and(|it| !it.is_empty());
     let has_keys = |name: &String| {
@@ -149,6 +125,7 @@ fn status(table: &RightsTable) -> Answer {
         enabled: table.is_enabled,
         users: table.users.len(),
         roles: table.roles.len(),
+        http_closed: table.closes_http() == Some(true),
     };
     let effect = match facts.enabled {
         true => "each client may use only the keys of its roles",
@@ -156,9 +133,14 @@ fn status(table: &RightsTable) -> Answer {
     };
     let state = state(facts.enabled);
     let (users, roles) = (counted(facts.users, "user"), counted(facts.roles, "role"));
+    let http = if facts.http_closed {
+        "plain HTTP is closed\n"
+    } else {
+        ""
+    };
     let fields = [state, &facts.users.to_string(), &facts.roles.to_string()];
     Answer::done(Shown {
-        human: format!("auth is {state}: {effect}\n{users}, {roles}\n"),
+        human: format!("auth is {state}: {effect}\n{users}, {roles}\n{http}"),
         plain: record(fields.map(str::as_bytes)),
         facts,
         list: None,

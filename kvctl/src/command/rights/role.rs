@@ -181,8 +181,13 @@ fn show(table: &RightsTable, name: &str) -> Result<Answer, Fault> {
         true => "It has no user.".to_owned(),
         false => format!("Users: {}", users.join(", ")),
     };
+    let others = if name == ROOT {
+        "Other administrators need no role; kvctl auth admins lists all.\n"
+    } else {
+        ""
+    };
     Ok(Answer::done(Shown {
-        human: format!("role {} {rights}{users}\n", named(name)),
+        human: format!("role {} {rights}{users}\n{others}", named(name)),
         plain: [plain(&facts), permission::records(&alone)].concat(),
         facts,
         list: None,

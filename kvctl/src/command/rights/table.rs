@@ -4,6 +4,7 @@ use kvd_api::protocol::Consistency;
 use kvd_api::rights::{RightsChange, RightsTable};
 use kvd_client::client::{Client, ClientError};
 
+use super::known::Known;
 use crate::cli::Global;
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
@@ -69,6 +70,21 @@ pub(in crate::command) async fn change(
     Ok(client.change_rights(changes).await.map_err(fault)??)
 }
 
+/// As [`change`], but leaves out the changes about keys while a member is older. Returns whether they
+/// were made.
+pub(in crate::command) async fn change_with_keys(
+    client: &Client,
+    mut changes: Vec<RightsChange>,
+) -> Result<bool, Fault> {
+    match client.change_rights(changes.clone()).await {
+        Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
+            changes.retain(|it| !it.needs_guard());
+            change(client, changes).await.map(|()| false)
+        }
+        answer => Ok(answer.map_err(fault)?.map(|()| true)?),
+    }
+}
+
 /// The error of a request about rights. The usual advice is about keys.
 pub(super) fn fault(error: ClientError) -> Fault {
     match error {
@@ -89,6 +105,15 @@ pub(super) fn fault(error: ClientError) -> Fault {
 impl Editor<'_> {
     pub(super) async fn change(&self, one: RightsChange) -> Result<(), Fault> {
         change(self.client, vec![one]).await
+    }
+
+    pub(super) async fn known(&self) -> Known {
+        Known::ask(
+            &self.table,
+            self.client,
+            &self.client.cluster_status().await,
+        )
+        .await
     }
 
     /// Names the cluster, and asks on a terminal. `action` begins the question: "Remove role app".

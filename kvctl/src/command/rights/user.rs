@@ -3,6 +3,7 @@
 use kvd_api::auth::{Principal, Role};
 use kvd_api::rights::{OwnRights, ROOT, RightsChange, RightsRefusal, RightsTable, User};
 
+use super::known::Known;
 use super::password::{self, Source};
 use super::table::{Editor, Subject, with_table};
 use super::{Shown, listed, named, permission};
@@ -64,6 +65,10 @@ async fn add(editor: &Editor<'_>, name: &str, source: Option<Source>) -> Result<
 async fn remove(editor: &Editor<'_>, name: &str, dry_run: bool) -> Result<Answer, Fault> {
     find(&editor.table, name)?;
     let user = format!("user {}", named(name));
+    editor.printer.note(match editor.table.guard {
+Some(_) => "note: this revokes every certificate with that name for good, except the one in use here",
+None => "note: this revokes the certificates with that name only if all members run 0.1.2 or later",
+});
     if dry_run {
         return Ok(editor.would_change(format!("{user} would be removed"), Subject::User(name)));
     }
@@ -83,7 +88,9 @@ async fn grant(editor: &Editor<'_>, args: &MembershipArgs) -> Result<Answer, Fau
     };
     editor.change(change).await?;
     note_if_revoked(editor, user);
-    editor.note_if_off();
+    if role != ROOT || !editor.table.counts_root() {
+        editor.note_if_off();
+    }
     let effect = if role == ROOT {
         ", which may do everything"
     } else {
@@ -128,9 +135,21 @@ fn note_if_revoked(editor: &Editor<'_>, name: &str) {
 
 pub(in crate::command) fn revoked_note(name: &str) -> String {
     format!(
-        "warning: the name {} is revoked, so the cluster refuses it; kvctl cert allow undoes that",
+        "warning: the name {} is revoked, so the cluster refuses it; kvctl cert allow frees it for new certificates",
         named(name)
     )
+}
+
+/// Roles do not limit an administrator's certificate with the same name.
+pub(in crate::command) fn admin_note(table: &RightsTable, name: &str) -> Option<String> {
+    let serials = Vec::from_iter(
+        Known::of(table)
+            .valid()
+            .filter(|it| it.is_admin && it.name == name)
+            .map(|it| it.serial.clone()),
+    );
+    let (name, all) = (named(name), listed(&serials));
+    (!serials.is_empty()).then(|| format!("warning: {name} also has an administrator's certificate, which may do everything: {all}"))
 }
 
 fn find<'a>(table: &'a RightsTable, name: &str) -> Result<&'a User, Fault> {
@@ -141,7 +160,7 @@ fn find<'a>(table: &'a RightsTable, name: &str) -> Result<&'a User, Fault> {
 /// What the owner of a client's certificate with this name may do.
 pub(in crate::command) fn rights_of(table: &RightsTable, name: &str) -> OwnRights {
     let user = table.users.get(name);
-    let is_admin = table.is_enabled && user.is_some_and(|it| it.roles.contains(ROOT));
+    let is_admin = table.counts_root() && user.is_some_and(|it| it.roles.contains(ROOT));
     OwnRights::new(Principal::new(Role::Client, name), is_admin, table, user)
 }
 
@@ -174,6 +193,9 @@ fn show(editor: &Editor<'_>, name: &str) -> Result<Answer, Fault> {
         lines => format!("may:\n{lines}"),
     };
     let password = if user.password { "yes" } else { "no" };
+    admin_note(table, name)
+        .into_iter()
+        .for_each(|note| editor.printer.note(note));
     let about = format!("Roles: {}\nPassword: {password}", listed(&user.roles));
     Ok(Answer::done(Shown {
         human: format!("user {} {rights}{about}\n", named(name)),

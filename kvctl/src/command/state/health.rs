@@ -12,6 +12,7 @@ use super::status::Status;
 use crate::cli::HealthArgs;
 use crate::command::Answer;
 use crate::command::nodes::check_admitted;
+use crate::command::rights::http::find_open_door;
 use crate::command::trust::Trust;
 use crate::connect::Session;
 use crate::document::cluster::HealthVerdict;
@@ -46,11 +47,17 @@ impl Checked {
     }
 
     /// A cluster that has answered a read.
-    fn serving(status: &Status, trust: Trust, require_all: bool) -> Checked {
+    fn serving(
+        status: &Status,
+        trust: Trust,
+        open_door: Option<String>,
+        require_all: bool,
+    ) -> Checked {
         let unmet = require_all.then(|| unmet(status)).flatten();
         let mut parts = vec![status.health.to_string()];
         parts.extend(unmet.clone());
         parts.extend(status.warnings());
+        parts.extend(open_door);
         parts.extend(trust.local_differences());
         parts.push(trust.summary());
         Checked {
@@ -102,10 +109,11 @@ async fn check_once(session: &Session, budget: Duration, require_all: bool) -> C
         None => serves(&client).await,
         Some(cause) => Err(outage(cause, &status)),
     };
+    let open_door = find_open_door(&client, &status.cluster_status).await;
     client.close().await;
     let trust = Trust::of(&status.survey).seen_from(session);
     match served {
-        Ok(()) => Checked::serving(&status, trust, require_all),
+        Ok(()) => Checked::serving(&status, trust, open_door, require_all),
         Err(why) => Checked::unavailable(&why),
     }
 }

@@ -3,16 +3,21 @@
 //! A node that lags behind does not know of a revocation. So the credential goes into the log with
 //! each write, and every replica checks it there. It travels at the end of the principal's name,
 //! where all messages and envelopes have room for it: a separator, a letter for its kind, and 16
-//! hexadecimal digits.
+//! hexadecimal digits. For a certificate, 24 more digits may follow: its [`CertifiedKey`].
 
 use std::fmt;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
 
 use super::{Principal, PrincipalRef};
+use crate::feature::Feature;
 
 /// A control character, which no name has.
 const SEPARATOR: u8 = 0x1f;
 
 const SUFFIX_BYTES: usize = 18;
+const KEY_BYTES: usize = 24;
 
 /// Identifies a certificate or a password. It is no secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -23,20 +28,50 @@ pub enum Credential {
     /// A password, or a token that was given for it:
     /// [`PasswordHash::credential`](crate::rights::PasswordHash::credential).
     Password(u64),
+    /// Nothing but access to the HTTP endpoint without TLS.
+    PlainHttp,
+}
+
+/// The key in a certificate, and since when it is certified. Snapshots contain it: never change it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertifiedKey {
+    /// The first 64 bits of the SHA-256 of the public key.
+    pub id: u64,
+    /// The start of the certificate's validity, in seconds since 1970.
+    pub since_s: u32,
+}
+
+impl CertifiedKey {
+    /// From the SHA-256 of the public key in hexadecimal digits. `None` if the text is something else.
+    pub fn new(fingerprint: &str, not_before: SystemTime) -> Option<CertifiedKey> {
+        let since = not_before.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Some(CertifiedKey {
+            id: u64::from_str_radix(fingerprint.get(..16)?, 16).ok()?,
+            since_s: u32::try_from(since.as_secs()).unwrap_or(u32::MAX),
+        })
+    }
 }
 
 impl Credential {
     /// The certificate with this serial number: hexadecimal digits in either case, with or without
     /// colons and leading zeros.
     pub fn of_serial(serial: &str) -> Credential {
-        let digits = serial.bytes().filter(|byte| *byte != b':');
-        let digits = digits.skip_while(|digit| *digit == b'0');
-        // FNV-1a. Replicas decide by the result, so it must never change.
-        let hash = digits.fold(0xcbf2_9ce4_8422_2325, |hash: u64, digit| {
-            (hash ^ u64::from(digit.to_ascii_lowercase())).wrapping_mul(0x100_0000_01b3)
-        });
-        Credential::Certificate(hash)
+        Credential::Certificate(serial_hash(serial))
     }
+}
+
+/// The number in [`Credential::of_serial`].
+pub(crate) fn serial_hash(serial: &str) -> u64 {
+    let digits = serial.bytes().filter(|byte| *byte != b':');
+    let digits = digits.skip_while(|digit| *digit == b'0');
+    hash_of(digits.map(|digit| digit.to_ascii_lowercase()))
+}
+
+/// FNV-1a. Replicas decide by the result, so it must never change.
+pub(crate) fn hash_of(bytes: impl Iterator<Item = u8>) -> u64 {
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+    })
 }
 
 impl Principal {
@@ -46,9 +81,20 @@ impl Principal {
         let (kind, number) = match credential {
             Credential::Certificate(number) => ('c', number),
             Credential::Password(number) => ('p', number),
+            Credential::PlainHttp => ('h', 0),
         };
         let (user, separator) = (self.user(), char::from(SEPARATOR));
         Principal::new(self.role, format!("{user}{separator}{kind}{number:016x}"))
+    }
+
+    /// The same user with the certificate that has this serial number and, if it is known, this key.
+    #[must_use]
+    pub fn with_certificate(&self, serial: &str, key: Option<CertifiedKey>) -> Principal {
+        let mut certified = self.with_credential(Credential::of_serial(serial));
+        certified
+            .name
+            .extend(key.map(|key| format!("{:016x}{:08x}", key.id, key.since_s)));
+        certified
     }
 
     /// The name without the credential.
@@ -74,12 +120,46 @@ impl<'a> PrincipalRef<'a> {
     /// The credential, if the name has one.
     pub fn credential(self) -> Option<Credential> {
         let (kind, digits) = self.split().1?.split_at_checked(1)?;
-        let number = u64::from_str_radix(digits, 16).ok()?;
+        let number = u64::from_str_radix(digits.get(..16)?, 16).ok()?;
         match kind {
             "c" => Some(Credential::Certificate(number)),
             "p" => Some(Credential::Password(number)),
+            "h" => Some(Credential::PlainHttp),
             _ => None,
         }
+    }
+
+    /// The key of the certificate, if the name has it.
+    pub fn key(self) -> Option<CertifiedKey> {
+        let (id, since) = self
+            .split()
+            .1?
+            .get(SUFFIX_BYTES - 1..)?
+            .split_at_checked(16)?;
+        Some(CertifiedKey {
+            id: u64::from_str_radix(id, 16).ok()?,
+            since_s: u32::from_str_radix(since, 16).ok()?,
+        })
+    }
+
+    /// The same user with what a member understands of its credential. It would take the rest for a part
+    /// of the name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn known_to(self, knows: impl Fn(Feature) -> bool) -> PrincipalRef<'a> {
+        if knows(Feature::GUARD) {
+            return self;
+        }
+        let kept = if knows(Feature::RIGHTS) {
+            SUFFIX_BYTES
+        } else {
+            0
+        };
+        let name = self
+            .name
+            .get(..self.user().len() + kept)
+            .unwrap_or(self.name);
+        PrincipalRef { name, ..self }
     }
 
     /// Whether the credential is a password. This is quicker than reading it.
@@ -88,8 +168,13 @@ impl<'a> PrincipalRef<'a> {
     }
 
     fn split(self) -> (&'a str, Option<&'a str>) {
-        let at = self.name.len().checked_sub(SUFFIX_BYTES);
-        match at.filter(|at| self.name.as_bytes()[*at] == SEPARATOR) {
+        let start = |bytes| {
+            self.name
+                .len()
+                .checked_sub(bytes)
+                .filter(|at| self.name.as_bytes()[*at] == SEPARATOR)
+        };
+        match start(SUFFIX_BYTES + KEY_BYTES).or_else(|| start(SUFFIX_BYTES)) {
             Some(at) => (&self.name[..at], Some(&self.name[at + 1..])),
             None => (self.name, None),
         }

@@ -68,6 +68,10 @@ pub enum Instruction {
     EndSessions {
         keep: u64,
     },
+    Guard {
+        unix_ms: u64,
+        closes_http: bool,
+    },
 }
 
 /// What a read does if it does not fit into the answer.
@@ -119,6 +123,9 @@ impl Command {
                 Row::new(Feature::ETCD, Operate, Parts::One(Part::DropHistory))
             }
             // It frees nothing, but must be able to shut out a client that has filled the disk.
+            Command::Rights(changes) if changes.iter().any(RightsChange::needs_guard) => {
+                keyless(Feature::GUARD, ManageRights).using_reserve()
+            }
             Command::Rights(_) => keyless(Feature::RIGHTS, ManageRights).using_reserve(),
 
             Command::Members(_) => keyless(Feature::MEMBERS, EditMembers)
@@ -127,6 +134,9 @@ impl Command {
                 .cluster_only("only the cluster may propose a state hash"),
             Command::Clock { .. } => keyless(Feature::AUTHORS, SetClock)
                 .cluster_only("only the cluster may set its clock"),
+            Command::Guard { .. } => {
+                keyless(Feature::GUARD, SetClock).cluster_only("only the cluster may set its clock")
+            }
             Command::EndSessions { .. } => keyless(Feature::ACCOUNT, EndSessions)
                 .cluster_only("only the cluster may end idle sessions"),
         }
@@ -148,6 +158,13 @@ impl Command {
             Command::Etcd(change) => Instruction::Etcd(change),
             Command::Rights(changes) => Instruction::Rights(changes),
             Command::Clock { unix_ms } => Instruction::Clock { unix_ms },
+            Command::Guard {
+                unix_ms,
+                closes_http,
+            } => Instruction::Guard {
+                unix_ms,
+                closes_http,
+            },
             Command::EndSessions { keep } => Instruction::EndSessions { keep },
         }
     }

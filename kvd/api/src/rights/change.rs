@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Issued, PasswordHash, Permission};
 use crate::access::Keys;
+use crate::auth::CertifiedKey;
 use crate::command::Command;
 use crate::control::TrustChange;
 use crate::protocol::MemberAddress;
@@ -35,7 +36,7 @@ pub enum RightsChange {
         /// The name.
         user: String,
     },
-    /// Removes a user.
+    /// Removes a user, and revokes the certificates with its name, except that of the caller.
     RemoveUser {
         /// The name.
         user: String,
@@ -90,7 +91,8 @@ pub enum RightsChange {
         /// The keys.
         span: Span,
     },
-    /// Refuses a client, unless it is refused already.
+    /// Refuses a client. A serial number stands for its key too, if the table has that. The
+    /// certificates that a name has at this moment stay revoked for good.
     Deny {
         /// Its name, or the serial number of its certificate.
         who: String,
@@ -149,6 +151,40 @@ pub enum RightsChange {
         /// The id of the node.
         member: u64,
     },
+    /// Remembers the key of a certificate that is issued or denied. Command version 7, as are the
+    /// changes below.
+    NoteKey {
+        /// The serial number of the certificate.
+        serial: String,
+        /// Its key.
+        key: CertifiedKey,
+        /// The certificate is later than every revocation of its name, whatever its dates say.
+        is_new: bool,
+    },
+    /// Refuses every certificate for a key, for good.
+    RevokeKey {
+        /// The [id](CertifiedKey::id) of the key.
+        id: u64,
+        /// The end of its last certificate, in milliseconds since 1970.
+        expires_ms: u64,
+    },
+    /// Decides what plain HTTP serves without a login.
+    PlainHttp {
+        /// It serves only probes, status and metrics.
+        is_closed: bool,
+    },
+}
+
+impl RightsChange {
+    /// Whether the change needs the table's [`Guard`](super::Guard), which older members lack.
+    pub fn needs_guard(&self) -> bool {
+        matches!(
+            self,
+            RightsChange::NoteKey { .. }
+                | RightsChange::RevokeKey { .. }
+                | RightsChange::PlainHttp { .. }
+        )
+    }
 }
 
 impl From<RightsChange> for Command {
@@ -195,6 +231,14 @@ impl fmt::Display for RightsChange {
             }
             Change::Deny { who } => write!(f, "revoke {who:?}"),
             Change::Allow { who } => write!(f, "allow {who:?}"),
+            Change::NoteKey { serial, key, .. } => write!(
+                f,
+                "note that certificate {serial:?} has key {:016x}",
+                key.id
+            ),
+            Change::RevokeKey { id, .. } => write!(f, "revoke key {id:016x}"),
+            Change::PlainHttp { is_closed: true } => f.write_str("close plain HTTP"),
+            Change::PlainHttp { is_closed: false } => f.write_str("open plain HTTP"),
             Change::NoteTrust(change) => match change.trusted {
                 true => f.write_str("note that a CA is trusted"),
                 false => f.write_str("note that a CA is retired"),

@@ -30,7 +30,14 @@ fn changes_requests_and_responses_keep_their_bytes() {
         user: "ada".into(),
         password,
     };
-    let commands = [add.into(), Command::Clock { unix_ms: 300 }];
+    let commands = [
+        add.into(),
+        Command::Clock { unix_ms: 300 },
+        Command::Guard {
+            unix_ms: 300,
+            closes_http: true,
+        },
+    ];
     let commands = commands.map(|it| (format!("{it:?}"), it.encode().to_vec()));
     let samples = [
         commands.to_vec(),

@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use kvd_api::names::{bracketed, check_name};
 use kvd_api::protocol::MemberAddress;
+use kvd_api::rights::Denials;
 use raft_net::pki::host_name;
 
 use super::hosts::other_member_at;
@@ -32,6 +33,7 @@ pub struct FurtherHost {
 pub struct Extras {
     etcd: Vec<EtcdAddress>,
     hosts: Vec<FurtherHost>,
+    closes_http: bool,
 }
 
 impl FurtherHost {
@@ -44,7 +46,27 @@ impl Extras {
     /// Collects what the user gave.
     #[must_use]
     pub fn new(etcd: Vec<EtcdAddress>, hosts: Vec<FurtherHost>) -> Extras {
-        Extras { etcd, hosts }
+        Extras {
+            etcd,
+            hosts,
+            closes_http: false,
+        }
+    }
+
+    /// Founds the cluster with plain HTTP closed: without a login, that serves only probes, status and
+    /// metrics.
+    #[must_use]
+    pub fn with_http_closed(self) -> Extras {
+        Extras {
+            closes_http: true,
+            ..self
+        }
+    }
+
+    /// Whether a node serves the etcd API beyond loopback.
+    #[must_use]
+    pub fn opens_etcd(&self) -> bool {
+        self.etcd.iter().any(|it| !it.listen.ip().is_loopback())
     }
 
     /// The address on which a node serves the etcd API, if it does.
@@ -61,9 +83,16 @@ impl Extras {
         given.map(|given| given.host.clone()).collect()
     }
 
-    /// Adds the etcd address of a node to the terms of its bundle.
+    /// Adds what concerns a node to the terms of its bundle.
     #[must_use]
-    pub fn terms_of(&self, node: &str, terms: JoinTerms) -> JoinTerms {
+    pub fn terms_of(&self, node: &str, mut terms: JoinTerms) -> JoinTerms {
+        if self.closes_http {
+            terms
+                .revoked
+                .get_or_insert_default()
+                .entries
+                .push(Denials::HTTP_CLOSED.to_owned());
+        }
         let etcd = self.etcd_of(node);
         JoinTerms { etcd, ..terms }
     }

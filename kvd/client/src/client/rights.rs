@@ -1,6 +1,9 @@
 //! Users, roles and denied clients.
 
-use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
+use bytes::Bytes;
+use kvd_api::command::{Command, KeyRange, KeyValue, Op, OpResult, RangeQuery, Txn};
+use kvd_api::control::Callers;
+use kvd_api::history::Authorship;
 use kvd_api::protocol::{Consistency, Request, Response};
 use kvd_api::rights::{Level, OwnRights, RightsChange, RightsRefusal, RightsTable};
 
@@ -39,8 +42,21 @@ impl Client {
             consistency,
             timeout_ms,
         });
-        let Response::Rights(table) = self.request(call).await? else {
+        let Response::Rights(mut table) = self.request(call).await? else {
             return Err(unexpected());
+        };
+        table.guard = match self
+            .request(Call::Other(Request::Guard {
+                consistency,
+                timeout_ms,
+            }))
+            .await
+        {
+            Ok(Response::Guard(guard)) => guard.map(|it| *it),
+            Ok(_) => return Err(unexpected()),
+            // Beside such a member, the table has none.
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => None,
+            Err(error) => return Err(error),
         };
         Ok(*table)
     }
@@ -60,10 +76,53 @@ impl Client {
             timeout_ms: ATTEMPT_MS,
         };
         let answer = self.ask_node(node, request).await?;
-        let Response::Rights(table) = answer else {
+        let Response::Rights(mut table) = answer else {
             return Err(refused(answer));
         };
+        let request = Request::Guard {
+            consistency: Consistency::Local,
+            timeout_ms: ATTEMPT_MS,
+        };
+        table.guard = match self.ask_node(node, request).await {
+            Ok(Response::Guard(guard)) => guard.map(|it| *it),
+            Ok(answer) => return Err(refused(answer)),
+            Err(NodeError::Older) => None,
+            Err(error) => return Err(error),
+        };
         Ok(*table)
+    }
+
+    /// Asks one node who gets in there, and with `lists_seen` which certificates it has seen.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub async fn callers(&self, node: &NodeReport, lists_seen: bool) -> Result<Callers, NodeError> {
+        match self.ask_node(node, Request::Callers { lists_seen }).await? {
+            Response::Callers(callers) => Ok(*callers),
+            answer => Err(refused(answer)),
+        }
+    }
+
+    /// Reads a key with the author of its value, however old that is. `None` if the key does not exist,
+    /// or was written while a member ran release 0.1.1 or an older one.
+    ///
+    /// # Errors
+    /// As for [`Client::read`].
+    pub async fn authored(
+        &self,
+        key: Bytes,
+    ) -> Result<Option<(KeyValue, Authorship)>, ClientError> {
+        let request = Request::Authored {
+            consistency: Consistency::Linearizable,
+            key: KeyRange::Key(key),
+            timeout_ms: ATTEMPT_MS,
+        };
+        match self.request(Call::Other(request)).await {
+            Ok(Response::Authored(found)) => Ok(found.map(|it| *it)),
+            Ok(_) => Err(unexpected()),
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Asks whether this client may read or write some keys. It costs a write, and touches no key.

@@ -137,6 +137,8 @@ pub enum Note {
     TimeOfDay(u64),
     /// An earlier start has applied a change of the rights at this index.
     RightsSeenAt(u64),
+    /// The cluster was founded with plain HTTP closed. As its leader, this node writes that into the log.
+    FoundedWithHttpClosed,
     /// The client has many answers that it has not read. Its reads and watches wait meanwhile.
     ClientSlow(ClientId),
     /// A slow client has read its answers.

@@ -241,6 +241,10 @@ impl Reads {
             Wanted::Rights => {
                 Response::Rights(Box::new(replica.store.rights().table().without_secrets()))
             }
+            Wanted::Guard => {
+                Response::Guard(replica.store.rights().table().guard.clone().map(Box::new))
+            }
+            Wanted::Authored(key) => Response::Authored(replica.store.authored(key).map(Box::new)),
             Wanted::OwnRights => Response::OwnRights(Box::new(replica.store.rights().of(who))),
             Wanted::Everything => return self.begin_backup(client, id, replica),
             Wanted::View => return read.by.hand_view(replica),

@@ -18,6 +18,7 @@ use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
+use kvd_api::share::{Portion, Shares};
 use kvd_store::history::{ChangedKeys, WatchIndex};
 use raft_core::{ReadId, ReadState};
 
@@ -60,6 +61,7 @@ struct Waiting {
     /// The history had its position when it arrived.
     has_begun: bool,
     deadline: Uptime,
+    portion: Portion,
 }
 
 impl Waiting {
@@ -104,6 +106,7 @@ pub(super) struct Watches {
     views: AwaitedViews,
     /// The watchers that other parts of the node serve.
     pub(super) others: usize,
+    shares: Shares,
 }
 
 impl Watches {
@@ -130,6 +133,7 @@ impl Watches {
             query,
             authors,
             deadline: replica.deadline(timeout_ms),
+            portion: Portion::default(),
         };
         self.wake(replica);
         if let Some(request) = self.due.admit(request.by.client, request, &replica.readers) {
@@ -168,13 +172,13 @@ impl Watches {
         let response = match found {
             Ok((changes, _)) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
-            Ok(_) if self.count() + self.others >= replica.watchers_max => {
-                Response::Refused(Limit::Watchers.overloaded(replica.watchers_max as u64))
-            }
-            Ok((changes, _)) => {
-                request.query.from = changes.next;
-                return self.add(request);
-            }
+            Ok((changes, _)) => match self.find_place(&mut request, replica.watchers_max) {
+                Ok(()) => {
+                    request.query.from = changes.next;
+                    return self.add(request);
+                }
+                Err(refusal) => Response::Refused(refusal),
+            },
         };
         let bytes = answer_bytes(&response);
         self.due.spend(bytes);
@@ -182,6 +186,18 @@ impl Watches {
             return self.due.push_large(request.by.client, request);
         }
         request.by.answer(response, replica);
+    }
+
+    fn find_place(&mut self, request: &mut Waiting, limit: usize) -> Result<(), Refusal> {
+        let free = limit.saturating_sub(self.count() + self.others);
+        if free == 0 {
+            return Err(Limit::Watchers.overloaded(limit as u64));
+        }
+        let who = request.by.principal.borrowed();
+        let portion = self.shares.take(who, free, limit);
+        request.portion =
+            portion.map_err(|held| Limit::Watchers.overloaded_by(who.user(), held))?;
+        Ok(())
     }
 
     /// Why this node may receive no more changes.
@@ -420,6 +436,7 @@ mod tests {
     fn waiting_watch_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
         let (mut watches, mut replica) = (Watches::default(), Replica::among(1));
         let waiting = || Waiting {
+            portion: Portion::default(),
             by: Requester::client(Operation::BackUp),
             query: WatchQuery::new(KeyRange::All, Position::at(1)),
             authors: Authors::Hidden,

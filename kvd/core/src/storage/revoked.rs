@@ -23,7 +23,7 @@ pub struct Revoked {
     pub cluster: u32,
     /// A node that has applied the log up to here has this table, or a newer one.
     pub index: u64,
-    /// Names and serial numbers. None has a control character.
+    /// The entries of [`Denials`](kvd_api::rights::Denials).
     pub entries: BTreeSet<String>,
 }
 

@@ -9,6 +9,7 @@ use kvd_store::view::View;
 use tonic::{Code, Status};
 
 use super::Call;
+use crate::caller::RECHECK_EVERY;
 use crate::refusals;
 
 impl Call {
@@ -43,26 +44,53 @@ impl Call {
         if self.user.has_only_token && !store.rights().table().is_enabled {
             return Err(refusals::needs_certificate());
         }
+        self.admit()?;
         match store.allows(who, access) {
             true => Ok(()),
-            false => Err(self.refusal(store).into()),
+            false => Err(self.refusal(store, access).into()),
+        }
+    }
+
+    fn admit(&self) -> Result<(), Status> {
+        let admitted = self.shared.node.admit(&self.user.principal);
+        admitted
+            .inspect_err(|refusal| self.note_refusal(&refusal.to_string()))
+            .map_err(refusals::of_refusal)
+    }
+
+    /// Waits until the owner of the call's token is denied. Other users lose their connection then.
+    pub(crate) async fn denial_of_token(&self) -> Status {
+        while self.who().has_password() {
+            tokio::time::sleep(RECHECK_EVERY).await;
+            if let Err(status) = self.admit() {
+                return status;
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn note_refusal(&self, why: &str) {
+        if let Some(trail) = &self.trail {
+            trail.refused(Some(&self.user.principal), why);
         }
     }
 
     /// Makes a refusal by the leader more exact. Libraries log in again only at certain errors.
-    pub(crate) async fn explain(&self, status: Status) -> Status {
+    pub(crate) async fn explain(&self, status: Status, access: Access<'_>) -> Status {
         if status.code() != Code::PermissionDenied {
             return status;
         }
         // Every write awaits this, and the state of a read would make its task larger.
         match Box::pin(self.view(false)).await {
-            Ok(view) => self.refusal(&view.store).into(),
+            Ok(view) => self.refusal(&view.store, access).into(),
             Err(_) => status,
         }
     }
 
-    fn refusal(&self, store: &Store) -> Error {
+    fn refusal(&self, store: &Store, access: Access<'_>) -> Error {
         let who = self.who();
+        let why = store.authorize(who, access).err().map(|it| it.to_string());
+        self.note_refusal(why.as_deref().unwrap_or("not authorised"));
         if who.is_anonymous() && store.rights().table().is_enabled {
             return Error::UserEmpty;
         }

@@ -84,7 +84,7 @@ pub(crate) async fn observe(
 ) -> Result<(), Status> {
     let queue = queue::participants(&request.name);
     let mut revision = call.view(false).await?.store.revision();
-    let (mut subscription, mut told) = (call.shared.hub.subscribe().await?, None);
+    let (mut subscription, mut told) = (call.shared.hub.subscribe(call.user.clone()).await?, None);
     loop {
         let view = subscription.latest()?;
         call.may_read(&view, &queue)?;

@@ -148,7 +148,7 @@ async fn renew(call: &Call, id: i64) -> Result<i64, Status> {
             other => refusals::of_response(other),
         };
         if status.code() != Code::Unavailable || Instant::now() >= give_up_at {
-            return Err(call.explain(status).await);
+            return Err(call.explain(status, request.row().access).await);
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }

@@ -81,7 +81,7 @@ fn key_of(queue: &Span, lease: i64) -> Bytes {
 
 async fn wait(call: &Call, queue: &Span, waiter: &mut Waiter) -> Result<Won, Status> {
     let (own, joined) = (Span::Key(waiter.key.clone()), waiter.revision);
-    let mut subscription = call.shared.hub.subscribe().await?;
+    let mut subscription = call.shared.hub.subscribe(call.user.clone()).await?;
     let authorize = |view: &View| {
         call.may_read(view, queue)?;
         call.authorize(view, Access::of(Need::Write(Keys::from(&own))))

@@ -28,8 +28,11 @@ pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(
     let (mut digest, mut sent) = (Context::new(&SHA256), 0);
     loop {
         sink.reserve(PIECE_BYTES).await?;
-        let response = connection
-            .ask(std::mem::replace(&mut request, Request::BackupOn))
+        let response = call
+            .ask_at(
+                &*connection,
+                std::mem::replace(&mut request, Request::BackupOn),
+            )
             .await;
         let Response::Backup { piece, more } = response else {
             return Err(refusals::of_response(response));

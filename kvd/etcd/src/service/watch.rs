@@ -35,7 +35,7 @@ pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> R
         call,
         sink,
         requests: Some(requests),
-        subscription: call.shared.hub.subscribe().await?,
+        subscription: call.shared.hub.subscribe(call.user.clone()).await?,
         watchers: HashMap::new(),
         ids: HashMap::new(),
         next_name: 0,

@@ -14,17 +14,25 @@ impl Reader<'_> {
         let advertise = self.parse("etcd.advertise", parse_url);
         let certificate = self.etcd_certificate();
         let client_ca = self.path_or_none("etcd.client_ca");
+        let client_crl = self.path_or_none("etcd.client_crl");
         let anonymous_admin = self.parse("etcd.anonymous_admin", |text| {
             text.parse()
                 .map_err(|_| "is neither true nor false".to_owned())
         });
         let (advertise, certificate, client_ca) = (advertise?, certificate?, client_ca?);
-        let anonymous_admin = anonymous_admin?;
+        let (client_crl, anonymous_admin) = (client_crl?, anonymous_admin?);
+        if client_crl.is_some() && client_ca.is_none() {
+            self.wrong(
+                "etcd.client_crl",
+                "has no effect: it applies to the clients of etcd.client_ca, which is empty",
+            );
+        }
         let config = listen?.map(|listen| EtcdConfig {
             listen,
             advertise,
             certificate,
             client_ca,
+            client_crl,
             anonymous_admin,
         });
         match &config {

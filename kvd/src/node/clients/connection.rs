@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use kvd_account::{Account, Holder};
+use kvd_api::audit::Trail;
 use kvd_api::auth::Principal;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response, ResponseFrame};
 use kvd_store::view::{Freshness, View};
@@ -13,6 +14,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::{ClientIds, IN_FLIGHT_MAX};
+use crate::node::audit::Audit;
+use crate::node::audit::requests::Audited;
 use crate::node::inbox::{Inbox, Stopped};
 use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, Outlet};
@@ -23,6 +26,7 @@ use kvd_core::driver::{ClientId, Input, answer_bytes};
 pub(in crate::node) struct Connector {
     pub(super) ids: ClientIds,
     pub(super) inbox: Inbox,
+    pub(in crate::node) audit: Arc<Audit>,
     /// The runtime of the node.
     pub(super) runtime: Handle,
 }
@@ -103,6 +107,17 @@ pub(in crate::node) struct Connection {
 }
 
 impl Connection {
+    /// Writes its actions and refusals into a trail. To be called before the first request.
+    pub(in crate::node) fn audited(mut self, trail: Arc<dyn Trail>) -> Connection {
+        let outlet = self
+            .requests
+            .outlet
+            .as_mut()
+            .expect("no request has taken it");
+        outlet.audited = Some(Audited::new(trail, self.requests.principal.clone()));
+        self
+    }
+
     /// Makes a request and waits for its answer. `None` if the node has stopped.
     pub(in crate::node) async fn ask(&mut self, body: Request) -> Option<Response> {
         let id = self.send(body).await.ok()?;

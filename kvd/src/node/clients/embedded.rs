@@ -37,7 +37,11 @@ impl Dial for Connector {
                 return Err(Reachability::Ended);
             }
             // No rights are withheld: the program that runs the node can read its data anyway.
-            let (sender, receiver) = connector.open(Principal::new(Role::Admin, OWN)).split();
+            let trail = connector.audit.trail("embedded", None, None);
+            let (sender, receiver) = connector
+                .open(Principal::new(Role::Admin, OWN))
+                .audited(trail)
+                .split();
             Ok(Link::with_tasks(
                 |queued| pass_requests(queued, sender),
                 |arrived| pass_responses(receiver, arrived),

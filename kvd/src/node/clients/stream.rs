@@ -226,6 +226,7 @@ mod tests {
         let (inbox, mut events) = Inbox::new(2 * IN_FLIGHT_MAX);
         let mut clients = Clients::default();
         let client = NewClient {
+            trail: clients.audit.trail("test", None, None),
             door: kvd_account::Door::Quic,
             principal: Principal::new(Role::Client, "app"),
             receiver: FrameReceiver::new(requests, FRAME_BYTES),

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvd_api::audit::Trail;
 use kvd_api::auth::{Principal, Role};
 use raft_net::{FrameReceiver, FrameSender};
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -31,6 +32,7 @@ pub(crate) fn listen(
     path: &Path,
     clients: mpsc::Sender<SocketClient>,
     frame_bytes_max: usize,
+    trail: Arc<dyn Trail>,
 ) -> Result<(), Failure> {
     match std::fs::remove_file(path) {
         Ok(()) => {}
@@ -68,10 +70,11 @@ pub(crate) fn listen(
                     continue;
                 }
             };
-            if let Some(principal) = principal_of(&stream) {
+            if let Some(principal) = principal_of(&stream, &*trail) {
                 let (read, write) = stream.into_split();
                 let client = NewClient {
                     door: kvd_account::Door::Socket,
+                    trail: trail.clone(),
                     principal,
                     receiver: FrameReceiver::new(read, frame_bytes_max),
                     sender: FrameSender::new(write, frame_bytes_max),
@@ -87,12 +90,16 @@ pub(crate) fn listen(
 }
 
 /// Root and the daemon's own user are administrators; all other users are refused.
-fn principal_of(stream: &UnixStream) -> Option<Principal> {
+fn principal_of(stream: &UnixStream, trail: &dyn Trail) -> Option<Principal> {
     let uid = stream.peer_cred().ok()?.uid();
     let own = rustix::process::geteuid().as_raw();
     if uid == 0 || uid == own {
         return Some(Principal::new(Role::Admin, format!("uid-{uid}")));
     }
     tracing::warn!(uid, "admin socket: user refused");
+    trail.refused(
+        None,
+        &format!("uid {uid} is neither root nor the user of the service"),
+    );
     None
 }

@@ -20,6 +20,7 @@ use raft_net::Endpoint;
 use crate::config::Budget;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
+use crate::node::gate::Gate;
 use crate::node::intake::Share;
 use crate::node::known_problems::{KnownProblems, words};
 use crate::node::logins::{LoginError, Logins};
@@ -29,6 +30,7 @@ use kvd_core::driver::Driver;
 pub(in crate::node) struct Backend {
     pub(in crate::node) asker: Asker,
     pub(in crate::node) board: Board,
+    pub(in crate::node) gate: Arc<Gate>,
     pub(in crate::node) logins: Logins,
     pub(in crate::node) metrics: Arc<Metrics>,
     pub(in crate::node) endpoint: Arc<Endpoint>,
@@ -141,6 +143,10 @@ impl kvd_etcd::Node for Backend {
 
     fn rights(&self) -> Arc<Rights> {
         self.logins.rights()
+    }
+
+    fn admit(&self, who: &Principal) -> Result<(), Refusal> {
+        Ok(self.gate.admit(who.borrowed())?)
     }
 
     fn log_in<'a>(

@@ -1,4 +1,5 @@
-//! Loads the files of `etcd.cert`, `etcd.key` and `etcd.client_ca`, and again when they change.
+//! Loads the files of `etcd.cert`, `etcd.key`, `etcd.client_ca` and `etcd.client_crl`, and again when
+//! they change.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,26 +30,33 @@ pub(super) struct ForeignFiles {
 struct Paths {
     certificate: Option<EtcdCertificate>,
     client_ca: Option<PathBuf>,
+    client_crl: Option<PathBuf>,
     access: Access,
 }
 
 impl ForeignFiles {
     /// # Errors
     /// A file cannot be used.
-    pub(super) fn load(config: &EtcdConfig, access: Access) -> Result<ForeignFiles, Failure> {
+    pub(super) fn load(
+        config: &EtcdConfig,
+        access: Access,
+        in_use: watch::Sender<Foreign>,
+    ) -> Result<ForeignFiles, Failure> {
         let paths = Paths {
             certificate: config.certificate.clone(),
             client_ca: config.client_ca.clone(),
+            client_crl: config.client_crl.clone(),
             access,
         };
         // Taken before the files are read: files that change in between are loaded once more.
         let loaded = paths.stamps();
         let foreign = paths.read();
         let foreign = foreign.map_err(|(file, error)| Failure::from(error).in_file(file))?;
+        in_use.send_replace(foreign);
         Ok(ForeignFiles {
             paths,
             loaded,
-            in_use: watch::Sender::new(foreign),
+            in_use,
         })
     }
 
@@ -99,7 +107,7 @@ impl ForeignFiles {
 impl Paths {
     fn stamps(&self) -> Stamps {
         let own = self.certificate.iter().flat_map(|it| [&it.cert, &it.key]);
-        let files = own.chain(&self.client_ca);
+        let files = own.chain(&self.client_ca).chain(&self.client_crl);
         files.map(|file| FileStamp::of(file)).collect()
     }
 
@@ -112,6 +120,10 @@ impl Paths {
         }
         if let Some(file) = &self.client_ca {
             let read = foreign.with_authorities(file);
+            foreign = read.map_err(|error| (file.clone(), error))?;
+        }
+        if let Some(file) = &self.client_crl {
+            let read = foreign.with_revocation_lists(file);
             foreign = read.map_err(|error| (file.clone(), error))?;
         }
         Ok(foreign)

@@ -7,6 +7,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use kvd_account::{Account, Door, Kind};
+use kvd_api::auth::Principal;
+use kvd_api::share::{Portion, Shares};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
@@ -14,12 +16,16 @@ use tokio::time::Instant;
 use crate::node::lobby::Guests;
 
 pub(super) struct Places {
-    pub(super) count: usize,
+    count: usize,
+    shares: Mutex<Shares>,
     free: Arc<Semaphore>,
     /// Dropping a sender ends its connection.
     lent: Mutex<Guests<(OwnedSemaphorePermit, oneshot::Sender<()>)>>,
     account: Arc<Account>,
 }
+
+/// The place of a user, until this is dropped.
+pub(super) type Place = (OwnedSemaphorePermit, Portion);
 
 /// A lent place, until this is dropped.
 pub(super) struct Loan<'a> {
@@ -34,6 +40,7 @@ impl Places {
         let free = Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
         Places {
             count,
+            shares: Mutex::default(),
             free,
             lent: Mutex::default(),
             account,
@@ -57,15 +64,25 @@ impl Places {
     }
 
     /// A place for a user, who may have a loan.
-    pub(super) fn take(&self, loan: Option<u64>) -> Option<OwnedSemaphorePermit> {
+    pub(super) fn take(&self, user: &Principal, loan: Option<u64>) -> Result<Place, String> {
+        let too_many = |whose: &str| {
+            format!(
+                "too many connections{whose}; limits.etcd_clients is {}",
+                self.count
+            )
+        };
         let mut lent = self.lent.lock();
+        let free = self.free.available_permits() + lent.count();
+        let portion = self.shares.lock().take(user.borrowed(), free, self.count);
+        let portion = portion.map_err(|_| too_many(&format!(" of user {}", user.user())))?;
         let is_full =
             self.free.available_permits() == 0 || self.account.room(Kind::Connection) == 0;
         let other = || Some(is_full.then(|| lent.oldest_of_busiest_address())??.0);
         if let Some(number) = loan.or_else(other) {
             lent.remove(number, true);
         }
-        self.free.clone().try_acquire_owned().ok()
+        let permit = self.free.clone().try_acquire_owned();
+        Ok((permit.map_err(|_| too_many(""))?, portion))
     }
 }
 

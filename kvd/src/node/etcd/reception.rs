@@ -12,17 +12,20 @@ use std::sync::Arc;
 use kvd_account::Account;
 use kvd_api::auth::Principal;
 use kvd_etcd::{Caller, Server};
-use raft_net::{CertificateDer, SecureStream};
+use raft_net::SecureStream;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
-use super::places::{Loan, Places};
-use super::users::Users;
+use super::places::{Loan, Place, Places};
+use crate::node::audit::Audit;
 use crate::node::entrance::Entrance;
 use crate::node::farewell::Presence;
+use crate::node::gate::{Gate, Proof, Visitor, nobody};
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::{LOGIN_STAY, Lobby, Seat};
+
+const PROTOCOLS: &[&[u8]] = &[b"h2", b"http/1.1", b"http/1.0"];
 
 /// The first byte of TLS. No HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -37,7 +40,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 /// The connections of the listener.
 pub(super) struct Reception {
     server: Server,
-    users: Users,
+    gate: Arc<Gate>,
+    audit: Arc<Audit>,
+    /// `None` if TLS is required.
+    plain: Option<Proof<'static>>,
     places: Places,
     problems: KnownProblems,
 }
@@ -50,7 +56,7 @@ struct Guest {
 
 /// A connection whose protocol is known.
 enum Opened {
-    Plain(TcpStream, Principal),
+    Plain(TcpStream, Proof<'static>),
     Secure(Box<SecureStream<TcpStream>>),
     /// Plain where TLS is required.
     Refused(TcpStream),
@@ -61,13 +67,17 @@ enum Opened {
 impl Reception {
     pub(super) fn new(
         server: Server,
-        users: Users,
+        gate: Arc<Gate>,
+        audit: Arc<Audit>,
+        plain: Option<Proof<'static>>,
         account: Arc<Account>,
         connections_max: usize,
     ) -> Reception {
         Reception {
             server,
-            users,
+            gate,
+            audit,
+            plain,
             places: Places::new(connections_max, account),
             problems: KnownProblems::default(),
         }
@@ -92,10 +102,10 @@ impl Reception {
             () = guest.seat.lost() => Err(io::Error::other("the client did not begin in time")),
         };
         match opened {
-            Ok(Opened::Plain(stream, user)) => self.serve(stream, guest, user, &[]).await,
+            Ok(Opened::Plain(stream, proof)) => self.serve(stream, guest, proof).await,
             Ok(Opened::Secure(stream)) => self.serve_secure(stream, guest).await,
             Ok(Opened::Refused(stream)) => {
-                self.log_refusal(guest.remote, "TLS is required beyond loopback");
+                self.refuse(guest.remote, None, "TLS is required beyond loopback");
                 tokio::select! {
                     // The connection is over in any case.
                     _ = ask_for_tls(stream) => {}
@@ -103,7 +113,10 @@ impl Reception {
                 }
             }
             Ok(Opened::Closed) => {}
-            Err(error) => self.log_refusal(guest.remote, &error.to_string()),
+            Err(error) => {
+                self.audit.handshake_failed("etcd", guest.remote, &error);
+                self.log_refusal(guest.remote, &error.to_string());
+            }
         }
     }
 
@@ -113,9 +126,18 @@ impl Reception {
         if !matches!(stream.peek(&mut first).await, Ok(1)) {
             return Ok(Opened::Closed);
         }
-        match (first, &self.users.plain) {
-            ([TLS_HANDSHAKE], _) => Ok(Opened::Secure(self.users.secure(stream).await?.into())),
-            (_, Some(user)) => Ok(Opened::Plain(stream, user.clone())),
+        match (first, self.plain) {
+            ([TLS_HANDSHAKE], _) => {
+                let foreign = self.gate.foreign.borrow().clone();
+                Ok(Opened::Secure(
+                    self.gate
+                        .endpoint
+                        .secure_foreign(stream, PROTOCOLS, &foreign)
+                        .await?
+                        .into(),
+                ))
+            }
+            (_, Some(proof)) => Ok(Opened::Plain(stream, proof)),
             (_, None) => Ok(Opened::Refused(stream)),
         }
     }
@@ -125,26 +147,27 @@ impl Reception {
         if chain.is_empty() {
             return self.serve_without_certificate(stream, guest).await;
         }
-        match self.users.owner(&chain) {
-            Ok(user) => self.serve(stream, guest, user, &chain).await,
-            Err(why) => {
-                self.log_refusal(guest.remote, &why);
-                let caller = Caller::refused(&why, guest.remote.ip());
-                self.serve_probes(stream, guest, caller).await;
-            }
-        }
+        let proof = match self.gate.endpoint.credentials().has_issued(&chain) {
+            true => Proof::Certificate(&chain),
+            false => Proof::ForeignCertificate(&chain),
+        };
+        self.serve(stream, guest, proof).await;
     }
 
-    /// Serves the connection of a user to its end. `chain` is empty without TLS.
-    async fn serve(
-        &self,
-        stream: impl Stream,
-        guest: Guest,
-        user: Principal,
-        chain: &[CertificateDer<'static>],
-    ) {
-        let (from, is_tls) = (guest.remote.ip(), !chain.is_empty());
-        let _place = match self.take_place(guest.remote, None) {
+    /// Serves a connection as long as its proof counts.
+    async fn serve(&self, stream: impl Stream, guest: Guest, proof: Proof<'_>) {
+        let from = guest.remote.ip();
+        let visitor = match self.gate.enter(proof).map_err(|why| why.to_string()) {
+            Ok(visitor) => visitor,
+            Err(why) => {
+                self.refuse(guest.remote, self.gate.identify(proof).ok().as_ref(), &why);
+                return self
+                    .serve_probes(stream, guest, Caller::refused(&why, from))
+                    .await;
+            }
+        };
+        let is_tls = visitor.certificate.is_some();
+        let _place = match self.take_place(guest.remote, &visitor.principal, None) {
             Ok(place) => place,
             Err(why) => {
                 let caller = Caller::beyond_limit(&why, from, is_tls);
@@ -152,10 +175,12 @@ impl Reception {
             }
         };
         guest.seat.leave_as_client();
+        let trail = self.audit.trail("etcd", Some(guest.remote), Some(&visitor));
+        let caller = Caller::known(visitor.principal.clone(), from, is_tls).audited(trail);
         tokio::select! {
             biased;
-            why = self.users.refusal(chain), if is_tls => self.log_refusal(guest.remote, &why),
-            () = self.server.serve(stream, Caller::known(user, from, is_tls)) => {}
+            why = self.gate.end_of(&visitor) => self.refuse(guest.remote, Some(&visitor), &why.to_string()),
+            () = self.server.serve(stream, caller) => {}
         }
     }
 
@@ -170,7 +195,11 @@ impl Reception {
             remote,
             tell,
         };
-        let caller = Caller::without_certificate(remote.ip(), waiting);
+        let caller = Caller::without_certificate(remote.ip(), waiting).audited(self.audit.trail(
+            "etcd",
+            Some(remote),
+            None,
+        ));
         let mut serving = pin!(self.server.serve(stream, caller));
         let mut stay = match loan {
             Some(loan) => {
@@ -202,14 +231,12 @@ impl Reception {
     fn take_place(
         &self,
         remote: SocketAddr,
+        user: &Principal,
         loan: Option<u64>,
-    ) -> Result<OwnedSemaphorePermit, String> {
-        self.places.take(loan).ok_or_else(|| {
-            let limit = self.places.count;
-            let why = format!("too many connections; limits.etcd_clients is {limit}");
-            self.log_refusal(remote, &why);
-            why
-        })
+    ) -> Result<Place, String> {
+        self.places
+            .take(user, loan)
+            .inspect_err(|why| self.log_refusal(remote, why))
     }
 
     async fn serve_probes(&self, stream: impl Stream, mut guest: Guest, caller: Caller) {
@@ -217,6 +244,13 @@ impl Reception {
             () = self.server.serve(stream, caller) => {}
             () = guest.seat.lost() => {}
         }
+    }
+
+    fn refuse(&self, remote: SocketAddr, visitor: Option<&Arc<Visitor>>, why: &str) {
+        self.audit
+            .trail("etcd", Some(remote), visitor)
+            .refused(None, why);
+        self.log_refusal(remote, why);
     }
 
     fn log_refusal(&self, remote: SocketAddr, error: &str) {
@@ -245,7 +279,7 @@ impl Stay<'_> {
 /// What a connection without a certificate has achieved.
 enum Step {
     LogsIn,
-    Placed(OwnedSemaphorePermit),
+    Placed(Place),
 }
 
 /// Tells the task of such a connection. A send fails if the connection has its place.
@@ -262,9 +296,15 @@ impl kvd_etcd::Waiting for Unproven {
     }
 
     fn take_place(&self) -> Result<(), String> {
-        let _ = self.tell.send(Step::Placed(
-            self.reception.take_place(self.remote, self.loan)?,
-        ));
+        self.take_place_for(&nobody())
+    }
+
+    fn take_place_for(&self, user: &Principal) -> Result<(), String> {
+        let _ = self.tell.send(Step::Placed(self.reception.take_place(
+            self.remote,
+            user,
+            self.loan,
+        )?));
         Ok(())
     }
 }

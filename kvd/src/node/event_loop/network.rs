@@ -6,7 +6,8 @@ use raft_net::{ClientStream, NetEvent};
 
 use super::EventLoop;
 use crate::exit::Failure;
-use crate::node::clients::{NewClient, principal_of};
+use crate::node::clients::NewClient;
+use crate::node::gate::Proof;
 use crate::node::known_problems;
 use kvd_core::driver::Input;
 use kvd_core::peers::wire::peer;
@@ -34,6 +35,7 @@ impl EventLoop {
             NetEvent::RefusedBy { id, refusal } => self.links.refused_by(shared, id, refusal)?,
             NetEvent::Question(question) => self.links.handle_question(shared, question),
             NetEvent::Refused { remote, reason } => {
+                self.clients.audit.turned_away("quic", remote, &reason);
                 // A refused peer or client tries again and again; clients use another port each
                 // time.
                 let problem = format!("{} {}", remote.ip(), known_problems::words(&reason));
@@ -63,13 +65,21 @@ impl EventLoop {
     }
 
     fn serve_stream(&mut self, stream: ClientStream) {
-        let serial = stream.receiver.client_serial();
-        let Some(principal) = serial.and_then(|it| principal_of(&stream.identity, it)) else {
-            return tracing::warn!(remote = %stream.remote, "client stream of a node refused");
+        // The endpoint has asked the gate, and does so again whenever the answer may have changed.
+        let visitor = match self
+            .gate
+            .identify(Proof::Certificate(stream.receiver.client_chain()))
+        {
+            Ok(visitor) => visitor,
+            Err(why) => return self.clients.audit.turned_away("quic", stream.remote, &why),
         };
         let client = NewClient {
             door: kvd_account::Door::Quic,
-            principal,
+            principal: visitor.principal.clone(),
+            trail: self
+                .clients
+                .audit
+                .trail("quic", Some(stream.remote), Some(&visitor)),
             receiver: stream.receiver,
             sender: stream.sender,
             place: None,

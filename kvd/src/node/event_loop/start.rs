@@ -13,6 +13,7 @@ use super::{Bound, EventLoop, Queues};
 use crate::config::{Config, FoundBudget};
 use crate::exit::Failure;
 use crate::node::asker::Asker;
+use crate::node::audit::Audit;
 use crate::node::backup::Backups;
 use crate::node::boot;
 use crate::node::clients::{Clients, unix_socket};
@@ -21,7 +22,8 @@ use crate::node::control::Control;
 use crate::node::disk::{Disk, SnapshotTasks};
 use crate::node::etcd::{self, Backend, Board, Service};
 use crate::node::farewell::Farewell;
-use crate::node::http::{self, LiveCache, Site, WatcherPlaces, share_descriptors};
+use crate::node::gate::Gate;
+use crate::node::http::{self, LiveCache, Site, UsualPlaces, WatcherPlaces, share_descriptors};
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use crate::node::links::Links;
@@ -61,7 +63,8 @@ impl EventLoop {
         // A recovery raises the epoch, and counts the starts of the directory anew.
         let follows_recovery = hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
         let (inbox, queued) = Inbox::new(INBOX_MAX);
-        let mut clients = Clients::default();
+        let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
+        let mut clients = Clients::new(Audit::new(metrics.clone()));
         let memory = Memory::start(
             config.memory_bytes,
             found,
@@ -74,10 +77,8 @@ impl EventLoop {
             connector: connector.clone(),
             controls,
         };
-        let store = booted.driver.store();
-        let logins = Logins::new(connector.clone(), cluster, config.token_lifetime, store);
         let (tell_reports, reports) = mpsc::unbounded_channel();
-        let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
+
         let problems = KnownProblems::default();
 
         let mut members = booted.identity.known_members().iter();
@@ -95,15 +96,25 @@ impl EventLoop {
         let frame_bytes_max = options.client_frame_bytes_max;
         let (endpoint, network) = Endpoint::bind(options, booted.credentials, hello, judge)?;
         let data = &config.node.data;
-        let revocations = Revocations::start(data, cluster, &mut booted.driver, &endpoint);
-        links.connect(&endpoint, booted.peers);
         let endpoint = Arc::new(endpoint);
+        let gate = Gate::new(config, endpoint.clone());
+        let revocations = Revocations::start(data, cluster, &mut booted.driver, gate.clone());
+        links.connect(&endpoint, booted.peers);
+        let store = booted.driver.store();
+        let logins = Logins::new(
+            connector.clone(),
+            gate.clone(),
+            cluster,
+            config.token_lifetime,
+            store,
+        );
         let (etcd_places, descriptors) = share_with_etcd(config);
         let (connections, watchers) =
             share_descriptors(descriptors, config.http_clients, config.http_watchers);
         let farewell = Farewell::default();
         let site = Site {
             asker: asker.clone(),
+            gate: gate.clone(),
             logins: logins.clone(),
             metrics: metrics.clone(),
             recent: recent.clone(),
@@ -113,11 +124,12 @@ impl EventLoop {
             node: config.node.name.clone(),
             endpoint: endpoint.clone(),
             watchers: WatcherPlaces::new(watchers),
+            connections: UsualPlaces::new(connections),
             farewell: farewell.clone(),
             request_bytes: config.limits.request_bytes,
         };
         let http = match config.http.listen {
-            Some(listen) => Some(http::serve(listen, connections, site).await?),
+            Some(listen) => Some(http::serve(listen, site).await?),
             None => None,
         };
         let backend = Backend {
@@ -125,6 +137,7 @@ impl EventLoop {
             board: Board::default(),
             problems: KnownProblems::default(),
             budget: found.budget,
+            gate: gate.clone(),
             logins: logins.clone(),
             metrics: metrics.clone(),
             endpoint: endpoint.clone(),
@@ -140,7 +153,12 @@ impl EventLoop {
         .await?;
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
-            unix_socket::listen(path, socket_clients, frame_bytes_max)?;
+            unix_socket::listen(
+                path,
+                socket_clients,
+                frame_bytes_max,
+                clients.audit.trail("socket", None, None),
+            )?;
         }
 
         let snapshots = SnapshotTasks {
@@ -159,7 +177,7 @@ impl EventLoop {
             snapshots,
         );
         let disk = disk.map_err(no_thread)?;
-        let certificates = Certificates::keep(config, booted.certificate_files, endpoint.clone());
+        let certificates = Certificates::keep(config, booted.certificate_files, gate.clone());
         let backups = Backups::start(config, inbox.clone(), connector).map_err(no_thread)?;
         let mut observer =
             Observer::start(config, boot_counter, metrics, recent).map_err(no_thread)?;
@@ -197,6 +215,7 @@ impl EventLoop {
             clients,
 
             farewell,
+            gate,
             logins,
             etcd,
             backups,
@@ -249,7 +268,7 @@ async fn serve_etcd(
     let configured = || config.cluster.members.get(&config.node.name).cloned();
     let service = Service {
         config: settings.clone(),
-        endpoint: backend.endpoint.clone(),
+
         backend,
         access: config.access,
         member_address: member_address.or_else(configured),

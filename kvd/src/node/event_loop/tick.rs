@@ -44,6 +44,10 @@ impl EventLoop {
             .etcd
             .as_ref()
             .map(|etcd| etcd.port.foreign.borrow().clone());
+        let first_end = self
+            .certificates
+            .look_at_clients(shared.driver.store().rights());
+        self.observer.metrics.note_first_client_end(first_end);
         let mut warnings = self.certificates.warnings(shared.foreign.as_ref());
         warnings.extend(self.revocations.warning(shared));
         shared

@@ -117,9 +117,10 @@ impl EventLoop {
         &mut self,
         client: ClientId,
         principal: &Arc<Principal>,
-        frame: RequestFrame,
+        mut frame: RequestFrame,
         waited: Duration,
     ) {
+        self.clients.begin(client, &mut frame);
         if frame.body.row().part != Part::Driver {
             let reply = self.clients.reply(client, frame.id);
             return self.answer_beside_driver(principal, &frame.body, reply);
@@ -141,6 +142,10 @@ impl EventLoop {
             return reply.send(Response::Refused(refusal));
         }
         match (row.part, request) {
+            (_, Request::Callers { lists_seen }) => {
+                let has_auth = self.shared.driver.store().rights().table().is_enabled;
+                self.gate.clone().tell_callers(has_auth, *lists_seen, reply);
+            }
             (Part::Certificates, _) => self.certificates.handle(principal, request, reply),
             (Part::Events, _) => events::answer(self.observer.data.clone(), request, reply),
             (Part::Survey, Request::HasMet { member }) => {

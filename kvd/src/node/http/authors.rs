@@ -22,6 +22,10 @@ impl Authors {
         Authors(Some(known.collect()))
     }
 
+    pub(super) fn insert(&mut self, revision: u64, author: Authorship) {
+        self.0.get_or_insert_default().insert(revision, author);
+    }
+
     /// Adds those of another answer.
     pub(super) fn extend(&mut self, more: Authors) {
         if let Some(more) = more.0 {

@@ -1,7 +1,7 @@
 //! Who makes a request, and whether it is served.
 
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 
 use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, Extension, FromRequestParts, Request, State};
@@ -11,8 +11,9 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use axum::serve::IncomingStream;
 use kvd_account::{Holder, Kind};
-use kvd_api::auth::{Principal, Role};
-use kvd_api::protocol::Response;
+use kvd_api::audit::Trail;
+use kvd_api::auth::Principal;
+use kvd_api::protocol::{Refusal, Response};
 use raft_net::CertificateDer;
 
 use super::authorization::{is_login, login_required, not_logged_in, token};
@@ -20,8 +21,11 @@ use super::charged::charged;
 use super::connections::{Bounded, Place};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
+use crate::node::gate::{Invalid, Proof, Visitor};
 use crate::node::logins::LoginError;
-use crate::node::tls::certified::certified;
+
+/// The refusal of a caller without a certificate.
+pub(super) const NO_CERTIFICATE: &str = "a client certificate is required\n";
 
 /// What a connection tells about its client.
 #[derive(Clone)]
@@ -29,7 +33,9 @@ pub(super) struct Caller {
     /// The client owns the first certificate in this chain, which a handshake has verified. It is
     /// empty if the client has shown none, and `None` for somebody on this machine.
     chain: Option<Arc<[CertificateDer<'static>]>>,
-    pub(super) address: IpAddr,
+    /// Whom that stands for. The first request finds out.
+    visitor: Arc<OnceLock<Result<Arc<Visitor>, Invalid>>>,
+    pub(super) address: SocketAddr,
     pub(super) place: Place,
     pub(super) holder: Arc<Holder>,
 }
@@ -45,7 +51,7 @@ pub(super) struct Proofs {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unserved {
     #[error("{0}")]
-    Certificate(String),
+    Forbidden(String),
     #[error("{0}")]
     Login(LoginError),
 }
@@ -54,7 +60,8 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Bounded>) -> Caller {
         Caller {
             chain: None,
-            address: stream.remote_addr().ip(),
+            visitor: Arc::default(),
+            address: *stream.remote_addr(),
             place: stream.io().place.clone(),
             holder: stream.io().stream.holder().clone(),
         }
@@ -65,7 +72,8 @@ impl Connected<IncomingStream<'_, Secured>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Secured>) -> Caller {
         Caller {
             chain: Some(stream.io().chain().into()),
-            address: stream.remote_addr().ip(),
+            visitor: Arc::default(),
+            address: *stream.remote_addr(),
             place: stream.io().get_ref().place.clone(),
             holder: stream.io().get_ref().stream.holder().clone(),
         }
@@ -76,9 +84,40 @@ impl Caller {
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
     fn principal(&self, site: &Site) -> Result<Principal, String> {
-        match &self.chain {
-            Some(chain) => certified(&site.endpoint, chain),
-            None => Ok(http_principal()),
+        if self.is_anonymous() {
+            return Err(NO_CERTIFICATE.to_owned());
+        }
+        let checked = self
+            .visitor(site)
+            .clone()
+            .and_then(|it| site.gate.check(&it).map(|()| it.principal.clone()));
+        checked.map_err(|why| format!("{why}\n"))
+    }
+
+    fn visitor(&self, site: &Site) -> &Result<Arc<Visitor>, Invalid> {
+        self.visitor.get_or_init(|| {
+            site.gate.identify(
+                self.chain
+                    .as_deref()
+                    .map_or(Proof::PlainHttp, Proof::Certificate),
+            )
+        })
+    }
+
+    pub(super) fn trail(&self, site: &Site) -> Arc<dyn Trail> {
+        site.asker.connector.audit.trail(
+            "http",
+            Some(self.address),
+            self.visitor(site).as_ref().ok(),
+        )
+    }
+
+    /// Writes a refusal into the trail, and returns its answer.
+    pub(super) fn refuse(&self, site: &Site, why: Unserved) -> HttpResponse {
+        self.trail(site).refused(None, why.to_string().trim_end());
+        match why {
+            Unserved::Forbidden(why) => (StatusCode::FORBIDDEN, why).into_response(),
+            Unserved::Login(error) => not_logged_in(error),
         }
     }
 
@@ -92,7 +131,7 @@ impl Proofs {
     /// The client at this moment. A token wins over a certificate, but does not make up for one that
     /// is refused. While auth is off, tokens are ignored.
     pub(super) async fn principal(&self, site: &Site) -> Result<Principal, Unserved> {
-        let certified = self.caller.principal(site).map_err(Unserved::Certificate);
+        let certified = self.caller.principal(site).map_err(Unserved::Forbidden);
         let is_refused = certified.is_err() && !self.caller.is_anonymous();
         if let Some(token) = self.token.as_ref().filter(|_| !is_refused) {
             match site.logins.bearer(token).await {
@@ -100,17 +139,8 @@ impl Proofs {
                 owner => return owner.map_err(Unserved::Login),
             }
         }
-        // Some routes answer without a request to the store, which would refuse a denied client.
-        let principal = certified?;
-        let admitted = site.logins.rights().admit(principal.borrowed());
-        admitted.map_err(|refusal| Unserved::Certificate(format!("{refusal}\n")))?;
-        Ok(principal)
+        certified
     }
-}
-
-/// The client `http`.
-pub(super) fn http_principal() -> Principal {
-    Principal::new(Role::Http, "http")
 }
 
 /// Passes requests of known clients on, with their principal.
@@ -121,25 +151,28 @@ pub(super) async fn admit(
     next: Next,
 ) -> HttpResponse {
     if let Err(why) = check_headers(&request, caller.chain.is_none()) {
-        return (StatusCode::FORBIDDEN, why).into_response();
+        return caller.refuse(&site, Unserved::Forbidden(why));
     }
     caller.place.note_request();
     let token = token(&request);
     let proofs = Proofs { caller, token };
     let principal = match proofs.principal(&site).await {
         Ok(principal) => principal,
-        Err(Unserved::Certificate(why)) => return (StatusCode::FORBIDDEN, why).into_response(),
-        Err(Unserved::Login(error)) => return not_logged_in(error),
+        Err(why) => return proofs.caller.refuse(&site, why),
     };
-    let may_log_in = principal.borrowed().is_anonymous() && !is_login(&request);
+    let who = principal.borrowed();
+    let may_log_in = who.is_anonymous()
+        && !is_login(&request)
+        && (!site.gate.is_closed_to(who) || site.logins.rights().table().is_enabled);
     let Caller { place, holder, .. } = proofs.caller.clone();
+    let beyond_limit = place.refusal(who, &site.connections);
     request.extensions_mut().insert(principal);
     request.extensions_mut().insert(proofs);
     // A client with pipelined requests may not have read the last answer.
     if !holder.may_take(Kind::Answer, 0) {
         drop(holder.reserve(0).await);
     }
-    let response = serve_at(&place, request, next)
+    let response = serve(beyond_limit, request, next)
         .await
         .map(|body| charged(body, holder));
     let response = if site.farewell.has_begun() {
@@ -147,15 +180,15 @@ pub(super) async fn admit(
     } else {
         response
     };
-    // The store refuses an anonymous caller only while auth is enabled.
+
     match may_log_in && response.status() == StatusCode::FORBIDDEN {
         true => in_place_of(&response, login_required()),
         false => response,
     }
 }
 
-async fn serve_at(place: &Place, request: Request, next: Next) -> HttpResponse {
-    let Some(refusal) = place.refusal() else {
+async fn serve(beyond_limit: Option<Refusal>, request: Request, next: Next) -> HttpResponse {
+    let Some(refusal) = beyond_limit else {
         return next.run(request).await;
     };
     close(match is_served_beyond_the_limit(request.uri().path()) {
@@ -185,7 +218,7 @@ impl FromRequestParts<Arc<Site>> for Endpoint {
         let Extension(principal) = principal.map_err(|error| error.into_response())?;
         let caller = ConnectInfo::<Caller>::from_request_parts(parts, site).await;
         let ConnectInfo(caller) = caller.map_err(|error| error.into_response())?;
-        Ok(Endpoint::new(site.clone(), principal, caller.holder))
+        Ok(Endpoint::new(site.clone(), principal, caller))
     }
 }
 
@@ -221,6 +254,11 @@ pub(super) async fn shield(mut response: HttpResponse) -> HttpResponse {
         let value = HeaderValue::from_static(value);
         response.headers_mut().insert(name, value);
     }
+    // A proxy could otherwise keep an answer by a guess, and serve an old value.
+    response
+        .headers_mut()
+        .entry(header::CACHE_CONTROL)
+        .or_insert(HeaderValue::from_static("no-cache"));
     response
 }
 

@@ -22,8 +22,10 @@ use std::time::Duration;
 use axum::serve::Listener;
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use kvd_account::{Account, Door, Holder, Metered};
+use kvd_api::auth::PrincipalRef;
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
+use kvd_api::share::{Portion, Shares};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -66,13 +68,18 @@ pub(crate) fn share_descriptors(
 pub(crate) struct WatcherPlaces {
     places: Arc<Semaphore>,
     count: u32,
+    shares: Arc<Mutex<Shares>>,
 }
 
 impl WatcherPlaces {
     pub(crate) fn new(count: usize) -> WatcherPlaces {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let places = Arc::new(Semaphore::new(count as usize));
-        WatcherPlaces { places, count }
+        WatcherPlaces {
+            places,
+            count,
+            shares: Arc::default(),
+        }
     }
 }
 
@@ -82,6 +89,8 @@ pub(super) struct Place(Arc<Mutex<Taken>>);
 
 struct Taken {
     permit: Option<OwnedSemaphorePermit>,
+    /// The place counts for the user of its first request.
+    portion: Option<Portion>,
     kind: Kind,
     /// Something was asked and nothing written since: a request is being handled.
     is_asked: bool,
@@ -97,9 +106,20 @@ struct Guest {
 
 /// The places that `limits.http_clients` counts.
 #[derive(Clone)]
-pub(super) struct UsualPlaces {
+pub(crate) struct UsualPlaces {
     permits: Arc<Semaphore>,
     count: usize,
+    shares: Arc<Mutex<Shares>>,
+}
+
+impl UsualPlaces {
+    pub(crate) fn new(count: usize) -> UsualPlaces {
+        UsualPlaces {
+            permits: Arc::new(Semaphore::new(count.max(1))),
+            count,
+            shares: Arc::default(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -116,6 +136,7 @@ impl Place {
     fn new(permit: Option<OwnedSemaphorePermit>, kind: Kind) -> Place {
         Place(Arc::new(Mutex::new(Taken {
             permit,
+            portion: None,
             kind,
             is_asked: false,
             guest: None,
@@ -159,23 +180,43 @@ impl Place {
         }
     }
 
-    /// The refusal of requests on a connection beyond the limit.
-    pub(super) fn refusal(&self) -> Option<Refusal> {
-        let Kind::Extra(limit) = self.0.lock().kind else {
-            return None;
-        };
-        Some(Limit::HttpConnections.overloaded(limit as u64))
+    /// The refusal of requests on a connection beyond the limit, or beyond the share of its user.
+    pub(super) fn refusal(&self, who: PrincipalRef<'_>, places: &UsualPlaces) -> Option<Refusal> {
+        let mut taken = self.0.lock();
+        if let Kind::Extra(limit) = taken.kind {
+            return Some(Limit::HttpConnections.overloaded(limit as u64));
+        }
+        if taken.portion.is_none() && !who.is_anonymous() {
+            let free = places.permits.available_permits() + 1;
+            match places.shares.lock().take(who, free, places.count) {
+                Ok(portion) => taken.portion = Some(portion),
+                Err(held) => return Some(Limit::HttpConnections.overloaded_by(who.user(), held)),
+            }
+        }
+        None
     }
 
     /// Changes to a place among the watchers. The connection must be closed after this request.
     ///
     /// # Errors
-    /// All of these places are taken.
-    pub(super) fn become_watcher(&self, watchers: &WatcherPlaces) -> Result<(), Refusal> {
+    /// All of these places are taken, or the user has its share.
+    pub(super) fn become_watcher(
+        &self,
+        who: PrincipalRef<'_>,
+        watchers: &WatcherPlaces,
+    ) -> Result<(), Refusal> {
         let permit = watchers.places.clone().try_acquire_owned();
         let permit = permit.map_err(|_| Limit::HttpWatchers.overloaded(watchers.count.into()))?;
+        let free = watchers.places.available_permits() + 1;
+        let portion = watchers
+            .shares
+            .lock()
+            .take(who, free, watchers.count as usize);
+        let portion =
+            portion.map_err(|held| Limit::HttpWatchers.overloaded_by(who.user(), held))?;
         self.free_seat();
         *self.0.lock() = Taken {
+            portion: Some(portion),
             permit: Some(permit),
             kind: Kind::Watcher,
             is_asked: true,
@@ -194,12 +235,9 @@ pub(super) struct Places {
 }
 
 impl Places {
-    pub(super) fn new(connections_max: usize) -> Places {
+    pub(super) fn new(usual: UsualPlaces) -> Places {
         Places {
-            usual: UsualPlaces {
-                permits: Arc::new(Semaphore::new(connections_max.max(1))),
-                count: connections_max,
-            },
+            usual,
             extra: Arc::new(Semaphore::new(EXTRA_PLACES)),
             is_stuck: false,
         }
@@ -233,8 +271,8 @@ pub(super) struct Bounded {
 }
 
 impl Bounded {
-    pub(super) fn new(entrance: Entrance, connections_max: usize) -> Bounded {
-        let places = Places::new(connections_max);
+    pub(super) fn new(entrance: Entrance, usual: UsualPlaces) -> Bounded {
+        let places = Places::new(usual);
         Bounded { entrance, places }
     }
 }
@@ -442,7 +480,7 @@ mod tests {
             axum::serve(
                 Bounded::new(
                     Entrance::new(listener, Arc::default(), Default::default())?,
-                    2,
+                    UsualPlaces::new(2),
                 ),
                 router,
             )

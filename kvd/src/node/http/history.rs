@@ -8,14 +8,14 @@ use axum::response::{IntoResponse as _, Response as HttpResponse};
 use bytes::Bytes;
 use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange};
 use kvd_api::history::{Position, WatchQuery};
-use kvd_api::protocol::{Refusal, Response};
+use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use serde_json::{Value, json};
 
 use self::search::Search;
 use super::authors::Authors;
 use super::conditions::{Parsed, flag, number, unknown};
 use super::target::{Target, encode, limit};
-use super::{Endpoint, bad_request, refused};
+use super::{Endpoint, TIMEOUT_MS, bad_request, refused};
 
 /// Changes in a page without `?limit`.
 const LIMIT_DEFAULT: u32 = 100;
@@ -106,5 +106,34 @@ async fn find(endpoint: &Endpoint, wanted: &Wanted) -> Result<(Search, Authors),
             Err(response) => return Err(response),
         }
     }
+    if wanted.shows_authors && wanted.revision.is_none() && search.found().is_empty() {
+        add_present(endpoint, &wanted.key, &mut search, &mut authors).await?;
+    }
     Ok((search, authors))
+}
+
+/// Adds the change that has made the present value, if the history has dropped it.
+async fn add_present(
+    endpoint: &Endpoint,
+    key: &Bytes,
+    search: &mut Search,
+    authors: &mut Authors,
+) -> Result<(), Response> {
+    let request = Request::Authored {
+        consistency: Consistency::Local,
+        key: KeyRange::Key(key.clone()),
+        timeout_ms: TIMEOUT_MS,
+    };
+    let found = match endpoint.ask(request).await {
+        Response::Authored(found) => found,
+        response => return Err(response),
+    };
+    if let Some((item, author)) = found
+        .map(|it| *it)
+        .filter(|(item, _)| item.mod_revision < search.oldest())
+    {
+        authors.insert(item.mod_revision, author);
+        search.end_with(item.into());
+    }
+    Ok(())
 }

@@ -38,7 +38,15 @@ pub(super) async fn log_in(
         Ok(both) => both,
         Err(why) => return bad_request(&why),
     };
-    match site.logins.log_in(&user, &password, caller.address).await {
+    let token = site
+        .logins
+        .log_in(&user, &password, caller.address.ip())
+        .await;
+    let refusal = token.as_ref().err().map(ToString::to_string);
+    caller
+        .trail(&site)
+        .logged_in(&user, site.logins.rights().table(), refusal.as_deref());
+    match token {
         Ok(token) => {
             let ttl_ms = site.logins.token_lifetime_ms();
             let body = Json(json!({ "token": token, "ttl_ms": ttl_ms }));

@@ -10,13 +10,13 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 
-use super::authorization::{is_login, login_required, not_logged_in, token};
-use super::caller::{Caller, check_headers, http_principal, shield};
+use super::authorization::{is_login, login_required, token};
+use super::caller::{Caller, NO_CERTIFICATE, Unserved, check_headers, shield};
 use super::login::log_in;
 use super::{Endpoint, Site, alive, close, ready};
+use crate::node::gate::nobody;
 use crate::node::lobby::LOGIN_STAY;
 use crate::node::logins::LoginError;
-use crate::node::tls::certified::NO_CERTIFICATE;
 
 /// Keeps callers without a certificate from the routes. A layer of the routes themselves would run
 /// after the routing, whose header `Allow` tells which paths exist.
@@ -44,27 +44,35 @@ async fn gate(
             return next.run(request).await;
         }
         None | Some(Err(LoginError::AuthOff)) => answer(site, caller, request).await,
-        Some(Err(error)) => not_logged_in(error),
+        Some(Err(error)) => caller.refuse(&site, Unserved::Login(error)),
     };
     close(shield(response).await)
 }
 
 async fn answer(site: Arc<Site>, caller: Caller, request: Request) -> HttpResponse {
     if let Err(why) = check_headers(&request, false) {
-        return (StatusCode::FORBIDDEN, why).into_response();
+        return caller.refuse(&site, Unserved::Forbidden(why));
     }
     let takes_tokens = site.logins.rights().table().is_enabled;
     if takes_tokens && is_login(&request) {
         caller.place.stay_in_lobby(LOGIN_STAY);
         return log_in(State(site), ConnectInfo(caller), request).await;
     }
-    let endpoint = Endpoint::new(site, http_principal(), caller.holder);
+    let endpoint = Endpoint::new(site, nobody(), caller);
     let (head, _) = request.into_parts();
     let whole = match (head.method, head.uri.path()) {
         (Method::GET | Method::HEAD, "/livez") => alive(endpoint).await,
         (Method::GET | Method::HEAD, "/readyz") => ready(endpoint, RawQuery(None)).await,
-        _ if takes_tokens => return login_required(),
-        _ => return (StatusCode::FORBIDDEN, NO_CERTIFICATE).into_response(),
+        _ => {
+            endpoint
+                .trail
+                .refused(None, "neither a certificate nor a token was shown");
+            return if takes_tokens {
+                login_required()
+            } else {
+                (StatusCode::FORBIDDEN, NO_CERTIFICATE).into_response()
+            };
+        }
     };
     match whole.status().is_success() {
         true => "ok\n".into_response(),

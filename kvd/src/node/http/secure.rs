@@ -6,22 +6,28 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::serve::Listener;
-use raft_net::{Endpoint, SecureStream};
+use raft_net::SecureStream;
 use tokio::sync::mpsc;
 
+use super::Site;
 use super::connections::{Connection, Places, UsualPlaces};
+use crate::node::audit::Audit;
 use crate::node::entrance::Entrance;
+use crate::node::gate::{Gate, Proof};
 use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::Lobby;
-use crate::node::tls::certified::{certified, dismissal};
 
 /// Health checkers often speak HTTP/1.0.
 const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];
 
 /// Clients that wait for a place outside of the lobby, and so leave its seats to probes.
 const WAITING_MAX: usize = 64;
+
+/// How long a connection stays after its certificate was refused. Its requests are told the reason.
+const LAST_WORDS: Duration = Duration::from_secs(5);
 
 type Accepted = (SecureStream<Connection>, SocketAddr);
 
@@ -34,7 +40,8 @@ pub(super) struct Secured {
 /// Takes handshakes, and passes each connection on.
 #[derive(Clone)]
 struct Reception {
-    endpoint: Arc<Endpoint>,
+    gate: Arc<Gate>,
+    audit: Arc<Audit>,
     problems: KnownProblems,
     places: UsualPlaces,
     waiting: mpsc::Sender<Accepted>,
@@ -42,17 +49,14 @@ struct Reception {
 }
 
 impl Secured {
-    pub(super) fn new(
-        entrance: Entrance,
-        connections_max: usize,
-        endpoint: Arc<Endpoint>,
-    ) -> Secured {
+    pub(super) fn new(entrance: Entrance, site: &Site) -> Secured {
         let address = entrance.address;
         let (served, accepted) = mpsc::channel(1);
         let (waiting, clients) = mpsc::channel(WAITING_MAX);
-        let places = Places::new(connections_max);
+        let places = Places::new(site.connections.clone());
         let reception = Reception {
-            endpoint,
+            gate: site.gate.clone(),
+            audit: site.asker.connector.audit.clone(),
             problems: KnownProblems::default(),
             places: places.usual.clone(),
             waiting,
@@ -82,17 +86,27 @@ impl Reception {
     }
 
     async fn receive(self, connection: Connection, remote: SocketAddr) {
-        let handshake = self.endpoint.secure_or_anonymous(connection, PROTOCOLS);
+        let handshake = self
+            .gate
+            .endpoint
+            .secure_or_anonymous(connection, PROTOCOLS);
         let mut stream = match handshake.await {
             Ok(stream) => stream,
-            Err(error) => return self.log_refusal(remote, &error.to_string()),
+            Err(error) => {
+                self.audit.handshake_failed("http", remote, &error);
+                return self.log_refusal(remote, &error.to_string());
+            }
         };
-        if certified(&self.endpoint, stream.chain()).is_err() {
+        let Ok(visitor) = self.gate.enter(Proof::Certificate(stream.chain())) else {
             // The send fails if the node is ending.
             let _ = self.served.send((stream, remote)).await;
             return;
-        }
-        let dismissed = dismissal(self.endpoint.clone(), stream.chain().to_vec());
+        };
+        let gate = self.gate.clone();
+        let dismissed = async move {
+            gate.end_of(&visitor).await;
+            tokio::time::sleep(LAST_WORDS).await;
+        };
         stream.get_mut().end_with(Box::pin(dismissed));
         tokio::select! {
             biased;

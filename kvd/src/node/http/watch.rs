@@ -12,6 +12,7 @@ use axum::extract::{Extension, Path, RawQuery};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use futures_util::stream;
+use kvd_api::auth::Principal;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
@@ -66,6 +67,7 @@ impl Options {
 pub(super) async fn watch(
     endpoint: Endpoint,
     Extension(proofs): Extension<Proofs>,
+    Extension(principal): Extension<Principal>,
     key: Option<Path<String>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -84,7 +86,11 @@ pub(super) async fn watch(
     let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let is_event_source = accepted.is_some_and(|it| it.contains(EVENT_STREAM));
     let events = Events::new(options.shows_previous, is_event_source);
-    if let Err(refusal) = proofs.caller.place.become_watcher(&endpoint.site.watchers) {
+    if let Err(refusal) = proofs
+        .caller
+        .place
+        .become_watcher(principal.borrowed(), &endpoint.site.watchers)
+    {
         return not_begun(Response::Refused(refusal), &events);
     }
     let from = match first_revision(&endpoint, &options).await {

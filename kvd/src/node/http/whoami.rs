@@ -23,7 +23,9 @@ pub(super) async fn whoami(endpoint: Endpoint, RawQuery(query): RawQuery) -> Htt
         timeout_ms: TIMEOUT_MS,
     };
     match endpoint.ask(request).await {
-        Response::OwnRights(rights) => Json(rights_json(&rights)).into_response(),
+        Response::OwnRights(rights) => {
+            Json(rights_json(&rights, endpoint.is_closed)).into_response()
+        }
         response => refused(response),
     }
 }
@@ -39,14 +41,14 @@ fn wanted_consistency(query: Option<&str>) -> Parsed<Consistency> {
     Ok(wanted)
 }
 
-fn rights_json(rights: &OwnRights) -> Value {
+fn rights_json(rights: &OwnRights, is_closed: bool) -> Value {
     let roles = || rights.roles.iter().flatten();
     let permissions =
         roles().flat_map(|(role, all)| all.iter().map(|it| permission_json(role, it)));
     let permissions: Vec<Value> = permissions.collect();
     let access = match () {
         () if rights.is_admin => "everything",
-        () if !rights.is_enabled => "all-keys",
+        () if !rights.is_enabled && !is_closed => "all-keys",
         () if permissions.is_empty() => "status",
         () => "roles",
     };

@@ -49,6 +49,8 @@ struct Counted {
     segments: u64,
     memory: MemoryStatus,
     backups: BackupState,
+    refusals: u64,
+    first_client_end: Option<SystemTime>,
 }
 
 /// The link to another member.
@@ -104,6 +106,14 @@ impl Metrics {
         self.0.lock().memory = memory;
     }
 
+    pub(crate) fn note_refusal(&self) {
+        self.0.lock().refusals += 1;
+    }
+
+    pub(crate) fn note_first_client_end(&self, end: Option<SystemTime>) {
+        self.0.lock().first_client_end = end;
+    }
+
     pub(crate) fn note_backups(&self, state: BackupState) {
         self.0.lock().backups = state;
     }
@@ -153,6 +163,7 @@ impl Collector for Scrape {
         self.encode_storage(encoder)?;
         self.encode_writes(encoder)?;
         self.encode_requests(encoder)?;
+        self.encode_callers(encoder)?;
         self.encode_peers(encoder)?;
         encode_memory(&self.counted.memory, encoder)?;
         encode_backups(&self.counted.backups, encoder)?;
@@ -312,6 +323,31 @@ impl Scrape {
         let help = "Entries that the node has proposed and not applied yet";
         let pending = self.counted.proposals;
         gauge(encoder, "kvd_raft_proposals_pending", help, None, pending)
+    }
+
+    fn encode_callers(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        if let Some(Ok(since)) = self
+            .counted
+            .first_client_end
+            .map(|end| end.duration_since(UNIX_EPOCH))
+        {
+            let help = "When the first certificate expires on which a client depends, since 1970";
+            gauge(
+                encoder,
+                "kvd_tls_client_cert_expiry_timestamp",
+                help,
+                Some(&Unit::Seconds),
+                since.as_secs(),
+            )?;
+        }
+        let help = "Connections, logins and requests that were refused for their certificate, password or rights";
+        counter(
+            encoder,
+            "kvd_auth_refusals",
+            help,
+            None,
+            self.counted.refusals,
+        )
     }
 
     fn encode_requests(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

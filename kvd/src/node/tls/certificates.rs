@@ -20,20 +20,25 @@ use kvd_api::control::{PreparedRenewal, SEEN_CLIENTS_MAX, SeenClient};
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name, is_same_client};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::{durable_file, key_pair};
+use kvd_store::rights::Rights;
 use raft_net::pki::{NewKey, is_key_of, read_certificate};
 use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
+use super::client_expiry::ClientExpiry;
 use super::{changes, expiry};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::node::clients::Reply;
+use crate::node::gate::Gate;
 
 /// How often the files are checked. Changed files are loaded once two checks in a row find the same
 /// state, because several files are usually replaced one after the other.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often the certificates of clients are checked. There may be thousands.
+const CLIENTS_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the log repeats that a certificate ends soon.
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -96,7 +101,10 @@ enum Order {
 /// A handle on the task that keeps the certificates current.
 pub(crate) struct Certificates {
     orders: mpsc::UnboundedSender<Order>,
-    endpoint: Arc<Endpoint>,
+    gate: Arc<Gate>,
+    clients: ClientExpiry,
+    /// When that was found, and by the rights of which log index.
+    clients_found: Option<(Instant, u64)>,
     warned: Option<Instant>,
     /// What the task was last told to follow.
     noted_trust: trust::Noted,
@@ -105,7 +113,7 @@ pub(crate) struct Certificates {
 
 impl Certificates {
     /// Starts the task; `loaded` is the state of the files that are in use already.
-    pub(crate) fn keep(config: &Config, loaded: Stamp, endpoint: Arc<Endpoint>) -> Certificates {
+    pub(in crate::node) fn keep(config: &Config, loaded: Stamp, gate: Arc<Gate>) -> Certificates {
         let (orders, inbox) = mpsc::unbounded_channel();
         let (tell_unusable, unusable) = watch::channel(None);
         let listeners = [config.http.listen, config.etcd.as_ref().map(|it| it.listen)];
@@ -117,7 +125,7 @@ impl Certificates {
             new_key: None,
             missed_trust: Vec::new(),
             trust_failure: None,
-            endpoint: endpoint.clone(),
+            endpoint: gate.endpoint.clone(),
             seen: loaded.clone(),
             refused: None,
             loaded,
@@ -125,7 +133,9 @@ impl Certificates {
         tokio::spawn(keeper.run(inbox));
         Certificates {
             orders,
-            endpoint,
+            gate,
+            clients: ClientExpiry::default(),
+            clients_found: None,
             warned: None,
             noted_trust: Vec::new(),
             unusable,
@@ -162,10 +172,22 @@ impl Certificates {
         self.order(Order::Answer { by, request, reply });
     }
 
+    /// Returns when the first certificate ends on which a client depends.
+    pub(crate) fn look_at_clients(&mut self, rights: &Rights) -> Option<SystemTime> {
+        if self.clients_found.is_none_or(|(at, index)| {
+            at.elapsed() >= CLIENTS_INTERVAL || index != rights.changed_at()
+        }) {
+            self.clients = ClientExpiry::find(rights.table(), &self.gate, SystemTime::now());
+            self.clients_found = Some((Instant::now(), rights.changed_at()));
+        }
+        self.clients.first_end
+    }
+
     /// Warnings about certificates that end soon, which the log repeats once a day, and about files
     /// that cannot be loaded.
     pub(crate) fn warnings(&mut self, foreign: Option<&raft_net::Foreign>) -> Vec<String> {
-        let mut warnings = expiry::warnings(&self.endpoint.credentials(), SystemTime::now());
+        let mut warnings = expiry::warnings(&self.gate.endpoint.credentials(), SystemTime::now());
+        warnings.extend(self.clients.warning.clone());
         warnings.extend(foreign.and_then(|it| expiry::foreign_warning(it, SystemTime::now())));
         if warnings.is_empty() {
             self.warned = None;

@@ -12,7 +12,7 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How long before its end a certificate gets a warning.
-const WARNED_BEFORE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+pub(super) const WARNED_BEFORE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// A certificate with a shorter validity than [`WARNED_BEFORE`] gets the warning in the last third
 /// of its validity.
@@ -45,7 +45,7 @@ pub(crate) fn foreign_warning(foreign: &Foreign, now: SystemTime) -> Option<Stri
 }
 
 /// `expires in 12 days`, if the end is near enough for a warning.
-fn end(validity: Validity, now: SystemTime) -> Option<String> {
+pub(super) fn end(validity: Validity, now: SystemTime) -> Option<String> {
     let Validity {
         not_before,
         not_after,

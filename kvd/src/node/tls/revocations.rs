@@ -1,18 +1,20 @@
 //! Lets the listeners refuse the clients that the replicated table denies, and keeps a
 //! [copy](kvd_core::storage::revoked) of them for the next start.
 //!
-//! The store decides about each request. This part refuses handshakes, and ends connections.
+//! The store decides about each request. The gate refuses handshakes, and ends connections.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_api::auth::Credential;
 use kvd_api::names::{check_client_or_serial, is_reserved_name};
+use kvd_api::rights::Denials;
 use kvd_api::wording::counted;
-use raft_net::Endpoint;
 use tokio::sync::watch;
 
+use crate::node::gate::Gate;
 use crate::node::shared::Shared;
 use kvd_core::driver::{Driver, Note};
 use kvd_core::storage::data_dir::REVOKED;
@@ -27,28 +29,33 @@ pub(crate) struct Revocations {
     in_use: watch::Sender<Revoked>,
     /// It was read at the start, and the store has not caught up with it.
     is_from_file: bool,
+    gate: Arc<Gate>,
 }
 
 impl Revocations {
     /// Puts the copy to use. To be called before the endpoint has served a client.
-    pub(crate) fn start(
+    pub(in crate::node) fn start(
         data: &Path,
         cluster: u32,
         driver: &mut Driver,
-        endpoint: &Endpoint,
+        gate: Arc<Gate>,
     ) -> Revocations {
         let copy = read_copy(data, cluster, driver);
         driver.step(Note::RightsSeenAt(copy.index).into());
         let is_from_file = copy.index > driver.store().applied_index();
-        endpoint.revoke_clients(copy.entries.clone());
+        if copy.entries.contains(Denials::HTTP_CLOSED) {
+            driver.step(Note::FoundedWithHttpClosed.into());
+        }
+        gate.follow(&copy.entries);
         let (in_use, changes) = watch::channel(copy);
         tokio::spawn(write_copies(data.to_owned(), changes));
         let revocations = Revocations {
             in_use,
             is_from_file,
+            gate,
         };
         if !is_from_file {
-            revocations.take_table(driver, endpoint);
+            revocations.take_table(driver);
         }
         revocations
     }
@@ -70,18 +77,28 @@ impl Revocations {
             return;
         }
         self.is_from_file = false;
-        self.take_table(&shared.driver, &shared.endpoint);
+        self.take_table(&shared.driver);
     }
 
-    fn take_table(&self, driver: &Driver, endpoint: &Endpoint) {
+    fn take_table(&self, driver: &Driver) {
         let rights = driver.store().rights();
-        let next = Revoked {
+        let mut next = Revoked {
             cluster: self.in_use.borrow().cluster,
             index: rights.changed_at(),
-            entries: rights.table().denied.keys().cloned().collect(),
+            entries: rights.table().denial_entries(),
         };
+        if rights.table().closes_http().is_none() {
+            // The decision of the founders holds until the table has it.
+            next.entries.extend(
+                self.in_use
+                    .borrow()
+                    .entries
+                    .get(Denials::HTTP_CLOSED)
+                    .cloned(),
+            );
+        }
         if next.entries != self.in_use.borrow().entries {
-            endpoint.revoke_clients(next.entries.clone());
+            self.gate.follow(&next.entries);
         }
         if next != *self.in_use.borrow() {
             self.in_use.send_replace(next);
@@ -96,7 +113,11 @@ impl Revocations {
             return None;
         }
         let in_use = self.in_use.borrow();
-        let serials = in_use.entries.iter().map(|it| Credential::of_serial(it));
+
+        let serials = in_use
+            .entries
+            .iter()
+            .map(|it| Credential::of_serial(Denials::subject(it)));
         let serials: BTreeSet<Credential> = serials.collect();
         let is_missing = |entry: &&str| {
             !serials.contains(&Credential::of_serial(entry))
@@ -127,11 +148,11 @@ fn read_copy(data: &Path, cluster: u32, driver: &Driver) -> Revoked {
             driver.node().commit_index().0
         }
     };
-    let denied = &driver.store().rights().table().denied;
+
     Revoked {
         cluster,
         index,
-        entries: denied.keys().cloned().collect(),
+        entries: driver.store().rights().table().denial_entries(),
     }
 }
 

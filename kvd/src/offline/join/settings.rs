@@ -109,11 +109,17 @@ fn inherited(former: &str) -> Option<Table> {
 /// Returns the note about it.
 fn drop_client_authorities(settings: &mut Table) -> Option<String> {
     let etcd = settings.get_mut("etcd")?.as_table_mut()?;
+    let lists = etcd
+        .remove("client_crl")
+        .filter(|it| it.as_str() != Some(""));
+    let lists = lists.map_or_else(String::new, |file| {
+        format!(", with etcd.client_crl = {file}")
+    });
     let file = etcd
         .remove("client_ca")
         .filter(|it| it.as_str() != Some(""))?;
     Some(format!(
-        "etcd.client_ca = {file} was not taken over: revoke its former clients again if needed, and then set it"
+        "etcd.client_ca = {file} was not taken over: revoke its former clients again if needed, and then set it{lists}"
     ))
 }
 

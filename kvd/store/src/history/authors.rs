@@ -101,5 +101,8 @@ impl Store {
         if let (Some(history), Some(offset_ms)) = (&mut self.history, self.clock_offset_ms) {
             history.signer.choose(author, offset_ms);
         }
+        if let Some(unix_ms) = self.unix_ms().filter(|_| self.is_guarded()) {
+            self.authors.choose(author, unix_ms);
+        }
     }
 }

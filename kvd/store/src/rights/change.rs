@@ -1,5 +1,6 @@
 //! Applies changes to a copy of the table, which replaces the table if all of them pass.
 
+mod keys;
 mod nodes;
 
 use std::sync::Arc;
@@ -29,19 +30,42 @@ impl Store {
         who: PrincipalRef<'_>,
         changes: Vec<RightsChange>,
     ) -> CommandResult {
-        let mut draft = Draft {
-            table: self.rights.table.clone(),
-            who,
-            now_ms: self.unix_ms(),
-        };
+        let mut draft = self.draft(who);
+        if changes.iter().any(RightsChange::needs_guard) {
+            draft.begin_guard();
+        } else {
+            draft.spare_sole_issue(&changes);
+        }
         let applied = changes
             .into_iter()
             .try_for_each(|change| draft.apply(change));
         if let Err(refusal) = applied.and_then(|()| draft.check_sizes()) {
             return self.without_change(OpResult::RightsRefused(refusal));
         }
+        draft.forget_unused_keys();
         self.rights = Arc::new(Rights::new(draft.table, self.applied));
         self.without_results()
+    }
+
+    /// Applies [`Command::Guard`](kvd_api::command::Command::Guard).
+    pub(crate) fn begin_guard(&mut self, who: PrincipalRef<'_>, closes_http: bool) {
+        let mut draft = self.draft(who);
+        let guard = draft.begin_guard();
+        guard.closes_http = guard.closes_http.or(closes_http.then_some(true));
+        // An unused table gives everybody the same rights as before.
+        let is_used = closes_http || self.rights.changed_at > 0;
+        self.rights = Arc::new(Rights::new(
+            draft.table,
+            if is_used { self.applied } else { 0 },
+        ));
+    }
+
+    fn draft<'a>(&self, who: PrincipalRef<'a>) -> Draft<'a> {
+        Draft {
+            table: self.rights.table.clone(),
+            who,
+            now_ms: self.unix_ms(),
+        }
     }
 
     /// Another cluster has another authority, and accepts none of these certificates and tokens.
@@ -105,6 +129,16 @@ impl Draft<'_> {
                 }
                 Ok(())
             }
+            RightsChange::NoteKey {
+                serial,
+                key,
+                is_new,
+            } => self.note_key(&serial, key, is_new),
+            RightsChange::RevokeKey { id, expires_ms } => self.revoke_key(id, expires_ms),
+            RightsChange::PlainHttp { is_closed } => {
+                self.begin_guard().closes_http = Some(is_closed);
+                Ok(())
+            }
             _ => crate::unknown_variant(),
         }
     }
@@ -135,6 +169,11 @@ impl Draft<'_> {
 
     fn add_user(&mut self, name: String, password: Option<PasswordHash>) -> Done {
         check_name("name of a user", &name, NAME_BYTES_MAX)?;
+        if self.table.guard.is_some() && is_reserved_name(&name) {
+            return Err(RightsRefusal::BadName(format!(
+                "the name {name:?} is reserved for callers on a node's own machine"
+            )));
+        }
         if self.table.users.contains_key(&name) {
             return Err(RightsRefusal::UserExists(name));
         }
@@ -147,8 +186,9 @@ impl Draft<'_> {
 
     fn remove_user(&mut self, name: &str) -> Done {
         self.keep_root(name == ROOT)?;
-        self.change_user(name)?;
+        let has_password = self.change_user(name)?.password.is_some();
         self.table.users.remove(name);
+        self.cut_off(name, !has_password);
         Ok(())
     }
 
@@ -250,9 +290,10 @@ impl Draft<'_> {
         check_name("name or serial number", &who, DENIED_BYTES_MAX)?;
         let is_caller =
             who == self.who.user() || self.who.credential() == Some(Credential::of_serial(&who));
-        if is_caller || is_reserved_name(&who) {
+        if is_caller || self.stands_for_own_key(&who) || is_reserved_name(&who) {
             return Err(RightsRefusal::LocksOut(who));
         }
+        self.follow_denial(&who);
         let stamp = self.stamp();
         self.table.denied.entry(who).or_insert(stamp);
         at_most(

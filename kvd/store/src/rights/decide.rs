@@ -62,8 +62,17 @@ impl Store {
             true => Ok(()),
             false => Err(Lack::Operation(operation)),
         };
+        if rights.denials.is_closed_to(who) && operation != Operation::Status {
+            return Err(Lack::OpenHttp);
+        }
         if !rights.table.is_enabled || who.role != Role::Client && rights.is_admin(who) {
-            return as_role(who.role);
+            return as_role(who.role).or_else(|lack| {
+                if rights.is_admin(who) {
+                    as_role(Role::Admin)
+                } else {
+                    Err(lack)
+                }
+            });
         }
         match (rights.allowed(who), operation) {
             (Some(allowed), _) if allowed.is_root => as_role(Role::Admin),
@@ -127,17 +136,9 @@ impl Rights {
     }
 
     fn check_denial(&self, who: PrincipalRef<'_>) -> Result<(), Lack<'static>> {
-        if self.table.denied.is_empty() || who.role == Role::Internal || who.is_anonymous() {
-            return Ok(());
-        }
-        let is_denied = self.table.denied.contains_key(who.user())
-            || who
-                .credential()
-                .is_some_and(|it| self.denied_serials.contains(&it));
-        match is_denied {
-            true => Err(Lack::Denied),
-            false => Ok(()),
-        }
+        self.denials
+            .find(who)
+            .map_or(Ok(()), |denial| Err(Lack::Denied(denial)))
     }
 
     /// A token ends with its password, also in a call that has begun before.

@@ -66,7 +66,7 @@ impl Store {
     }
 
     /// Whether all keys of a lease are covered. A lease without keys belongs to the principal that
-    /// has created it, or to everybody if it was created while auth was off.
+    /// has created it, or to everybody if that had no name.
     ///
     /// It looks at one key for each interval, because a lease may have any number of keys.
     pub(super) fn reaches_lease(&self, who: PrincipalRef<'_>, covered: &Coverage, id: u64) -> bool {

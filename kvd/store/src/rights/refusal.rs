@@ -2,6 +2,7 @@
 
 use kvd_api::access::{Keys, Need};
 use kvd_api::auth::{Operation, PrincipalRef, Role};
+use kvd_api::rights::{Denial, Denials};
 
 use super::Rights;
 
@@ -12,7 +13,9 @@ const QUOTED_BYTES_MAX: usize = 200;
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Lack<'a> {
     /// The client is denied.
-    Denied,
+    Denied(Denial),
+    /// Plain HTTP is closed.
+    OpenHttp,
     /// The password of its token has changed.
     Password,
     /// It is no user.
@@ -29,9 +32,8 @@ impl Rights {
                 .to_owned();
         }
         match lack {
-            Lack::Denied => format!(
-                "{who} was revoked; kvctl cert list shows the entry, and kvctl cert allow undoes it"
-            ),
+            Lack::Denied(denial) => denial.explain(who),
+            Lack::OpenHttp => Denials::HTTP_REFUSAL.to_owned(),
             Lack::Password => {
                 format!("the token of {who} has ended with its password; log in again")
             }
@@ -40,11 +42,18 @@ impl Rights {
                 command("user add", "", &[who.user().as_bytes()])
             ),
             Lack::Operation(operation) => {
-                format!(
-                    "{who} may not {}{}",
-                    operation.as_str(),
-                    self.root_advice(who, operation)
-                )
+                let as_admin = PrincipalRef {
+                    role: Role::Admin,
+                    ..who
+                };
+                let is_for_admins =
+                    self.table.is_enabled && kvd_api::auth::may(as_admin, operation);
+                let others = if is_for_admins {
+                    "; only administrators may"
+                } else {
+                    ""
+                };
+                format!("{who} may not {}{others}", operation.as_str())
             }
             Lack::Need(need) => self.explain_need(who, need),
         }
@@ -65,20 +74,11 @@ impl Rights {
             }
             Need::SeeLease(id) => return not_its_lease(who, "see", id, "read"),
         };
+        if matches!(keys.simplified(), Keys::Prefix(b"")) {
+            return format!("{who} may not {verb} {keys}; name a prefix that kvctl whoami lists");
+        }
         let commands = self.granting(who, verb, keys).join(" && ");
         format!("{who} may not {verb} {keys}; an administrator can grant that: {commands}")
-    }
-
-    fn root_advice(&self, who: PrincipalRef<'_>, operation: Operation) -> String {
-        let as_admin = PrincipalRef {
-            role: Role::Admin,
-            ..who
-        };
-        if !self.table.is_enabled || !kvd_api::auth::may(as_admin, operation) {
-            return String::new();
-        }
-        let grant = command("user grant", "", &[who.user().as_bytes(), b"root"]);
-        format!("; only administrators may, and this makes it one: {grant}")
     }
 
     /// The commands that give a right to this user and to no other one.
@@ -105,7 +105,6 @@ impl Rights {
         let (option, key) = match keys.simplified() {
             Keys::Key(key) => (String::new(), Some(key)),
             // kvctl refuses an empty key, which may be an empty variable.
-            Keys::Prefix(b"") => (" --all-keys".to_owned(), None),
             Keys::Between(b"" | b"\0", end) => {
                 (format!(" --all-keys --range={}", quoted(end)), None)
             }

@@ -19,6 +19,7 @@ use crate::history::{CHANGE_BYTES, Change, Dated, History, Signature, Touched, p
 use crate::key::Key;
 use crate::lease::Lease;
 use crate::machine::NAME_BYTES_MAX;
+use crate::mark::Mark;
 use crate::record::{Numbers, Record};
 use crate::rights::Rights;
 use crate::session::Session;
@@ -77,7 +78,6 @@ impl SnapshotHeader {
         store.revision = self.revision;
         store.log_time_ms = self.log_time_ms;
         store.hash = self.hash;
-        store.knows_account = self.cluster_version >= super::ACCOUNT_CLUSTER_VERSION;
         store
     }
 }
@@ -176,6 +176,9 @@ impl Builder {
             BlockKind::LeaseOwners => self.take_lease_owners(block),
             BlockKind::Data => self.take_data(block),
             BlockKind::LeasedData => self.take_leased_data(block),
+            BlockKind::Guard => self.take_guard(block),
+            BlockKind::Authors => self.take_authors(block),
+            BlockKind::MarkedData => self.take_marked_data(block),
             BlockKind::End => self.take_end(block),
         }
     }
@@ -231,7 +234,7 @@ impl Builder {
                         create_revision: item.create_revision,
                         mod_revision: item.mod_revision,
                         version: item.version,
-                        lease: 0,
+                        ..Numbers::default()
                     };
                     let record = Record::sharing(&item.key, item.value, numbers);
                     let state = self.state_of_machine();
@@ -301,7 +304,7 @@ impl Builder {
             self.history_size.past_keys += CHANGE_BYTES + held.item.key.len() as u64;
             self.history_size.values += held.item.value.len() as u64;
             let history = self.history(block)?;
-            let place = (Key::from(held.record()), ended);
+            let place = (Key::from(held.record(Mark::default())), ended);
             let is_valid = held.item.mod_revision < ended && ended >= history.first;
             if !is_valid || !history.past.push_last_with(place, (), past_separator) {
                 return Err(block.malformed());
@@ -353,7 +356,7 @@ impl Builder {
                     if held.item.mod_revision >= change.revision {
                         return Err(block.malformed());
                     }
-                    change.keys.push(held.record().into());
+                    change.keys.push(held.record(Mark::default()).into());
                     change.is_overwrite = true;
                     self.history_size.changed_keys += CHANGE_BYTES + held.item.key.len() as u64;
                     self.history_size.values += held.item.value.len() as u64;
@@ -439,24 +442,57 @@ impl Builder {
         Ok(())
     }
 
+    fn take_guard(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let store = self.store(block)?;
+        let mut table = store.rights.table().clone();
+        if table.guard.replace(block.only()?).is_some() {
+            return Err(block.malformed());
+        }
+        store.rights = Arc::new(Rights::new(table, store.rights.changed_at()));
+        Ok(())
+    }
+
+    fn take_authors(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        for element in block.elements::<(u64, Principal)>() {
+            let (number, author) = element?;
+            if self.store(block)?.authors.add(author.borrowed()) != Some(number) {
+                return Err(block.malformed());
+            }
+        }
+        Ok(())
+    }
+
     fn take_data(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         for element in block.elements::<StoredItem<'_>>() {
             let item = element?;
-            self.add_key(block, &LeasedItem { item, lease: 0 })?;
+            self.add_key(block, &LeasedItem { item, lease: 0 }, Mark::default())?;
         }
         Ok(())
     }
 
     fn take_leased_data(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         for element in block.elements::<LeasedItem<'_>>() {
-            self.add_key(block, &element?)?;
+            self.add_key(block, &element?, Mark::default())?;
         }
         Ok(())
     }
 
-    fn add_key(&mut self, block: Block<'_>, item: &LeasedItem<'_>) -> Result<(), SnapshotError> {
+    fn take_marked_data(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        for element in block.elements::<(LeasedItem<'_>, Mark)>() {
+            let (item, mark) = element?;
+            self.add_key(block, &item, mark)?;
+        }
+        Ok(())
+    }
+
+    fn add_key(
+        &mut self,
+        block: Block<'_>,
+        item: &LeasedItem<'_>,
+        mark: Mark,
+    ) -> Result<(), SnapshotError> {
         let store = self.store(block)?;
-        let key = Key::from(item.record());
+        let key = Key::from(item.record(mark));
         if item.lease != 0 {
             if !store.leases.contains(item.lease) {
                 return Err(block.malformed());

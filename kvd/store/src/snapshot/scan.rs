@@ -2,6 +2,7 @@
 
 use super::blocks::{Block, Blocks};
 use super::{BlockKind, End, LeasedItem, SnapshotError, SnapshotHeader, StoredItem};
+use crate::mark::Mark;
 
 /// Checks the bytes of a snapshot and counts its elements. It holds one block in memory.
 ///
@@ -108,7 +109,13 @@ impl Counts {
             | BlockKind::Etcd
             | BlockKind::Clock
             | BlockKind::Rights
-            | BlockKind::LeaseOwners => {}
+            | BlockKind::LeaseOwners
+            | BlockKind::Guard
+            | BlockKind::Authors => {}
+            BlockKind::MarkedData => {
+                let elements = block.elements::<(LeasedItem<'_>, Mark)>();
+                self.take_data(block, elements.map(|element| Ok(element?.0.item)))?;
+            }
             BlockKind::Data => self.take_data(block, block.elements::<StoredItem<'_>>())?,
             BlockKind::LeasedData => {
                 let elements = block.elements::<LeasedItem<'_>>();

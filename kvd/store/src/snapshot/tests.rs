@@ -212,6 +212,7 @@ fn with_machines() -> Store {
                 mod_revision: 300,
                 version: 2,
                 lease: 0,
+                ..Numbers::default()
             };
             let (key, value) = (format!("k{key}"), format!("v{key}"));
             data.insert(&Record::sharing(key.as_bytes(), value.into(), numbers));
@@ -356,6 +357,7 @@ fn states_out_of_order_or_of_no_machine_are_malformed() {
             mod_revision: 1,
             version: 1,
             lease: 0,
+            ..Numbers::default()
         };
         MachineElement::Key(Record::new(key.as_bytes(), b"", numbers).to_item())
     };

@@ -51,6 +51,9 @@ enum Next {
     Rights,
     /// Owners of leases with a higher id.
     LeaseOwners(u64),
+    Guard,
+    /// Authors with a higher number.
+    Authors(u64),
     /// Keys after this one.
     Data(Option<Key>),
     End,
@@ -66,11 +69,7 @@ impl SnapshotHeader {
     pub fn new(store: &Store, context: SnapshotContext) -> SnapshotHeader {
         SnapshotHeader {
             cluster: context.cluster,
-            cluster_version: if store.knows_account {
-                super::ACCOUNT_CLUSTER_VERSION
-            } else {
-                context.cluster_version
-            },
+            cluster_version: context.cluster_version,
             index: store.applied,
             term: context.term,
             configuration: context.configuration,
@@ -245,7 +244,9 @@ impl SnapshotWriter {
         let has_leases = self.store.history.is_some();
         for (key, record) in self.store.data.iter_from(start_after(after)) {
             let leased = LeasedItem::new(record);
-            content = if has_leases {
+            content = if self.store.is_guarded() {
+                codec::extend(content, &(leased, record.numbers().mark))
+            } else if has_leases {
                 codec::extend(content, &leased)
             } else {
                 codec::extend(content, &leased.item)
@@ -329,11 +330,27 @@ impl Iterator for SnapshotWriter {
                 Next::LeaseOwners(after) => {
                     let owners = self.store.leases.owners.iter_from(Bound::Excluded(&after));
                     let rows = rows(owners.map(|(id, owner)| (*id, owner)));
-                    let then = Next::Data(None);
-                    self.go_on(BlockKind::LeaseOwners, rows, Next::LeaseOwners, then)
+                    self.go_on(BlockKind::LeaseOwners, rows, Next::LeaseOwners, Next::Guard)
+                }
+                Next::Guard => {
+                    self.next = Next::Authors(0);
+                    (
+                        BlockKind::Guard,
+                        single(self.store.rights().table().guard.as_ref()),
+                    )
+                }
+                Next::Authors(after) => {
+                    let authors = self
+                        .store
+                        .authors
+                        .by_number
+                        .iter_from(Bound::Excluded(&after));
+                    let rows = rows(authors.map(|(number, author)| (*number, author)));
+                    self.go_on(BlockKind::Authors, rows, Next::Authors, Next::Data(None))
                 }
                 Next::Data(after) => {
                     let kind = match self.store.history {
+                        _ if self.store.is_guarded() => BlockKind::MarkedData,
                         Some(_) => BlockKind::LeasedData,
                         None => BlockKind::Data,
                     };

@@ -49,7 +49,8 @@ impl Store {
         let id = chosen.unwrap_or(id);
         let ttl_ms = ttl_ms.max(LEASE_TTL_MS_MIN);
         self.set_lease(id, ttl_ms);
-        if self.rights.table().is_enabled {
+        // Callers without a name log in once auth is enabled, and must keep their leases then.
+        if self.rights.table().is_enabled || self.is_guarded() && !who.is_anonymous() {
             self.leases
                 .owners
                 .insert(id, who.without_credential().to_owned());
@@ -83,7 +84,7 @@ impl Store {
     }
 
     fn end_leases(&mut self, ids: &[u64]) -> (CommandResult, Undo) {
-        let mut changes = Changes::new(&mut self.data, self.revision);
+        let mut changes = Changes::new(&mut self.data, self.revision, self.authors.mark);
         let mut count = 0;
         for id in ids {
             for key in self.leases.keys_of(*id) {

@@ -40,7 +40,11 @@ impl Store {
         self.revision += 1;
         let revision = self.revision;
         let (old, new) = self.data.write(put.key, |old| {
-            Record::new(put.key, put.value, Numbers::after(old, revision, 0))
+            Record::new(
+                put.key,
+                put.value,
+                Numbers::after(old, revision, 0, self.authors.mark),
+            )
         });
         let version = new.record().numbers().version;
         self.follow_write(old, new);

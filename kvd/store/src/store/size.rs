@@ -4,7 +4,7 @@ use super::Store;
 use crate::data::Data;
 
 /// What a snapshot needs for a key beside its name and value, or for a lease, rounded up.
-const RECORD_BYTES: u64 = 32;
+const RECORD_BYTES: u64 = 40;
 /// What a snapshot needs for a session beside its results, rounded up.
 const SESSION_BYTES: u64 = 96;
 /// Keys of a state machine from which the size of all its keys is derived.
@@ -19,7 +19,8 @@ impl Store {
         let history = self.history.as_ref().map_or(0, |it| it.kept_bytes());
         let machines = self.machines.iter();
         let machines: u64 = machines.map(|(_, it)| sampled_bytes(&it.data)).sum();
-        let rights = self.rights.encoded_bytes() + self.leases.owners.len() as u64 * SESSION_BYTES;
+        let principals = self.leases.owners.len() + self.authors.by_number.len();
+        let rights = self.rights.encoded_bytes() + principals as u64 * SESSION_BYTES;
         self.data_bytes + records + sessions + history + machines + rights
     }
 }

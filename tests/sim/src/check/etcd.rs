@@ -91,6 +91,7 @@ impl Model {
             Command::History(change) => self.change_history(change),
             Command::KeepAlive
             | Command::EndSessions { .. }
+            | Command::Guard { .. }
             | Command::Members(_)
             | Command::StateHash(_) => DONE,
             other => panic!("the model does not know {other:?}"),

@@ -1,23 +1,27 @@
-//! `kvctl cert allow`: undoes a revocation, in the replicated table and in the files of the nodes.
+//! `kvctl cert allow`: takes an entry from the replicated table and from the files of the nodes. The
+//! certificates that a name had at its revocation stay revoked.
+
+use std::collections::BTreeMap;
 
 use kvd_api::names::is_same_client;
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{RightsChange, RightsRefusal, RightsTable};
+use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable};
 use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
 use serde_json::Value;
 
-use super::denials::{NoTable, is_denied, name_of, read_table};
+use super::denials::{NoTable, is_denied, name_of, newest_table, read_files, read_table};
 use crate::cli::{AllowArgs, Global};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::check_answered;
+use crate::command::rights::known::{Certificate, Known};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::access::{Allowance, NodeAllowance};
 use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::{View, record};
+use crate::output::{Printer, View, record};
 
 pub(super) async fn run(
     args: &AllowArgs,
@@ -31,7 +35,12 @@ pub(super) async fn run(
     let allowed = allow(args, global, session, &client).await;
     client.close().await;
     let allowed = allowed?;
-    let is_whole = allowed.table_error.is_none() && allowed.nodes.iter().all(|it| it.ok);
+    // The admin socket reaches only its own node, and the table does the rest.
+    let are_told = match session.files() {
+        Some(_) => allowed.nodes.iter().all(|it| it.ok),
+        None => allowed.nodes.iter().any(|it| it.ok),
+    };
+    let is_whole = allowed.table_error.is_none() && !allowed.still_refused && are_told;
     for warning in warnings(&allowed, is_whole) {
         session.printer.note(format_args!("warning: {warning}"));
     }
@@ -63,11 +72,41 @@ async fn allow(
         in_table: false,
         table_error: None,
         still_revoked: Vec::new(),
+        still_refused: false,
         nodes: Vec::new(),
     };
-    change_table(client, &status, &mut allowed).await?;
+    let known = Known::ask(
+        &newest_table(client, &status, &session.printer).await,
+        client,
+        &status,
+    )
+    .await;
+    let certificate = known.by_serial(&args.who);
+    let entries = Vec::from_iter(
+        [args.who.clone()]
+            .into_iter()
+            .chain(certificate.and_then(Certificate::key_entry)),
+    );
+    if let Some(table) = present_table(client, &status, &mut allowed).await? {
+        let mut changes = match certificate {
+            Some(certificate) => free_certificate(certificate, &table, &entries, &mut allowed),
+            None => free_name(
+                &args.who,
+                &table,
+                &read_files(client, &status).await,
+                &session.printer,
+            ),
+        };
+        let denied = entries.iter().filter(|it| is_denied(it, &table));
+        changes.extend(denied.map(|who| RightsChange::Allow { who: who.clone() }));
+        allowed.in_table |= is_denied(&args.who, &table);
+        allowed.still_revoked = other_entries(&table, &args.who);
+        if !args.dry_run && !changes.is_empty() {
+            change_table(client, changes).await?;
+        }
+    }
     for node in &status.nodes {
-        let told = tell(client, node, &allowed).await;
+        let told = tell(client, node, &entries, &allowed).await;
         allowed.nodes.push(NodeAllowance {
             name: name_of(node),
             ok: told.is_ok(),
@@ -78,33 +117,73 @@ async fn allow(
     Ok(allowed)
 }
 
-/// Takes the client from the table. Without a quorum, the files can still be changed.
-async fn change_table(
+/// Without a quorum there is no table, but the files can still be changed.
+async fn present_table(
     client: &Client,
     status: &ClusterStatus,
     allowed: &mut Allowance,
-) -> Result<(), Fault> {
-    let table = match read_table(client, status).await {
-        Ok(table) => table,
-        Err(NoTable::Older(_)) => return Ok(()),
+) -> Result<Option<RightsTable>, Fault> {
+    match read_table(client, status).await {
+        Ok(table) => return Ok(Some(table)),
+        Err(NoTable::Older(_)) => {}
         Err(NoTable::Failed(error @ ClientError::NotAuthorised { .. })) => return Err(error.into()),
-        Err(NoTable::Failed(error)) => {
-            allowed.table_error = Some(error.to_string());
-            return Ok(());
-        }
-    };
-    let who = allowed.allowed.clone();
-    allowed.in_table = is_denied(&who, &table);
-    allowed.still_revoked = other_entries(&table, &who);
-    if allowed.dry_run || !allowed.in_table {
-        return Ok(());
+        Err(NoTable::Failed(error)) => allowed.table_error = Some(error.to_string()),
     }
-    match client
-        .change_rights(vec![RightsChange::Allow { who }])
-        .await?
-    {
-        // Another administrator was quicker.
-        Ok(()) | Err(RightsRefusal::NotDenied(_)) => Ok(()),
+    Ok(None)
+}
+
+/// Other authorities backdate certificates too, and do not tell the cluster which ones are new.
+fn free_certificate(
+    certificate: &Certificate,
+    table: &RightsTable,
+    entries: &[String],
+    allowed: &mut Allowance,
+) -> Vec<RightsChange> {
+    let mut after = table.clone();
+    after
+        .denied
+        .retain(|entry, _| !entries.iter().any(|it| is_same_client(entry, it)));
+    let denial = certificate.denial(&Denials::of(after.denial_entries()));
+    let is_new = denial == Some(Denial::EarlierCertificates)
+        && certificate.issued.is_none()
+        && certificate.key.is_some()
+        && !table.denied.contains_key(&certificate.name)
+        && !is_denied(&certificate.serial, table);
+    (allowed.in_table, allowed.still_refused) = (is_new, denial.is_some() && !is_new);
+    certificate.notes(true).filter(|_| is_new).collect()
+}
+
+/// A name that only files refuse passes through the table, which revokes its certificates.
+fn free_name(
+    name: &str,
+    table: &RightsTable,
+    files: &BTreeMap<String, Vec<String>>,
+    printer: &Printer,
+) -> Vec<RightsChange> {
+    let (in_table, in_files) = (is_denied(name, table), files.contains_key(name));
+    if in_table || in_files {
+        printer.note(match table.guard {
+Some(_) => "note: the certificates that a name had at its revocation stay revoked; its password counts again",
+None => "warning: the earlier certificates of a name count again, unless all members run 0.1.2 or later",
+});
+    }
+    let who = name.to_owned();
+    match in_files && !in_table {
+        true => vec![
+            RightsChange::Deny { who: who.clone() },
+            RightsChange::Allow { who },
+        ],
+        false => Vec::new(),
+    }
+}
+
+async fn change_table(client: &Client, changes: Vec<RightsChange>) -> Result<(), Fault> {
+    match client.change_rights(changes).await? {
+        // Another administrator was quicker, or a file has a line that the table does not take.
+        Ok(())
+        | Err(
+            RightsRefusal::NotDenied(_) | RightsRefusal::LocksOut(_) | RightsRefusal::BadName(_),
+        ) => Ok(()),
         Err(refusal) => Err(Fault::new(ExitCode::Refused, refusal)),
     }
 }
@@ -122,19 +201,24 @@ fn other_entries(table: &RightsTable, who: &str) -> Vec<String> {
 }
 
 /// Lets one node serve the client. Returns whether its file has named it.
-async fn tell(client: &Client, node: &NodeReport, allowed: &Allowance) -> Result<bool, String> {
+async fn tell(
+    client: &Client,
+    node: &NodeReport,
+    entries: &[String],
+    allowed: &Allowance,
+) -> Result<bool, String> {
     node.status.as_ref().map_err(ToString::to_string)?;
     let told = async {
-        let entries = client.deny_list(node).await?;
-        let in_file = entries
-            .iter()
-            .any(|it| is_same_client(it, &allowed.allowed));
-        if in_file && !allowed.dry_run {
-            client.allow(node, &allowed.allowed).await?;
+        let mut lines = client.deny_list(node).await?;
+        lines.retain(|line| entries.iter().any(|it| is_same_client(line, it)));
+        let in_file = !lines.is_empty();
+        for line in lines.iter().filter(|_| !allowed.dry_run) {
+            client.allow(node, line).await?;
         }
         if allowed.in_table {
-            let catch_up = client.rights_of_node(node, Consistency::Linearizable);
-            catch_up.await?;
+            client
+                .rights_of_node(node, Consistency::Linearizable)
+                .await?;
         }
         Ok::<bool, NodeError>(in_file)
     };
@@ -182,6 +266,7 @@ impl Allowed {
                 "would not have it in its deny file".to_owned()
             }
             None if self.0.table_error.is_some() => "does not have it in its deny file".to_owned(),
+            None if self.0.still_refused => "still refuses it, for its name or its key".to_owned(),
             None if self.0.dry_run => "would allow it".to_owned(),
             None => "allows it".to_owned(),
         }

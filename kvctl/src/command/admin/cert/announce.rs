@@ -1,44 +1,61 @@
-//! Tells the cluster of new certificates of clients, so that it can list them.
+//! Tells the cluster of new certificates of clients, so that it can list them and revoke their keys.
 
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{CHANGES_MAX, Issued, RightsChange, RightsTable};
+use kvd_api::rights::{Denials, RightsChange, RightsTable};
 use kvd_client::client::{Client, ClientOptions};
-use raft_net::Identity;
 use raft_net::pki::CertificateFacts;
+use raft_net::serial_of;
 
-use super::denials::is_denied;
 use super::list::read_facts;
 use crate::cli::Global;
+use crate::command::rights::known::Certificate;
 use crate::command::rights::table;
 use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::{Printer, write_stderr};
+use crate::output::Printer;
 
 /// Certificates are also made while no node runs. Without `--timeout`, a request waits only this
 /// long.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A certificate and its successor.
+/// The certificate of a client, and its successor.
 pub(super) struct Renewal {
-    old: CertificateFacts,
-    new: CertificateFacts,
-    keeps_key: bool,
+    old: Certificate,
+    new: Certificate,
+    facts: CertificateFacts,
 }
 
 impl Renewal {
     /// Compares a file with what it held before. `None` if it has not changed.
     pub(super) fn in_file(file: &Path, old: Option<CertificateFacts>) -> Option<Renewal> {
-        let (old, new) = (old?, first_in(file)?);
-        let keeps_key = old.key_fingerprint == new.key_fingerprint;
-        (old.serial != new.serial).then_some(Renewal {
-            old,
-            new,
-            keeps_key,
-        })
+        let facts = first_in(file)?;
+        let (old, new) = (Certificate::of(&old?)?, Certificate::of(&facts)?);
+        (old.serial != new.serial).then_some(Renewal { old, new, facts })
+    }
+
+    /// The argument with which `kvctl cert revoke` shuts out the old key.
+    pub(super) fn old_key(&self) -> String {
+        self.old
+            .key_entry()
+            .unwrap_or_else(|| self.old.serial.clone())
+    }
+
+    fn changes(&self, denials: &Denials, revokes_old_key: bool) -> Vec<RightsChange> {
+        let Renewal { old, new, .. } = self;
+        let is_new = old.key_entry() != new.key_entry() || old.denial(denials).is_none();
+        let revoked = old.key.zip(old.expires_ms).filter(|_| revokes_old_key);
+        let revocation = revoked.map(|(key, expires_ms)| RightsChange::RevokeKey {
+            id: key.id,
+            expires_ms,
+        });
+        old.notes(false)
+            .chain(new.notes(is_new))
+            .chain(revocation)
+            .collect()
     }
 }
 
@@ -47,22 +64,11 @@ pub(super) fn first_in(file: &Path) -> Option<CertificateFacts> {
     read_facts(file).ok()?.into_iter().next()
 }
 
-/// The entry for a certificate. Those of nodes and authorities have none.
-pub(super) fn entry(facts: &CertificateFacts) -> Option<RightsChange> {
-    let is_admin = match facts.identity.as_ref()? {
-        Identity::Admin { .. } => true,
-        Identity::Client { .. } => false,
-        Identity::Node { .. } => return None,
-    };
-    let end = facts.validity.not_after.duration_since(UNIX_EPOCH).ok()?;
-    Some(RightsChange::NoteIssued {
-        serial: facts.serial.clone(),
-        certificate: Issued {
-            name: facts.name.clone(),
-            is_admin,
-            expires_ms: u64::try_from(end.as_millis()).ok()?,
-        },
-    })
+/// The changes for a new certificate.
+pub(super) fn notes(facts: &CertificateFacts) -> impl Iterator<Item = RightsChange> + use<> {
+    Certificate::of(facts)
+        .into_iter()
+        .flat_map(|it| it.notes(true))
 }
 
 /// Reads the table of the cluster that the certificates belong to. An admin socket may be that of
@@ -81,81 +87,92 @@ pub(super) async fn read_table(
     table::read(client, Consistency::Linearizable).await
 }
 
-/// Tells the cluster, and returns its table. If it cannot, it prints a note: the certificates are
-/// valid all the same.
-pub(super) async fn if_possible(
-    certificates: &[CertificateFacts],
+/// Tells the cluster of a new certificate, and returns its table.
+pub(super) async fn issue(
+    facts: &CertificateFacts,
     global: &Global,
-    session: impl FnOnce() -> Result<Session, Fault>,
-) -> Option<RightsTable> {
-    let entries: Vec<RightsChange> = certificates.iter().filter_map(entry).collect();
-    if entries.is_empty() {
-        return None;
-    }
-    let told = async {
-        let client = impatient_client(&session()?, global);
-        let told = tell(&client, certificates, &entries).await;
-        client.close().await;
-        told
-    };
-    let told = told.await;
-    told.inspect_err(|fault| note_untold(fault, &Printer::new(global)))
-        .ok()
+    session: Result<Session, Fault>,
+) -> Result<RightsTable, Fault> {
+    impatiently(&session?, global, async |client| {
+        let rights = read_table(client, std::slice::from_ref(facts)).await?;
+        table::change_with_keys(client, notes(facts).collect())
+            .await
+            .map(|_| rights)
+    })
+    .await
 }
 
-/// Tells the cluster of renewed certificates and of their predecessors, which stay valid.
+/// Tells the cluster of renewed certificates and of their predecessors.
 pub(super) async fn renewals(
     renewals: &[Renewal],
+    revokes_old_keys: bool,
     global: &Global,
-    session: impl FnOnce() -> Result<Session, Fault>,
-) {
-    let both = renewals
-        .iter()
-        .flat_map(|it| [it.old.clone(), it.new.clone()]);
-    let Some(table) = if_possible(&Vec::from_iter(both), global, session).await else {
-        return;
-    };
-    let is_revived = |it: &&Renewal| it.keeps_key && is_denied(&it.old.serial, &table);
-    for Renewal { old, new, .. } in renewals.iter().filter(is_revived) {
-        write_stderr(&format!(
-            "warning: {} was revoked, and its renewal has the same key but is not revoked.\n  If the key has \
-             leaked, run kvctl cert revoke {}, and renew again with --new-key.\n",
-            old.serial, new.serial
-        ));
+    session: Result<Session, Fault>,
+) -> Result<(), Fault> {
+    if renewals.is_empty() {
+        return Ok(());
     }
-}
-
-fn impatient_client(session: &Session, global: &Global) -> Client {
-    session.client_with(ClientOptions {
-        timeout: if global.has_timeout {
-            global.timeout
-        } else {
-            PATIENCE
-        },
-        ..session.options.clone()
+    impatiently(&session?, global, async |client| {
+        let all = Vec::from_iter(renewals.iter().map(|it| it.facts.clone()));
+        let denials = Denials::of(read_table(client, &all).await?.denial_entries());
+        for renewal in renewals {
+            if !table::change_with_keys(client, renewal.changes(&denials, revokes_old_keys)).await?
+                && revokes_old_keys
+            {
+                return Err(Fault::no("a member runs a release that cannot revoke keys"));
+            }
+        }
+        Ok(())
     })
+    .await
 }
 
-async fn tell(
-    client: &Client,
-    certificates: &[CertificateFacts],
-    entries: &[RightsChange],
-) -> Result<RightsTable, Fault> {
-    let rights = read_table(client, certificates).await?;
-    for entries in entries.chunks(CHANGES_MAX) {
-        table::change(client, entries.to_vec()).await?;
+/// Lets the user's certificate, as the session has loaded it, tell the cluster of its successor in the
+/// same file. That is backdated, so a recent revocation of the name would otherwise cover it.
+pub(super) async fn own_successor(before: &Session, global: &Global) {
+    let successor = before.files().and_then(|it| first_in(&it.cert));
+    if let (Some(old), Some(new)) = (&before.options.credentials, successor)
+        && serial_of(old.certificate()).is_some_and(|serial| serial != new.serial)
+    {
+        let vouch = async |client: &Client| {
+            client.use_credentials(old.clone());
+            table::change(client, notes(&new).collect()).await
+        };
+        // Few renewals need this. For those, the next request fails and says why.
+        let _ = impatiently(before, global, vouch).await;
     }
-    Ok(rights)
 }
 
-fn note_untold(fault: &Fault, printer: &Printer) {
+/// Runs requests that the command can do without.
+pub(super) async fn impatiently<T>(
+    session: &Session,
+    global: &Global,
+    requests: impl AsyncFnOnce(&Client) -> T,
+) -> T {
+    let timeout = if global.has_timeout {
+        global.timeout
+    } else {
+        PATIENCE
+    };
+    let client = session.client_with(ClientOptions {
+        timeout,
+        ..session.options.clone()
+    });
+    let answer = requests(&client).await;
+    client.close().await;
+    answer
+}
+
+/// Says that the cluster was not told.
+pub(super) fn note_untold(fault: &Fault, printer: &Printer) {
     let may = if fault.code == ExitCode::Unknown {
         "may"
     } else {
         "will"
     };
     printer.note(format_args!(
-        "note: the certificate is valid, but kvctl cert list {may} not know of it: {}",
+        "note: the certificate is valid, but kvctl cert list {may} not know of it: {}\n  The cluster refuses it \
+         if its name was revoked, or its user removed, within the last hour.",
         fault.what
     ));
 }

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kvd_api::names::is_same_client;
-use kvd_api::protocol::Consistency;
+use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::rights::RightsTable;
 use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
+
+pub(super) use crate::command::rights::known::{answering, name_of};
+use crate::output::Printer;
 
 /// Why the table cannot be used.
 pub(super) enum NoTable {
@@ -58,10 +61,28 @@ pub(super) fn is_denied(who: &str, table: &RightsTable) -> bool {
     table.denied.keys().any(|entry| is_same_client(entry, who))
 }
 
-pub(super) fn answering(status: &ClusterStatus) -> impl Iterator<Item = &NodeReport> {
-    status.nodes.iter().filter(|node| node.status.is_ok())
-}
-
-pub(super) fn name_of(node: &NodeReport) -> String {
-    node.name.as_ref().unwrap_or(&node.address).clone()
+/// The table of the node that has applied most.
+pub(super) async fn newest_table(
+    client: &Client,
+    status: &ClusterStatus,
+    printer: &Printer,
+) -> RightsTable {
+    let applied = |node: &&NodeReport| node.status.as_ref().map_or(0, |it| it.last_applied);
+    let Some(node) = answering(status).max_by_key(applied) else {
+        return RightsTable::default();
+    };
+    match client.rights_of_node(node, Consistency::Local).await {
+        Ok(rights) => rights,
+        // Beside such a member, the table is empty. Only administrators may read it.
+        Err(NodeError::Older | NodeError::Refused(Refusal::NotAuthorised { .. })) => {
+            RightsTable::default()
+        }
+        Err(why) => {
+            printer.note(format_args!(
+                "warning: issued and revoked clients are not known: {}: {why}",
+                name_of(node)
+            ));
+            RightsTable::default()
+        }
+    }
 }

@@ -42,7 +42,9 @@ pub(super) async fn run(
         }
         None => {
             issued.store()?;
-            announce::if_possible(issued.alone(), global, session).await
+            let told = announce::issue(&issued.facts, global, session()).await;
+            told.inspect_err(|fault| announce::note_untold(fault, &Printer::new(global)))
+                .ok()
         }
     };
     issued.rights = table.as_ref().map(|table| issued.rights_in(table));
@@ -89,9 +91,9 @@ async fn store_with_rights(
     let no_files = |fault: Fault| fault.with_known("no certificate was written");
     let before = announce::read_table(client, issued.alone()).await;
     let mut changes = grant.changes(&before.map_err(no_files)?);
-    changes.extend(announce::entry(&issued.facts));
+    changes.extend(announce::notes(&issued.facts));
     issued.store()?;
-    if let Err(fault) = table::change(client, changes).await {
+    if let Err(fault) = table::change_with_keys(client, changes).await {
         issued.remove()?;
         return Err(no_files(fault));
     }
@@ -113,6 +115,9 @@ fn warn(issued: &Issued, table: Option<&RightsTable>, has_grant: bool, printer: 
     }
     if table.denied.contains_key(name) {
         printer.note(user::revoked_note(name));
+    }
+    if let Some(note) = user::admin_note(table, name).filter(|_| !issued.is_admin()) {
+        printer.note(note);
     }
     if has_grant && !table.is_enabled {
         printer.note(AUTH_IS_OFF);

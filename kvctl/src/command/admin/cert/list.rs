@@ -13,11 +13,10 @@ use serde_json::Value;
 
 use self::clients::Clients;
 use super::{shown, trusted};
-use crate::cli::Global;
 use crate::command::Answer;
 use crate::command::nodes::check_answered;
 use crate::command::table::table;
-use crate::connect::{Session, certificate_files};
+use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::access::{Certificate, Certificates};
 use crate::fault::Fault;
@@ -27,10 +26,11 @@ use crate::output::{View, record};
 const SOON_DAYS: u64 = 30;
 
 /// Shows the certificates of the authority, of this user, of all nodes, and of the clients.
-pub(super) async fn run(global: &Global, session: &Session) -> Result<Answer, Fault> {
-    let files = certificate_files(global)?;
-    let mut all = read_file(&files.ca)?;
-    all.extend(read_file(&files.cert)?);
+pub(super) async fn run(session: &Session) -> Result<Answer, Fault> {
+    let mut all = Vec::new();
+    for file in session.files().iter().flat_map(|it| [&it.ca, &it.cert]) {
+        all.extend(read_file(file)?);
+    }
     let client = session.client();
     let ClusterHealth { status, survey, .. } = client.cluster_health().await;
     for node in &status.nodes {

@@ -1,16 +1,16 @@
 //! `kvctl cert renew`: signs new certificates for the user and for the nodes, and installs them.
 
+mod files;
 mod report;
 mod signer;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::Extras;
 use kvd_client::client::{CertificateFiles, ClusterStatus, NodeReport};
 use kvd_client::durable_file;
-use raft_net::Identity;
 use raft_net::pki::{plain_key, replace_key};
 
 use self::report::{Renewed, Report};
@@ -34,59 +34,14 @@ const OLD_KEYS: &str = "note: the certificates of a node's old key stay valid un
 pub(super) async fn run(
     args: &RenewArgs,
     global: &Global,
-    session: impl FnOnce() -> Result<Session, Fault>,
+    session: impl Fn() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let files = certificate_files(global)?;
     let authorities = load_authorities(&files, args.ca_key.as_deref())?;
     if !args.file.is_empty() {
-        let before = Vec::from_iter(args.file.iter().map(|file| (file, first_in(file))));
-        let all = renew_files(&authorities, args)?;
-        let renewals = before
-            .into_iter()
-            .filter_map(|(file, old)| Renewal::in_file(file, old));
-        announce::renewals(&Vec::from_iter(renewals), global, session).await;
-        return Ok(answer(all, &Printer::new(global)));
+        return files::run(&authorities, args, global, session).await;
     }
     renew_all(authorities, args, (&files, global), session).await
-}
-
-/// A key changes only on request: whoever has so far copied just the certificate to its owner would
-/// shut the owner out.
-fn renew_files(authorities: &Authorities, args: &RenewArgs) -> Result<Vec<Renewed>, Fault> {
-    let mut signer = Signer::new(authorities, args.days);
-    signer.extras = Extras::new(Vec::new(), args.host.clone());
-    let nodes: Vec<_> = args.file.iter().filter_map(|file| node_in(file)).collect();
-    if nodes.is_empty() && !args.host.is_empty() {
-        return Err(Fault::usage(
-            "--host is for the certificate of a node, and no file has one",
-        ));
-    }
-    signer.extras.check_hosts(&nodes, &[])?;
-    let renew = |file: &PathBuf| match args.new_key {
-        true => signer.renew_file_and_key(file, &key_file_of(file)),
-        false => signer.renew_file(file).with_note_on_key(),
-    };
-    Ok(args.file.iter().map(renew).collect())
-}
-
-/// The node whose certificate is in a file. Its address is unknown.
-fn node_in(file: &Path) -> Option<MemberAddress> {
-    let identity = first_in(file)?.identity?;
-    let Identity::Node { name, id, .. } = identity else {
-        return None;
-    };
-    let address = String::new();
-    Some(MemberAddress { name, id, address })
-}
-
-/// The key of `NAME.pem` is `NAME.key`. Without such a file it is in the certificate's own.
-fn key_file_of(file: &Path) -> PathBuf {
-    let beside = file.with_extension("key");
-    let holds_key = fs::read_to_string(file).is_ok_and(|text| text.contains("PRIVATE KEY"));
-    match holds_key && !beside.exists() {
-        true => file.to_owned(),
-        false => beside,
-    }
 }
 
 /// Renews the user's own certificate first: it may have expired, and the connections to the nodes
@@ -95,16 +50,19 @@ async fn renew_all(
     mut authorities: Authorities,
     args: &RenewArgs,
     (files, global): (&CertificateFiles, &Global),
-    session: impl FnOnce() -> Result<Session, Fault>,
+    session: impl Fn() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let (mut all, own_before) = (Vec::new(), first_in(&files.cert));
-    let mut renewed_ca = None;
+    let (mut renewed_ca, before) = (None, session());
     if args.same_key {
         renewed_ca = Some(authorities.renew_certificate()?);
         all.push(Renewed::authority(&authorities)?);
     }
     all.push(Signer::new(&authorities, args.days).renew_own(&files.cert, &files.key));
     rewrite_key(&files.key)?;
+    if let Ok(before) = &before {
+        announce::own_successor(before, global).await;
+    }
     let session = session()?;
     let client = session.client();
     let cluster_status = client.cluster_status().await;
@@ -119,6 +77,7 @@ async fn renew_all(
     if args.authority && !args.same_key {
         replace::introduce(&mut authorities, &client, &cluster_status, &session.printer).await?;
         let own = Signer::new(&authorities, args.days).renew_own(&files.cert, &files.key);
+        announce::own_successor(&session, global).await;
         let own = all.drain(..).fold(own, Renewed::after);
         all = vec![Renewed::authority(&authorities)?, own];
     }
@@ -143,7 +102,9 @@ async fn renew_all(
         );
     }
     let own = Vec::from_iter(Renewal::in_file(&files.cert, own_before));
-    announce::renewals(&own, global, || Ok(session)).await;
+    if let Err(fault) = announce::renewals(&own, false, global, Ok(session)).await {
+        announce::note_untold(&fault, &Printer::new(global));
+    }
     Ok(answer(all, &Printer::new(global)))
 }
 

@@ -9,11 +9,15 @@ use kvd_api::control::TrustChange;
 use kvd_api::health::TrustedAuthority;
 use kvd_api::rights::RightsChange;
 use kvd_client::client::{
-    CertificateFiles, Client, ClusterHealth, NodeError, NodeReport, Reachability,
+    CertificateFiles, Client, ClusterHealth, ClusterStatus, NodeError, NodeReport, Reachability,
 };
 use raft_net::Credentials;
 use raft_net::pki::Validity;
+use raft_net::pki::read_certificate;
+use raft_net::serial_of;
 
+use super::announce;
+use super::denials::newest_table;
 use super::load_authorities;
 use super::renew::Signer;
 use super::replace::{Members, again, check_all_answer, not_noted, note, tell_all, trusting};
@@ -22,6 +26,7 @@ use crate::command::Answer;
 use crate::command::admin::authorities::{Authorities, describe};
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::{check_answered, chosen, fault_of};
+use crate::command::rights::known::{Certificate, Known};
 use crate::command::trust::Trust;
 use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::access::AuthoritiesRetired;
@@ -56,6 +61,7 @@ pub(super) async fn run(
     check_all_answer(&members, &cluster.status)?;
     let old = old_authorities(&authorities, &Trust::of(&cluster.survey))?;
     let nodes: Vec<String> = members.iter().map(|(name, _)| name.to_string()).collect();
+    note_losers(&client, &cluster.status, &authorities, &session.printer).await?;
     if !args.dry_run {
         name_cluster(&client, &session.printer, "retiring the old CA").await?;
         confirm(&question(&nodes), global)?;
@@ -63,7 +69,8 @@ pub(super) async fn run(
             authorities: &authorities,
             client: &client,
             members: &members,
-            printer: &session.printer,
+            session,
+            global,
         };
         retirement.carry_out(&files, args.keep_keys).await?;
         let retired = authorities.forget_replaced()?;
@@ -108,6 +115,38 @@ fn old_authorities(
     Ok(old)
 }
 
+/// Names the clients whose last connection had a certificate of an old authority.
+async fn note_losers(
+    client: &Client,
+    status: &ClusterStatus,
+    authorities: &Authorities,
+    printer: &Printer,
+) -> Result<(), Fault> {
+    let new = serial_of(&read_certificate(&authorities.newest().own_pem())?);
+    let known = Known::ask(&newest_table(client, status, printer).await, client, status).await;
+    let (renewed, old): (Vec<_>, Vec<_>) = known
+        .valid()
+        .filter(|it| it.authority.is_some())
+        .partition(|it| it.authority == new);
+    let is_replaced = |old: &Certificate| {
+        renewed
+            .iter()
+            .any(|it| it.name == old.name && it.last_seen_ms > old.last_seen_ms)
+    };
+    let names = BTreeSet::from_iter(
+        old.into_iter()
+            .filter(|it| !is_replaced(it))
+            .map(|it| it.name.as_str()),
+    );
+    if !names.is_empty() {
+        printer.note(format_args!(
+            "warning: these clients still use the old CA, and lose access: {}",
+            Vec::from_iter(names).join(", ")
+        ));
+    }
+    Ok(())
+}
+
 fn question(nodes: &[String]) -> String {
     format!(
         "The new CA will vouch for {}. Clients with the old ca.pem or an old certificate \
@@ -139,7 +178,8 @@ struct Retirement<'a> {
     authorities: &'a Authorities,
     client: &'a Client,
     members: &'a Members<'a>,
-    printer: &'a Printer,
+    session: &'a Session,
+    global: &'a Global,
 }
 
 impl Retirement<'_> {
@@ -148,7 +188,7 @@ impl Retirement<'_> {
         self.drop_others().await.map_err(again)?;
         self.read_back().await?;
         if keeps_keys {
-            self.printer.note(KEPT_KEYS);
+            self.session.printer.note(KEPT_KEYS);
         }
         Ok(())
     }
@@ -162,14 +202,15 @@ impl Retirement<'_> {
         let mut signer = Signer::of(new);
         signer
             .renew_own(&files.cert, &files.key)
-            .report(self.printer)?;
+            .report(&self.session.printer)?;
+        announce::own_successor(self.session, self.global).await;
         let own = Credentials::load_files(&files.ca, &files.cert, &files.key);
         self.client.use_credentials(own.map_err(credential_fault)?);
         // The first keys of the nodes lie in their bundles, beside the old key of the authority.
         signer.replaces_keys = !keeps_keys;
         for (_, node) in self.members {
             let renewed = signer.renew_node(self.client, node).await;
-            renewed.report(self.printer)?;
+            renewed.report(&self.session.printer)?;
         }
         Ok(())
     }
@@ -179,7 +220,7 @@ impl Retirement<'_> {
         let noted = removals.iter().cloned().map(RightsChange::NoteTrust);
         let noted = std::iter::once(RightsChange::ForgetTrust).chain(noted);
         if let Err(why) = note(self.client, noted.collect()).await {
-            self.printer.note(not_noted(&why));
+            self.session.printer.note(not_noted(&why));
         }
         for (name, node) in self.members {
             let signature = new.sign_trust_only()?.into();
@@ -223,7 +264,7 @@ impl Retirement<'_> {
             match self.client.authorities(node).await {
                 Ok(trusted) if trusted == new => {}
                 Ok(trusted) => return Err(still_trusts(name, &trusted)),
-                Err(NodeError::Older) => self.printer.note(format_args!(
+                Err(NodeError::Older) => self.session.printer.note(format_args!(
                     "warning: {name} runs an older release, so it may trust further CAs; \
                      check that its tls/ca.pem has one certificate"
                 )),

@@ -5,21 +5,21 @@
 
 mod check;
 mod from_files;
+mod target;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-use kvd_api::names::{check_client_or_serial, is_same_client};
+use kvd_api::names::check_client_or_serial;
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{RightsChange, RightsRefusal, RightsTable};
-use kvd_client::client::{CertificateFiles, Client, ClusterStatus, NodeReport};
+use kvd_api::rights::{RightsChange, RightsRefusal};
+use kvd_client::client::{CertificateFiles, Client, ClientError, ClusterStatus, NodeReport};
 use serde_json::Value;
 
-use super::denials::{is_denied, name_of, read_table};
+use self::target::Target;
+use super::denials::{name_of, read_table};
 use crate::cli::{Global, RevokeArgs};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::check_answered;
-use crate::connect::{Session, certificate_files};
+use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::access::{NodeRevocation, Revocation};
 use crate::escape::printable;
@@ -32,21 +32,26 @@ pub(super) async fn run(
     global: &Global,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    let files = certificate_files(global)?;
-    check::check_not_own(&args.who, &files)?;
+    let files = session.files();
+    check::check_not_own(&args.who, files)?;
     let client = session.client();
     let status = client.cluster_status().await;
     let revoker = Revoker {
         args,
         session,
-        files: &files,
+        files,
+        target: Target::find(&args.who, &client, &status, &session.printer).await,
         client: &client,
         status: &status,
     };
     let revoked = revoker.revoke(global).await;
     client.close().await;
     let revoked = revoked?;
-    let is_whole = revoked.is_replicated || revoked.nodes.iter().all(|(_, done)| done.is_ok());
+    let is_whole = revoked.incomplete.is_none()
+        && (revoked.is_replicated || revoked.nodes.iter().all(|(_, done)| done.is_ok()));
+    if let Some(why) = &revoked.incomplete {
+        write_stderr(&format!("error: {why}\n"));
+    }
     Ok(Answer {
         view: Some(Box::new(revoked)),
         code: match is_whole {
@@ -60,7 +65,8 @@ pub(super) async fn run(
 struct Revoker<'a> {
     args: &'a RevokeArgs,
     session: &'a Session,
-    files: &'a CertificateFiles,
+    files: Option<&'a CertificateFiles>,
+    target: Target,
     client: &'a Client,
     status: &'a ClusterStatus,
 }
@@ -69,27 +75,26 @@ impl Revoker<'_> {
     async fn revoke(&self, global: &Global) -> Result<Revoked, Fault> {
         let (who, client, printer) = (&self.args.who, self.client, &self.session.printer);
         check_answered(self.status, self.session.options.timeout)?;
+        if let Some(key) = &self.target.key_entry {
+            check::check_not_own(key, self.files)?;
+        }
         let mut revoked = Revoked {
             who: who.clone(),
             dry_run: self.args.dry_run,
             seen: check::check_is_client(who, self.files, client, self.status).await?,
             is_replicated: false,
+            incomplete: self.target.gap.clone(),
             copied: Vec::new(),
             nodes: Vec::new(),
         };
         // Each node is reported with the reason for a text that cannot be a client.
-        if check_client_or_serial(who).is_ok() {
+        if self.check_spelling().is_ok() {
             let table = read_table(client, self.status).await;
             if let Ok(table) = &table {
-                let mut issued = table.issued.iter();
-                if table.users.contains_key(who)
-                    || issued
-                        .any(|(serial, (it, _))| it.name == *who || is_same_client(serial, who))
-                {
-                    revoked.seen = Some(true);
-                }
                 revoked.copied = self.missing_in(table).await;
-                warn_of_other_certificates(who, table);
+            }
+            if self.target.is_known {
+                revoked.seen = Some(true);
             }
             self.warn_of_spelling(revoked.seen);
             if !self.args.dry_run {
@@ -113,6 +118,15 @@ impl Revoker<'_> {
         Ok(revoked)
     }
 
+    /// Users and foreign certificates can have names that `kvctl` would not issue.
+    fn check_spelling(&self) -> Result<(), String> {
+        if self.target.is_known {
+            Ok(())
+        } else {
+            check_client_or_serial(&self.args.who)
+        }
+    }
+
     fn warn_of_spelling(&self, seen: Option<bool>) {
         if seen == Some(false) {
             self.session.printer.note(format_args!(
@@ -126,7 +140,20 @@ impl Revoker<'_> {
     /// Writes the table, unless an obstacle is known, and says what is left to do.
     async fn replicate(&self, known: Option<String>, revoked: &mut Revoked) -> Result<(), Fault> {
         let obstacle = match known {
-            None if !self.args.dry_run => self.write_table().await?,
+            None if !self.args.dry_run => match self.write_table().await {
+                Ok(Ok(())) => None,
+                Ok(Err(refusal @ RightsRefusal::LocksOut(_))) => {
+                    return Err(Fault::usage(refusal).with_known("nothing was changed"));
+                }
+                Ok(Err(refusal)) => {
+                    revoked.copied.clear();
+                    revoked.incomplete = Some(format!(
+                        "only deny files get the revocation: {refusal}; kvctl cert allow NAME frees an entry"
+                    ));
+                    return Ok(());
+                }
+                Err(error) => Some(error.to_string()),
+            },
             known => known,
         };
         revoked.is_replicated = obstacle.is_none();
@@ -145,17 +172,19 @@ impl Revoker<'_> {
         Ok(())
     }
 
-    /// Returns why the table has not taken the revocation, if it has not.
-    async fn write_table(&self) -> Result<Option<String>, Fault> {
-        let who = self.args.who.clone();
-        let deny = vec![RightsChange::Deny { who }];
-        match self.client.change_rights(deny).await {
-            Ok(Ok(())) => Ok(None),
-            Ok(Err(refusal @ RightsRefusal::LocksOut(_))) => {
-                Err(Fault::usage(refusal).with_known("nothing was changed"))
+    async fn write_table(&self) -> Result<Result<(), RightsRefusal>, ClientError> {
+        let deny = vec![RightsChange::Deny {
+            who: self.args.who.clone(),
+        }];
+        match self
+            .client
+            .change_rights([&self.target.notes[..], &deny].concat())
+            .await
+        {
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
+                self.client.change_rights(deny).await
             }
-            Ok(Err(refusal)) => Ok(Some(refusal.to_string())),
-            Err(error) => Ok(Some(error.to_string())),
+            answer => answer,
         }
     }
 
@@ -164,40 +193,19 @@ impl Revoker<'_> {
     async fn tell(&self, node: &NodeReport, is_replicated: bool) -> Result<(), String> {
         node.status.as_ref().map_err(ToString::to_string)?;
         if self.args.dry_run {
-            return check_client_or_serial(&self.args.who);
+            return self.check_spelling();
         }
         let catch_up = self.client.rights_of_node(node, Consistency::Linearizable);
         if is_replicated && catch_up.await.is_ok() {
             return Ok(());
         }
-        let denied = self.client.deny(node, &self.args.who).await;
-        denied.map_err(|why| why.to_string())
-    }
-}
-
-/// A renewal keeps the key, so one serial number does not shut out whoever has that key.
-fn warn_of_other_certificates(who: &str, table: &RightsTable) {
-    let issued = || table.issued.iter().map(|(serial, (it, _))| (serial, it));
-    let Some((_, own)) = issued().find(|(serial, _)| is_same_client(serial, who)) else {
-        return;
-    };
-    let is_valid = |ends_ms| UNIX_EPOCH + Duration::from_millis(ends_ms) > SystemTime::now();
-    let others = issued().filter(|(serial, it)| {
-        it.name == own.name
-            && is_valid(it.expires_ms)
-            && !is_same_client(serial, who)
-            && !is_denied(serial, table)
-    });
-    let others: Vec<&str> = others.map(|(serial, _)| serial.as_str()).collect();
-    if !others.is_empty() && !is_denied(&own.name, table) {
-        let (name, others) = (
-            printable(own.name.as_bytes()),
-            printable(others.join(", ").as_bytes()),
-        );
-        write_stderr(&format!(
-            "warning: {name} has other valid certificates, and a renewal keeps the key: {others}\n  \
-             If the key has leaked, revoke them too, or revoke the name.\n"
-        ));
+        for entry in std::iter::once(&self.args.who).chain(&self.target.key_entry) {
+            self.client
+                .deny(node, entry)
+                .await
+                .map_err(|why| why.to_string())?;
+        }
+        Ok(())
     }
 }
 
@@ -208,6 +216,8 @@ struct Revoked {
     /// `None`: no node could tell.
     seen: Option<bool>,
     is_replicated: bool,
+    /// Why the client may still get in, although the nodes were told.
+    incomplete: Option<String>,
     /// The entries of the files that go into the table too.
     copied: Vec<String>,
     nodes: Vec<(String, Result<(), String>)>,
@@ -253,6 +263,7 @@ impl View for Revoked {
             seen: self.seen,
             replicated: self.is_replicated,
             copied: self.copied.clone(),
+            incomplete: self.incomplete.clone(),
             nodes: self.nodes.iter().map(one).collect(),
         }
         .to_json()

@@ -8,6 +8,7 @@ use std::time::Duration;
 use kvd_api::members::MemberState;
 use kvd_api::names::check_address;
 use kvd_api::protocol::{Consistency, MemberAddress, MemberLine, MemberRequest};
+use kvd_api::rights::Denials;
 use kvd_api::wording::{agreeing, counted};
 use kvd_client::bootstrap::{self, Extras};
 use kvd_client::bundle::{Bundle, JoinTerms, RevokedTerms};
@@ -286,7 +287,7 @@ pub(super) async fn terms(session: &Session, new: &[NewNode]) -> Result<JoinTerm
     terms.revoked = revoked(&client, &status).await?;
     // The new node's file would outlast a `cert allow` before its first start.
     for entry in terms.revoked.iter().flat_map(|it| &it.entries) {
-        denied.remove(entry);
+        denied.remove(Denials::subject(entry));
     }
     terms.denied = denied.into_iter().collect();
     Ok(terms)
@@ -309,7 +310,7 @@ async fn revoked(client: &Client, status: &ClusterStatus) -> Result<Option<Revok
     };
     let mut revoked = RevokedTerms::default();
     revoked.index = newest.last_applied;
-    revoked.entries = table.denied.into_keys().collect();
+    revoked.entries = table.denial_entries().into_iter().collect();
     Ok(Some(revoked).filter(|it| !it.entries.is_empty()))
 }
 

@@ -10,6 +10,7 @@ impl Driver {
             Note::Clock(us) => replica.read_clock(us),
             Note::TimeOfDay(unix_ms) => replica.time.of_day = Some(UnixTime(unix_ms)),
             Note::RightsSeenAt(index) => replica.rights_seen_at = index,
+            Note::FoundedWithHttpClosed => self.clock.closes_http = true,
             Note::ClientSlow(client) => _ = replica.readers.slow.insert(client),
             Note::ClientCaughtUp(client) => _ = replica.readers.slow.remove(&client),
             Note::Outsiders(outsiders) => replica.outsiders = outsiders,

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use kvd_api::auth::Principal;
 use kvd_api::feature::Feature;
 use kvd_api::protocol::{MemberRequest, Refusal, Response};
 use raft_core::NodeId;
@@ -48,7 +47,11 @@ impl Relays {
         let request = replica.options.boot_counter << 32 | u64::from(self.count);
         let relayed = RelayedChange {
             request,
-            principal: Principal::clone(&by.principal),
+            principal: by
+                .principal
+                .borrowed()
+                .known_to(|it| replica.versions.peer_knows(leader, it))
+                .to_owned(),
             change,
             timeout_ms,
         };

@@ -211,6 +211,8 @@ pub fn answer_bytes(response: &Response) -> usize {
     | Response::Past { items, .. } = response
     {
         items.iter().map(of_item).sum()
+    } else if let Response::Authored(Some(found)) = response {
+        of_item(&found.0)
     } else if let Response::Leases { leases, .. } = response {
         leases.len() * ITEM_BYTES
     } else if let Response::Replied { reply: bytes, .. }

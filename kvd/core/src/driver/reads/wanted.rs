@@ -19,6 +19,10 @@ pub(crate) enum Wanted {
     HistoryLimits,
     /// The table of users, roles and denied clients.
     Rights,
+    /// The guard of that table.
+    Guard,
+    /// A key with the author of its value.
+    Authored(KeyRange),
     /// What the caller may do.
     OwnRights,
     /// A backup.
@@ -69,6 +73,15 @@ impl Wanted {
                 consistency,
                 timeout_ms,
             } => (Wanted::Rights, consistency, timeout_ms),
+            Request::Guard {
+                consistency,
+                timeout_ms,
+            } => (Wanted::Guard, consistency, timeout_ms),
+            Request::Authored {
+                consistency,
+                key,
+                timeout_ms,
+            } => (Wanted::Authored(key), consistency, timeout_ms),
             Request::OwnRights {
                 consistency,
                 timeout_ms,
@@ -93,9 +106,12 @@ impl Wanted {
             | Wanted::NextPage(query)
             | Wanted::Past(_, query) => Some(&query.range),
             Wanted::Everything | Wanted::View | Wanted::Reply(_) => Some(&KeyRange::All),
-            Wanted::Rights | Wanted::OwnRights | Wanted::HistoryLimits | Wanted::Leases { .. } => {
-                None
-            }
+            Wanted::Authored(key) => Some(key),
+            Wanted::Rights
+            | Wanted::Guard
+            | Wanted::OwnRights
+            | Wanted::HistoryLimits
+            | Wanted::Leases { .. } => None,
         }
     }
 
@@ -103,6 +119,9 @@ impl Wanted {
         match self {
             Wanted::Range(query) | Wanted::Past(_, query) => {
                 Ok(limits::check_query(limits, query)?)
+            }
+            Wanted::Authored(key) => {
+                Ok(limits::check_query(limits, &RangeQuery::new(key.clone()))?)
             }
             Wanted::Reply(question) if question.command.len() > limits.value_bytes => {
                 Err(Limit::Question
@@ -114,6 +133,7 @@ impl Wanted {
             | Wanted::Reply(_)
             | Wanted::HistoryLimits
             | Wanted::Rights
+            | Wanted::Guard
             | Wanted::OwnRights
             | Wanted::Everything
             | Wanted::View

@@ -1,7 +1,8 @@
 //! The leader relates log time to the time of day, so that the history can tell when a key was
-//! changed.
+//! changed. Its first statement after the last upgrade also begins [`Feature::GUARD`].
 
 use kvd_api::command::Command;
+use kvd_api::feature::Feature;
 
 use super::UnixTime;
 use crate::driver::replica::Replica;
@@ -14,9 +15,17 @@ const DRIFT_MS_MAX: u64 = 250;
 pub(crate) struct Clock {
     /// The time of day minus log time, in the last entry of this leader.
     proposed_offset_ms: Option<i64>,
+    has_proposed_guard: bool,
+    /// The cluster was founded with plain HTTP closed.
+    pub(crate) closes_http: bool,
 }
 
 impl Clock {
+    /// Whether the state lacks the founders' decision, which must not wait for a write.
+    pub(crate) fn must_close_http(&self, replica: &Replica) -> bool {
+        self.closes_http && replica.store.rights().table().closes_http().is_none()
+    }
+
     /// States the time if this node leads and the last statement has drifted. To be called before
     /// changes are proposed, so that an idle cluster writes nothing.
     pub(crate) fn state_time(&mut self, replica: &mut Replica) {
@@ -25,24 +34,34 @@ impl Clock {
         };
         let offset_ms = unix_ms.wrapping_sub(replica.log_time().0).cast_signed();
         let stated = self.proposed_offset_ms.or(replica.store.clock_offset_ms());
-        if stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
+        let lacks_guard =
+            replica.store.rights().table().guard.is_none() || self.must_close_http(replica);
+        let guards =
+            lacks_guard && !self.has_proposed_guard && replica.cluster_knows(Feature::GUARD);
+        if !guards && stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
             || replica.lacks_state()
             || !replica.can_renew()
         {
             return;
         }
+        let command = match guards {
+            true => Command::Guard {
+                unix_ms,
+                closes_http: self.closes_http,
+            },
+            false => Command::Clock { unix_ms },
+        };
         // The core refuses during a transfer, or while too much is uncommitted. It refuses the
         // changes then too. Beside an older member, changes have no time.
-        if replica
-            .propose_internal(&Command::Clock { unix_ms })
-            .is_ok()
-        {
+        if replica.propose_internal(&command).is_ok() {
             self.proposed_offset_ms = Some(offset_ms);
+            self.has_proposed_guard |= guards;
         }
     }
 
     /// Role, term or leader has changed.
     pub(crate) fn leadership_changed(&mut self) {
         self.proposed_offset_ms = None;
+        self.has_proposed_guard = false;
     }
 }

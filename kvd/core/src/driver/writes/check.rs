@@ -1,6 +1,6 @@
 //! Checks a write before it is queued. A refusal is definite, because nothing was sent.
 
-use kvd_api::auth::Principal;
+use kvd_api::auth::{Principal, Role};
 use kvd_api::cause::Limit;
 use kvd_api::command::parts::{Part, Parts};
 use kvd_api::command::{Command, OpResult, command_crc};
@@ -11,7 +11,7 @@ use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::{Applied, Store};
 
 use super::Writes;
-use super::keyed::check_members;
+use super::keyed::{are_in_use, check_members};
 use super::ticket::{Ticket, Traits};
 use crate::driver::history;
 use crate::driver::memory::Budgets;
@@ -54,7 +54,8 @@ impl Writes {
         Ok(traits)
     }
 
-    /// Refuses a new session while the smallest budget has no room for one.
+    /// Refuses a new session while the smallest budget has no room for one. The last eighth of the
+    /// table is not for users who have many.
     fn check_sessions(
         &self,
         principal: &Principal,
@@ -70,10 +71,19 @@ impl Writes {
         let is_full =
             limit < SessionLimits::default().count && sessions.len() + self.new_sessions >= limit;
         let owner = principal.borrowed().without_credential();
-        if is_full && replica.is_leader() && !sessions.has_named(name, owner) {
+        let has_its_share = owner.role == Role::Client
+            && !self.has_few_sessions(principal, replica)
+            && are_in_use((limit / 8 * 7).saturating_sub(self.new_sessions), replica);
+        if (is_full || has_its_share) && replica.is_leader() && !sessions.has_named(name, owner) {
             return Err(Refusal::sessions_full(limit as u64));
         }
         Ok(())
+    }
+
+    /// Whether a user has less than a sixteenth of the table. Sessions on their way may all be its own.
+    pub(super) fn has_few_sessions(&self, principal: &Principal, replica: &Replica) -> bool {
+        let own = replica.store.sessions().count_of(principal.user()) + self.new_sessions;
+        principal.role == Role::Client && own < Budgets::of(replica).sessions_max() / 16
     }
 
     fn traits_of(
@@ -93,7 +103,7 @@ impl Writes {
         limits::check_put(&replica.options.limits, put)?;
         check_size(write, replica)?;
         replica.authorize_early(principal, put.access())?;
-        self.check_share(write, replica)?;
+        self.check_share(principal, write, replica)?;
         Ok(Traits {
             feature: Feature::BASE,
             is_grant: false,
@@ -144,7 +154,7 @@ impl Writes {
                 .authorize(principal.borrowed(), command.access())?;
             replica.store.check_machine_command(custom)?;
         }
-        self.check_share(write, replica)?;
+        self.check_share(principal, write, replica)?;
         history::note_compaction(&command, replica);
         // A loop that deletes absent keys would use up the reserve. The keys are looked up only
         // when that matters, and when the store has all keys of earlier leaders.

@@ -1,7 +1,6 @@
 //! Sends the waiting writes to the leader, and takes its answers.
 
 use kvd_api::cause::Limit;
-use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::NodeId;
 
@@ -124,7 +123,10 @@ fn refusal(ticket: &Ticket, leader: NodeId, replica: &Replica) -> Option<Refusal
 
 fn message(ticket: &Ticket, leader: NodeId, replica: &Replica) -> PeerMessage {
     let left_ms = ticket.deadline - replica.uptime();
-    let principal = ticket.principal(replica.versions.peer_knows(leader, Feature::RIGHTS));
+    let principal = ticket
+        .principal
+        .borrowed()
+        .known_to(|it| replica.versions.peer_knows(leader, it));
     PeerMessage::Forward {
         request: ticket.id,
         principal: principal.to_owned(),

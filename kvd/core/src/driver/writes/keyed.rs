@@ -70,22 +70,31 @@ pub(super) fn check_members(write: &ForwardedWrite, replica: &Replica) -> Result
     Err(Refusal::OlderMembers { older })
 }
 
+/// Whether this many sessions are too young to be evicted. Only the leader can tell: on a follower,
+/// log time stands still between two entries.
+pub(super) fn are_in_use(count: usize, replica: &Replica) -> bool {
+    let used_at_ms = replica.store.sessions().used_at_ms(count.saturating_sub(1));
+    used_at_ms.is_some_and(|ms| {
+        replica.log_time() < LogTime(ms) + SessionLimits::default().kept_at_least_ms
+    })
+}
+
 impl Writes {
-    /// Refuses a new key while three quarters of the table are too young to be evicted. Only the
-    /// leader can tell: on a follower, log time stands still between two entries.
+    /// Refuses a new key while three quarters of the table are in use, unless its user has few.
     pub(super) fn check_share(
         &self,
+        principal: &Principal,
         write: &ForwardedWrite,
         replica: &Replica,
     ) -> Result<(), Refusal> {
-        if !opens_session(write) || !replica.is_leader() {
+        if !opens_session(write)
+            || !replica.is_leader()
+            || self.has_few_sessions(principal, replica)
+        {
             return Ok(());
         }
-        let limits = SessionLimits::default();
         let share = Budgets::of(replica).sessions_max() / 4 * 3;
-        let newer = share.saturating_sub(self.new_keys + 1);
-        let used_at_ms = replica.store.sessions().used_at_ms(newer);
-        if used_at_ms.is_some_and(|ms| replica.log_time() < LogTime(ms) + limits.kept_at_least_ms) {
+        if are_in_use(share.saturating_sub(self.new_keys), replica) {
             return Err(Limit::IdempotencyKeys.overloaded(share as u64));
         }
         Ok(())

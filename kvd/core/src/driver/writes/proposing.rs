@@ -42,7 +42,7 @@ impl Writes {
     fn waits_for_own_state(&mut self, replica: &Replica) -> bool {
         let has_credential = |ticket: &Ticket| ticket.principal.borrowed().credential().is_some();
         !replica.has_applied_earlier_terms()
-            && !replica.cluster_knows(Feature::RIGHTS)
+            && !replica.cluster_knows(Feature::GUARD)
             && self.waiting.in_order().iter().any(has_credential)
     }
 
@@ -142,8 +142,12 @@ fn proposals<'a>(
     replica: &Replica,
 ) -> Vec<Proposal> {
     let log_time = replica.log_time();
-    let is_known = replica.cluster_knows(Feature::RIGHTS);
-    let envelopes = tickets.map(|it| envelope(it.principal(is_known), &it.write, log_time));
+    let latest = [Feature::GUARD, Feature::RIGHTS]
+        .into_iter()
+        .find(|it| replica.cluster_knows(*it));
+    let knows = |feature: Feature| latest.is_some_and(|it| feature.peer <= it.peer);
+    let envelopes =
+        tickets.map(|it| envelope(it.principal.borrowed().known_to(knows), &it.write, log_time));
     let mut buffer = Vec::with_capacity(envelopes.clone().map(|it| it.typical_bytes()).sum());
     let encode = envelopes.map(|envelope| {
         let start = buffer.len();

@@ -7,11 +7,9 @@
 
 use kvd_api::command::Command;
 use kvd_api::envelope::SessionRef;
-use kvd_api::feature::Feature;
 use kvd_api::limits::SessionLimits;
 use raft_core::{EntryId, LogIndex};
 
-use crate::budget::Budget;
 use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 use crate::driver::time::{LogTime, Tick};
@@ -45,23 +43,8 @@ impl Results {
             return false;
         }
         let (budget, _) = Budgets::of(replica).smallest();
-        self.record_account(budget, replica)
-            || self.end_sessions(Budgets::of(replica).sessions_max(), replica)
+        self.end_sessions(Budgets::of(replica).sessions_max(), replica)
             || self.drop_results(budget.result_bytes(), replica)
-    }
-
-    /// Makes the state prove that all members keep the account. Otherwise the limits would change
-    /// with a restart while a member is away. A state far below them stays readable for older releases.
-    fn record_account(&mut self, budget: Budget, replica: &mut Replica) -> bool {
-        let store = &replica.store;
-        let is_large = store.data_sizes().total() > budget.small_share().data_bytes() / 8
-            || budget.sessions_max() < SessionLimits::default().count
-                && store.sessions().len() > budget.sessions_max() / 8;
-        is_large
-            && replica.memory.all_have_account
-            && replica.store.feature().peer < Feature::ACCOUNT.peer
-            && replica.has_applied_earlier_terms()
-            && self.keep_sessions(u64::MAX, replica)
     }
 
     /// Ends idle sessions when seven eighths of the limit are taken, down to three quarters. At its own

@@ -69,15 +69,6 @@ impl Ticket {
         self.write.session != SessionRef::None
     }
 
-    /// An older member would take a credential for a part of the name.
-    pub(super) fn principal(&self, knows_credentials: bool) -> PrincipalRef<'_> {
-        if knows_credentials {
-            self.principal.borrowed()
-        } else {
-            self.principal.borrowed().without_credential()
-        }
-    }
-
     pub(super) fn payload(&self, log_time: LogTime) -> Bytes {
         self.envelope(log_time).encode()
     }

@@ -138,7 +138,7 @@ fn command(payload: &[u8]) -> String {
             format!("raise the revision to {to}")
         }
         Ok(Command::Rights(_)) => "a change of the rights".into(),
-        Ok(Command::Clock { .. }) => "the time of day".into(),
+        Ok(Command::Clock { .. } | Command::Guard { .. }) => "the time of day".into(),
         Ok(Command::EndSessions { .. }) => "end idle sessions".into(),
         Ok(other) => format!("{other:?}"),
         Err(error) => error.to_string(),

@@ -71,6 +71,12 @@ impl Search {
         (self.end, self.span) = (from, span.saturating_mul(2));
     }
 
+    /// Takes the only change, which is older than the history.
+    pub(super) fn end_with(&mut self, change: KeyChange) {
+        self.found.push(change);
+        self.end = self.oldest;
+    }
+
     fn is_full(&self) -> bool {
         self.found.len() >= self.limit || self.bytes >= PAGE_BYTES
     }

@@ -3,21 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use kvd_api::control::SeenClient;
-use kvd_api::names::is_same_client;
-use kvd_api::protocol::{Consistency, Refusal};
-use kvd_api::rights::{Issued, RightsTable, Stamp};
-use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
+use kvd_api::protocol::Refusal;
+use kvd_api::rights::{Denials, RightsTable, Stamp};
+use kvd_client::client::{Client, ClusterStatus, NodeError};
 
-use crate::command::admin::cert::denials::{answering, name_of, read_files};
+use super::SOON_DAYS;
+use crate::command::admin::cert::denials::{newest_table, read_files};
 use crate::command::admin::cert::shown;
+use crate::command::rights::known::{self, Certificate, Known};
 use crate::command::table::table;
 use crate::document::access::{ClientCertificate, RevokedClient};
 use crate::escape::printable;
 use crate::output::{Printer, record};
-
-/// The last time that can be printed, in the year 9999.
-const TIME_MS_MAX: u64 = 253_402_300_799_000;
 
 /// Empty for callers who are no administrators.
 #[derive(Default)]
@@ -27,48 +24,39 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Asks each node for what it knows by itself, so no quorum is needed.
+    /// It needs no quorum.
     pub(super) async fn ask(client: &Client, status: &ClusterStatus, printer: &Printer) -> Clients {
-        let mut seen = Vec::new();
-        for node in answering(status) {
-            match client.seen_clients(node).await {
-                Ok(clients) => seen.extend(clients),
-                Err(NodeError::Refused(Refusal::NotAuthorised { .. })) => {
-                    return Clients::default();
-                }
-                Err(why) => printer.note(format_args!(
-                    "note: the clients of {} are not shown: {why}",
-                    name_of(node)
-                )),
-            }
-        }
         let rights = newest_table(client, status, printer).await;
-        Clients::of(&rights, seen, read_files(client, status).await)
-    }
-
-    fn of(
-        rights: &RightsTable,
-        mut seen: Vec<SeenClient>,
-        files: BTreeMap<String, Vec<String>>,
-    ) -> Clients {
-        let issued = rights.issued.iter();
-        let issued = issued.map(|(serial, noted)| (serial.clone(), of_issued(serial, noted)));
-        let mut by_serial: BTreeMap<String, ClientCertificate> = issued.collect();
-        seen.sort_by_key(|it| it.last_ms);
-        for it in seen {
-            let known = by_serial.entry(it.serial.clone());
-            known.or_insert_with(|| of_seen(&it)).last_seen = Some(time(it.last_ms));
+        let mut known = Known::ask(&rights, client, status).await;
+        if known
+            .nodes
+            .iter()
+            .any(|(_, it)| matches!(it, Err(NodeError::Refused(Refusal::NotAuthorised { .. }))))
+        {
+            return Clients::default();
         }
-        let revoked = revoked(rights, files);
-        let mut certificates: Vec<ClientCertificate> = by_serial.into_values().collect();
-        for it in &mut certificates {
-            let mut entries = revoked.iter().map(|entry| &entry.who);
-            it.revoked = entries.any(|who| *who == it.name || is_same_client(who, &it.serial));
-        }
-        certificates.sort_by(|one, other| one.name.cmp(&other.name));
+        // The list of the nodes says that.
+        known
+            .nodes
+            .retain(|(_, it)| !matches!(it, Err(NodeError::Unreachable(_))));
+        known.note_gaps(printer);
+        let files = read_files(client, status).await;
+        let by_files = Denials::of(files.keys());
+        let listed = |it: &Certificate| ClientCertificate {
+            name: it.name.clone(),
+            role: role(it.is_admin),
+            serial: it.serial.clone(),
+            expires: it.expires_ms.map(time),
+            ends_soon: it.ends_within(Duration::from_secs(SOON_DAYS * 86_400)),
+            issued_by: it.issued.as_ref().map(|stamp| stamp.by.clone()),
+            issued_at: it.issued.as_ref().and_then(|stamp| stamp.at_ms).map(time),
+            last_seen: it.last_seen_ms.map(time),
+            revoked: it.denial(&known.denials).or(it.denial(&by_files)).is_some()
+                || it.is_refused == Some(true) && !it.ends_within(Duration::ZERO),
+        };
         Clients {
-            certificates,
-            revoked,
+            certificates: known.all().map(listed).collect(),
+            revoked: revoked(&rights, files),
         }
     }
 
@@ -82,7 +70,16 @@ impl Clients {
             "STATE",
             "LAST SEEN",
         ];
-        let clients = section(&head, self.certificates.iter().map(client_fields));
+        let marked = |it: &ClientCertificate| {
+            let [name, role, end, serial, state, seen] = client_fields(it);
+            let mark = match it.ends_soon && !it.revoked {
+                true if end < shown(SystemTime::now()) => " (expired)",
+                true => " (ends soon)",
+                false => "",
+            };
+            [name, role, end + mark, serial, state, seen]
+        };
+        let clients = section(&head, self.certificates.iter().map(marked));
         let cells = |it: &RevokedClient| {
             [
                 it.who.clone(),
@@ -105,52 +102,6 @@ impl Clients {
             record(fields.map(str::as_bytes))
         });
         clients.chain(revoked).collect()
-    }
-}
-
-/// The table of the node that has applied most.
-async fn newest_table(client: &Client, status: &ClusterStatus, printer: &Printer) -> RightsTable {
-    let applied = |node: &&NodeReport| node.status.as_ref().map_or(0, |it| it.last_applied);
-    let Some(node) = answering(status).max_by_key(applied) else {
-        return RightsTable::default();
-    };
-    match client.rights_of_node(node, Consistency::Local).await {
-        Ok(rights) => rights,
-        // Beside such a member, the table is empty.
-        Err(NodeError::Older) => RightsTable::default(),
-        Err(why) => {
-            printer.note(format_args!(
-                "warning: issued and revoked clients are not shown: {}: {why}",
-                name_of(node)
-            ));
-            RightsTable::default()
-        }
-    }
-}
-
-fn of_issued(serial: &str, (issued, stamp): &(Issued, Stamp)) -> ClientCertificate {
-    ClientCertificate {
-        name: issued.name.clone(),
-        role: role(issued.is_admin),
-        serial: serial.to_owned(),
-        expires: Some(time(issued.expires_ms)),
-        issued_by: Some(stamp.by.clone()),
-        issued_at: stamp.at_ms.map(time),
-        last_seen: None,
-        revoked: false,
-    }
-}
-
-fn of_seen(seen: &SeenClient) -> ClientCertificate {
-    ClientCertificate {
-        name: seen.name.clone(),
-        role: role(seen.is_admin),
-        serial: seen.serial.clone(),
-        expires: None,
-        issued_by: None,
-        issued_at: None,
-        last_seen: None,
-        revoked: false,
     }
 }
 
@@ -220,5 +171,5 @@ fn or_dash(text: Option<&String>) -> String {
 }
 
 fn time(ms: u64) -> String {
-    shown(SystemTime::UNIX_EPOCH + Duration::from_millis(ms.min(TIME_MS_MAX)))
+    shown(known::time(ms))
 }

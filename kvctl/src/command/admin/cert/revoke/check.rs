@@ -10,6 +10,7 @@ use raft_net::{CertificateDer, Identity};
 
 use crate::command::admin::cert::denials::name_of;
 use crate::command::admin::cert::list::read_facts;
+use crate::command::rights::known::Certificate;
 use crate::fault::Fault;
 
 /// A larger file is not a certificate.
@@ -17,7 +18,8 @@ const CERTIFICATE_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Refuses the certificate of this command, because nobody could undo that with it, and the
 /// authorities.
-pub(super) fn check_not_own(who: &str, files: &CertificateFiles) -> Result<(), Fault> {
+pub(super) fn check_not_own(who: &str, files: Option<&CertificateFiles>) -> Result<(), Fault> {
+    let Some(files) = files else { return Ok(()) };
     let own = read_facts(&files.cert)?;
     if own.first().is_some_and(|own| stands_for(who, own)) {
         return Err(refusal(
@@ -38,7 +40,7 @@ pub(super) fn check_not_own(who: &str, files: &CertificateFiles) -> Result<(), F
 /// its file in the working directory. `None` if no node can tell.
 pub(super) async fn check_is_client(
     who: &str,
-    files: &CertificateFiles,
+    files: Option<&CertificateFiles>,
     client: &Client,
     status: &ClusterStatus,
 ) -> Result<Option<bool>, Fault> {
@@ -48,8 +50,11 @@ pub(super) async fn check_is_client(
         return Ok(seen);
     }
     let file = format!("{who}.pem");
-    let places = [Path::new(&file), &files.ca.with_file_name(&file)];
-    let mut issued = places.into_iter().filter_map(client_in);
+    let beside_ca = files.map(|it| it.ca.with_file_name(&file));
+    let mut issued = [Path::new(&file)]
+        .into_iter()
+        .chain(beside_ca.as_deref())
+        .filter_map(client_in);
     if issued.any(|facts| facts.name == who) {
         return Ok(Some(true));
     }
@@ -131,7 +136,8 @@ fn client_in(file: &Path) -> Option<CertificateFacts> {
 }
 
 fn stands_for(who: &str, certificate: &CertificateFacts) -> bool {
-    certificate.name == who || certificate.has_serial(who)
+    let key = Certificate::of(certificate).and_then(|it| it.key_entry());
+    certificate.name == who || certificate.has_serial(who) || key.is_some_and(|key| key == who)
 }
 
 fn refusal(what: String, help: &str) -> Fault {

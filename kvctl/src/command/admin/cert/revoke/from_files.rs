@@ -17,6 +17,7 @@ impl Revoker<'_> {
         missing.retain(|entry| {
             !is_denied(entry, table)
                 && !is_same_client(&self.args.who, entry)
+                && self.target.key_entry.as_ref() != Some(entry)
                 && fits_the_table(entry)
                 && check::check_not_own(entry, self.files).is_ok()
         });

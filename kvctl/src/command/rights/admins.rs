@@ -1,0 +1,134 @@
+//! `kvctl auth admins`: lists everybody who may do everything.
+
+use kvd_api::control::Callers;
+use kvd_api::rights::{ROOT, RightsTable};
+
+use super::known::{Known, time};
+use super::table::Editor;
+use super::{Shown, named};
+use crate::command::Answer;
+use crate::command::table::table as columns;
+use crate::document::rights::{Administrator, Administrators};
+use crate::output::record;
+
+pub(super) async fn list(editor: &Editor<'_>) -> Answer {
+    let known = editor.known().await;
+    let mut administrators = of_cluster(&editor.table, &known);
+    for (node, callers) in &known.nodes {
+        let own = callers.iter().flat_map(of_node);
+        administrators.extend(own.map(|it| Administrator {
+            node: Some(node.clone()),
+            ..it
+        }));
+    }
+    let row = |it: &Administrator| {
+        let (serial, node) = (
+            it.serial.as_deref().unwrap_or("-"),
+            it.node.as_deref().unwrap_or("all"),
+        );
+        [it.kind, &it.name, serial, node, &it.about].map(str::to_owned)
+    };
+    let rows = Vec::from_iter(administrators.iter().map(row));
+    let shown = Vec::from_iter(
+        rows.iter()
+            .map(|row| row.iter().map(|it| named(it)).collect()),
+    );
+    let complete = known.note_gaps(&editor.printer);
+    let shown = Shown {
+        human: columns(&["KIND", "NAME", "SERIAL", "NODES", "WHO"], &shown),
+        plain: rows
+            .iter()
+            .flat_map(|row| record(row.iter().map(String::as_bytes)))
+            .collect(),
+        facts: Administrators {
+            complete,
+            administrators,
+        },
+        list: Some("administrators"),
+    };
+    if complete {
+        Answer::done(shown)
+    } else {
+        Answer::no(shown)
+    }
+}
+
+fn of_cluster(table: &RightsTable, known: &Known) -> Vec<Administrator> {
+    let has_root = |name: &str| {
+        table.counts_root()
+            && table
+                .users
+                .get(name)
+                .is_some_and(|it| it.roles.contains(ROOT))
+    };
+    let certificates = known
+        .valid()
+        .filter(|it| it.is_admin || has_root(&it.name))
+        .map(|it| {
+            let until = it
+                .expires_ms
+                .map(|ms| format!(", until {}", humantime::format_rfc3339_seconds(time(ms))));
+            let about = format!("whoever has its key{}", until.unwrap_or_default());
+            Administrator {
+                serial: Some(it.serial.clone()),
+                ..entry("certificate", &it.name, &about)
+            }
+        });
+    let users = table
+        .users
+        .iter()
+        .filter(|(name, _)| has_root(name) && !table.denied.contains_key(*name));
+    let users = users.map(
+        |(name, user)| match table.is_enabled && user.password.is_some() {
+            true => entry(
+                "user",
+                name,
+                "the role root: its password, and each certificate with this name",
+            ),
+            false => entry(
+                "user",
+                name,
+                "the role root: each certificate with this name",
+            ),
+        },
+    );
+    let unknown =
+        "whoever has it, or a certificate that it has signed without the cluster, as at init";
+    certificates
+        .chain(users)
+        .chain([entry("authority", "ca.key", unknown)])
+        .collect()
+}
+
+fn of_node(callers: &Callers) -> impl Iterator<Item = Administrator> {
+    let doors = [
+        (
+            "socket",
+            &callers.socket,
+            "root, and the user of the service",
+        ),
+        (
+            "authority",
+            &callers.client_ca,
+            "etcd.client_ca: each certificate named root",
+        ),
+        (
+            "anonymous",
+            &callers.anonymous_admin,
+            "etcd.anonymous_admin: every local user",
+        ),
+    ];
+    doors
+        .into_iter()
+        .filter_map(|(kind, name, about)| Some(entry(kind, name.as_ref()?, about)))
+}
+
+fn entry(kind: &'static str, name: &str, about: &str) -> Administrator {
+    Administrator {
+        kind,
+        name: name.to_owned(),
+        serial: None,
+        node: None,
+        about: about.to_owned(),
+    }
+}

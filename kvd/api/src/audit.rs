@@ -1,0 +1,182 @@
+//! Decides which requests get a line in the audit trail, and with which words.
+
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the rows of requests and commands decide about new ones"
+)]
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::access::Keys;
+use crate::auth::{Operation, Principal, Role};
+use crate::command::parts::Part;
+use crate::command::{Command, CommandResult, OpResult};
+use crate::protocol::{Outcome, Request, Response};
+use crate::rights::RightsTable;
+
+/// Writes the lines of one connection. It knows the address and the certificate.
+pub trait Trail: fmt::Debug + Send + Sync {
+    /// Writes that an action has taken effect, or may have.
+    fn acted(&self, who: &Principal, action: &str, outcome: Outcome);
+
+    /// Counts a refusal, and writes it unless there are too many.
+    fn refused(&self, who: Option<&Principal>, why: &str);
+
+    /// Writes a login, or why it was refused.
+    fn logged_in(&self, user: &str, table: &RightsTable, refusal: Option<&str>) {
+        let who = Principal::new(Role::Client, user);
+        match refusal {
+            None => self.acted(&who, "log in", Outcome::Definite),
+            // An unknown name may be a password that was typed into the wrong field.
+            Some(why) => self.refused(table.users.contains_key(user).then_some(&who), why),
+        }
+    }
+}
+
+/// An action that has begun. Its line is written when this is dropped, so a client cannot avoid that
+/// by leaving.
+#[derive(Debug)]
+pub struct Deed {
+    trail: Arc<dyn Trail>,
+    who: Principal,
+    action: String,
+    /// It has an effect only if it finds keys.
+    is_deletion: bool,
+    /// `None`: it had no effect.
+    outcome: Option<Outcome>,
+}
+
+impl Deed {
+    /// Begins the action of a request, if that belongs into the trail.
+    pub fn of_request(
+        trail: &Arc<dyn Trail>,
+        who: &Principal,
+        request: &Request,
+    ) -> Option<Box<Deed>> {
+        match request {
+            Request::Write { command, .. } if Command::peek_put(command).is_some() => None,
+            Request::Write { command, .. } => {
+                Deed::of_command(trail, who, &Command::decode(command).ok()?)
+            }
+            _ => Some(Deed::new(trail, who, action_of(request)?, false)),
+        }
+    }
+
+    /// The same for a command.
+    pub fn of_command(
+        trail: &Arc<dyn Trail>,
+        who: &Principal,
+        command: &Command,
+    ) -> Option<Box<Deed>> {
+        let row = command.row();
+        let mut words = Vec::new();
+        match command {
+            _ if row.cluster_only.is_some() => {}
+            Command::Rights(changes) => words.extend(changes.iter().map(ToString::to_string)),
+            _ if row.operation != Operation::Write => words.push(format!("{command:?}")),
+            _ => {
+                let Ok(()) = row.parts.walk(|part| {
+                    if let Part::Delete { keys, .. } = part
+                        && !matches!(keys, Keys::Key(_))
+                    {
+                        words.push(format!("delete {keys}"));
+                    }
+                    Ok::<(), std::convert::Infallible>(())
+                });
+            }
+        }
+        (!words.is_empty()).then(|| {
+            Deed::new(
+                trail,
+                who,
+                words.join("; "),
+                row.operation == Operation::Write,
+            )
+        })
+    }
+
+    fn new(
+        trail: &Arc<dyn Trail>,
+        who: &Principal,
+        action: String,
+        is_deletion: bool,
+    ) -> Box<Deed> {
+        Box::new(Deed {
+            trail: trail.clone(),
+            who: who.clone(),
+            action,
+            is_deletion,
+            outcome: Some(Outcome::Unknown),
+        })
+    }
+
+    /// Ends with the answer of the node.
+    pub fn answered(mut self, response: &Response) {
+        match response {
+            Response::Written { result, .. } => self.ran(result),
+            Response::Refused(refusal) => self.failed(refusal.outcome()),
+            _ => self.outcome = Some(Outcome::Definite),
+        }
+    }
+
+    /// Ends with the result of the command.
+    pub fn ran(mut self, result: &CommandResult) {
+        let has_deleted = |step: &OpResult| match step {
+            OpResult::Ran { deleted, .. } => deleted.iter().any(|count| *count > 0),
+            _ => matches!(step, OpResult::Deleted { count: 1.., .. }),
+        };
+        let has_effect = match self.is_deletion {
+            true => result.results.iter().any(has_deleted),
+            false => !result.results.iter().any(OpResult::is_undone),
+        };
+        self.outcome = has_effect.then_some(Outcome::Definite);
+    }
+
+    /// Ends with an error that has this outcome.
+    pub fn failed(mut self, outcome: Outcome) {
+        self.outcome = Some(outcome).filter(|it| *it == Outcome::Unknown);
+    }
+}
+
+impl Drop for Deed {
+    fn drop(&mut self) {
+        if let Some(outcome) = self.outcome {
+            self.trail.acted(&self.who, &self.action, outcome);
+        }
+    }
+}
+
+/// A new request for administrators gets a line, unless it is listed here as one that only reads.
+fn action_of(request: &Request) -> Option<String> {
+    Some(match request {
+        Request::Backup { .. } => "back up all data".to_owned(),
+        _ if !matches!(
+            request.row().access.operation,
+            Operation::Operate | Operation::ManageRights
+        ) =>
+        {
+            return None;
+        }
+        Request::Rights { .. }
+        | Request::Guard { .. }
+        | Request::DenyList
+        | Request::HasSeen { .. }
+        | Request::HasMet { .. }
+        | Request::SeenClients
+        | Request::Callers { .. }
+        | Request::HistoryLimits { .. }
+        | Request::PrepareRenewal { .. }
+        | Request::ChangeMembers { dry_run: true, .. } => return None,
+        Request::TransferLeader { to: Some(to) } => format!("transfer the leadership to {to:?}"),
+        Request::TransferLeader { to: None } => "transfer the leadership".to_owned(),
+        Request::ChangeMembers { changes, .. } => format!("change the members: {changes:?}"),
+        Request::RelayMemberChange { change, .. } => format!("change the members: {change:?}"),
+        Request::RenewCertificate { .. } => "renew the certificate of this node".to_owned(),
+        Request::Trust(change) if change.trusted => "trust a CA".to_owned(),
+        Request::Trust(_) | Request::TrustOnly { .. } => "retire a CA".to_owned(),
+        Request::Deny { who } => format!("add {who:?} to the deny file"),
+        Request::Allow { who } => format!("take {who:?} from the deny file"),
+        _ => format!("{request:?}"),
+    })
+}

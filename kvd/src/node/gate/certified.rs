@@ -1,0 +1,95 @@
+//! The client that a certificate stands for.
+
+use std::sync::Arc;
+
+use kvd_api::auth::{CertifiedKey, Principal, Role};
+use kvd_api::rights::{NAME_BYTES_MAX, ROOT};
+use raft_net::pki::{CertificateFacts, Validity};
+use raft_net::{CertificateDer, Identity};
+
+use super::{Gate, Invalid, Visitor};
+
+/// The certificate of a client.
+#[derive(Debug)]
+pub(in crate::node) struct Certified {
+    pub(super) chain: Vec<CertificateDer<'static>>,
+    pub(in crate::node) serial: String,
+    pub(in crate::node) validity: Validity,
+    pub(super) is_foreign: bool,
+}
+
+impl Gate {
+    pub(super) fn owner(
+        &self,
+        chain: &[CertificateDer<'static>],
+        is_foreign: bool,
+    ) -> Result<Arc<Visitor>, Invalid> {
+        let known = self.seen.lock().find(chain, is_foreign);
+        let visitor = known
+            .map_or_else(|| self.read(chain, is_foreign), Ok)
+            .map_err(Invalid::Certificate)?;
+        if is_foreign {
+            self.endpoint
+                .note_foreign_client(visitor.principal.user(), &chain[0]);
+        }
+        Ok(visitor)
+    }
+
+    fn read(
+        &self,
+        chain: &[CertificateDer<'static>],
+        is_foreign: bool,
+    ) -> Result<Arc<Visitor>, String> {
+        let facts = CertificateFacts::of(chain.first().ok_or("there is none")?)
+            .map_err(|error| error.to_string())?;
+        // The issuer decides: a foreign authority can write any identity into a certificate.
+        let user = if is_foreign {
+            foreign_user(&facts.name)?
+        } else {
+            self.own_user(&chain[0])?
+        };
+        let key = CertifiedKey::new(&facts.key_fingerprint, facts.validity.not_before);
+        let visitor = Arc::new(Visitor {
+            principal: user.with_certificate(&facts.serial, key),
+            certificate: Some(Certified {
+                chain: chain.to_vec(),
+                serial: facts.serial,
+                validity: facts.validity,
+                is_foreign,
+            }),
+        });
+        self.seen.lock().add(&chain[0], &visitor);
+        Ok(visitor)
+    }
+
+    fn own_user(&self, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
+        match Identity::from_certificate(certificate).map_err(|error| error.to_string())? {
+            other if other.cluster() != self.endpoint.credentials().identity().cluster() => {
+                Err("it belongs to another cluster".to_owned())
+            }
+            Identity::Client { name, .. } => Ok(Principal::new(Role::Client, name)),
+            Identity::Admin { name, .. } => Ok(Principal::new(Role::Admin, name)),
+            Identity::Node { .. } => Err("it is that of a node; use one of a client".to_owned()),
+        }
+    }
+}
+
+/// The user with this common name. `root` is an administrator, as in etcd.
+fn foreign_user(name: &str) -> Result<Principal, String> {
+    if name.is_empty() {
+        return Err("it has no common name".to_owned());
+    }
+    if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+        return Err(format!(
+            "its common name has a control character or more than {NAME_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(Principal::new(
+        if name == ROOT {
+            Role::Admin
+        } else {
+            Role::Client
+        },
+        name,
+    ))
+}

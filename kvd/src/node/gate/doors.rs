@@ -1,0 +1,58 @@
+//! Answers `Request::Callers`: who gets in at this node without an entry in the table of rights.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kvd_api::control::Callers;
+use kvd_api::protocol::Response;
+
+use super::{Gate, Proof};
+use crate::config::Config;
+use crate::node::clients::Reply;
+
+/// The ways in that the configuration opens. None of them changes without a restart.
+pub(super) fn of(config: &Config) -> Callers {
+    let shown = |path: &PathBuf| path.display().to_string();
+    let plain_etcd = config.etcd.as_ref().filter(|it| it.allows_plain());
+    Callers {
+        seen: Vec::new(),
+        socket: config.node.socket.as_ref().map(shown),
+        client_ca: config
+            .etcd
+            .as_ref()
+            .and_then(|it| it.client_ca.as_ref())
+            .map(shown),
+        anonymous_admin: plain_etcd
+            .filter(|it| it.anonymous_admin)
+            .map(|it| it.listen.to_string()),
+        open_http: config
+            .http
+            .listen
+            .filter(|it| it.ip().is_loopback())
+            .map(|it| it.to_string()),
+        open_etcd: plain_etcd.map(|it| it.listen.to_string()),
+    }
+}
+
+impl Gate {
+    pub(in crate::node) fn tell_callers(
+        self: Arc<Gate>,
+        has_auth: bool,
+        lists_seen: bool,
+        reply: Reply,
+    ) {
+        let mut callers = self.doors.clone();
+        let is_closed = self
+            .identify(Proof::PlainHttp)
+            .is_ok_and(|it| self.is_closed_to(it.principal.borrowed()));
+        callers.open_http.take_if(|_| has_auth || is_closed);
+        callers.open_etcd.take_if(|_| has_auth);
+        callers.anonymous_admin.take_if(|_| has_auth);
+        tokio::task::spawn_blocking(move || {
+            if lists_seen {
+                callers.seen = self.report();
+            }
+            reply.send(Response::Callers(Box::new(callers)));
+        });
+    }
+}
