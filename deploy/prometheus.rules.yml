@@ -75,7 +75,7 @@ groups:
           summary: "The certificate of {{ $labels.instance }} expires in less than 30 days"
           description: "Run `kvctl cert renew` where ca.key is. The cluster keeps serving."
       - alert: KvdClientCertificateEnds
-        expr: kvd_tls_client_cert_expiry_timestamp_seconds - time() < 30 * 86400
+        expr: (kvd_tls_client_cert_expiry_timestamp_seconds > 0) - time() < 30 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:

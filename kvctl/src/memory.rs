@@ -1,6 +1,6 @@
 //! Stores the members that a command learned in the context that it used.
 
-use std::cell::OnceCell;
+use std::cell::RefCell;
 use std::path::PathBuf;
 
 use kvd_api::names::check_address;
@@ -12,7 +12,7 @@ use crate::output::Printer;
 
 /// The context that this command uses, once it is known.
 #[derive(Debug, Default)]
-pub(crate) struct Memory(OnceCell<Origin>);
+pub(crate) struct Memory(RefCell<Option<Origin>>);
 
 /// A context that gave the cluster's addresses, or at least the certificates.
 #[derive(Debug)]
@@ -24,17 +24,15 @@ pub(crate) struct Origin {
 }
 
 impl Memory {
-    /// Sets the context that this command uses.
+    /// Sets the context that this command uses. A renewal selects it again, with the new certificate.
     pub(crate) fn begin(&self, origin: Origin) {
-        self.0
-            .set(origin)
-            .expect("a command selects its cluster once");
+        self.0.replace(Some(origin));
     }
 
     /// Stores the members if they have changed. If that fails, for example in a read-only home, the
     /// command still succeeds: the next one may only need longer to find a node.
     pub(crate) fn store(&self, printer: &Printer) {
-        let Some(origin) = self.0.get() else {
+        let Some(origin) = &*self.0.borrow() else {
             return;
         };
         let mut members = origin.seeds.members();
@@ -59,7 +57,7 @@ impl Memory {
 
     /// Says what to do if no address of the context can be reached.
     pub(crate) fn advise(&self, fault: Fault) -> Fault {
-        match self.0.get() {
+        match &*self.0.borrow() {
             Some(Origin { name, seeds, .. })
                 if fault.is_cluster_unreachable() && !seeds.addresses().is_empty() =>
             {

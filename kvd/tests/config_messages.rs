@@ -268,8 +268,8 @@ fn contradictions_between_values_are_found_together() {
 #[test]
 fn the_default_of_clients_per_identity_follows_clients() {
     let loaded = load(&format!("{MINIMAL}[limits]\nclients = 1000\n"));
-    assert_eq!(loaded.config.limits.clients_per_identity, 1000);
-    assert!(loaded.show().contains("clients_per_identity = 1000 "));
+    assert_eq!(loaded.config.limits.clients_per_identity, 875);
+    assert!(loaded.show().contains("clients_per_identity = 875 "));
 }
 
 #[test]

@@ -100,6 +100,8 @@ const EXAMPLES: &[&str] = &[
     "kvctl auth enable",
     "kvctl auth disable",
     "kvctl auth status",
+    "kvctl auth admins",
+    "kvctl auth http close",
     "kvctl user add ann",
     "kvctl user add bob --password-stdin < password.txt",
     "kvctl user remove ann",

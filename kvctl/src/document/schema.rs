@@ -53,7 +53,10 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("auth disable", &[one::<rights::AuthSwitched>()]),
     ("auth enable", &[one::<rights::AuthSwitched>()]),
     ("auth status", &[one::<rights::AuthStatus>()]),
-    ("auth admins", &[one::<rights::Administrators>()]),
+    (
+        "auth admins",
+        &[list::<rights::Administrators, rights::Administrator>()],
+    ),
     ("auth http", &[one::<rights::HttpSwitched>()]),
     ("backup inspect", &[one::<files::Backup>()]),
     ("backup save", &[one::<files::Backup>()]),

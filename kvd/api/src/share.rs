@@ -39,7 +39,7 @@ impl Shares {
         let held = self.held.get(who.user()).and_then(Weak::upgrade);
         let held = held.unwrap_or_else(|| self.add(who.user()));
         match Arc::strong_count(&held) - 1 {
-            own if own >= free.max(1) && free <= limit.div_ceil(8) => Err(own),
+            own if own >= free.max(1) && free <= limit / 8 => Err(own),
             _ => Ok(Portion { _held: Some(held) }),
         }
     }

@@ -594,10 +594,10 @@ mod tests {
         let text = bundle()
             .encode()
             .unwrap()
-            .replacen("kvd-bundle 1", "kvd-bundle 5", 1);
+            .replacen("kvd-bundle 1", "kvd-bundle 6", 1);
         assert!(matches!(
             Bundle::decode(&text),
-            Err(BundleError::Newer { found: 5 })
+            Err(BundleError::Newer { found: 6 })
         ));
         assert!(matches!(
             Bundle::decode("hello\n"),

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kvd_api::audit::Trail;
@@ -13,7 +14,6 @@ use kvd_api::protocol::Outcome;
 use parking_lot::Mutex;
 
 use super::gate::Visitor;
-use super::observe::metrics::Metrics;
 
 pub(super) mod requests;
 
@@ -27,7 +27,7 @@ const LINES_MAX: u32 = 100;
 /// The trail of one node.
 #[derive(Debug, Default)]
 pub(super) struct Audit {
-    metrics: Arc<Metrics>,
+    refusal_count: Arc<AtomicU64>,
     refusals: Mutex<Refusals>,
 }
 
@@ -50,9 +50,9 @@ struct Witness {
 }
 
 impl Audit {
-    pub(super) fn new(metrics: Arc<Metrics>) -> Arc<Audit> {
+    pub(super) fn new(refusal_count: Arc<AtomicU64>) -> Arc<Audit> {
         Arc::new(Audit {
-            metrics,
+            refusal_count,
             refusals: Mutex::default(),
         })
     }
@@ -135,7 +135,7 @@ impl Trail for Witness {
     }
 
     fn refused(&self, who: Option<&Principal>, reason: &str) {
-        self.audit.metrics.note_refusal();
+        self.audit.refusal_count.fetch_add(1, Ordering::Relaxed);
         let by = who
             .or(self.visitor.as_ref().map(|it| &it.principal))
             .map(Principal::user);

@@ -134,7 +134,7 @@ impl Gate {
 
     /// Checks whether a proof still counts.
     pub(super) fn check(&self, visitor: &Visitor) -> Result<(), Invalid> {
-        self.admit(visitor.principal.borrowed())?;
+        let admitted = self.admit(visitor.principal.borrowed());
         let Some(Certified {
             chain,
             validity,
@@ -142,8 +142,9 @@ impl Gate {
             ..
         }) = &visitor.certificate
         else {
-            return Ok(());
+            return admitted;
         };
+        admitted.map_err(|why| Invalid::Revoked(format!("certificate refused: {why}")))?;
         // A certificate is still valid during its last second.
         let why = if validity.not_after + Duration::from_secs(1) <= SystemTime::now() {
             "it has expired"

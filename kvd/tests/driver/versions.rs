@@ -1,12 +1,13 @@
 //! What a cluster writes beside a member of release `349aa18`. `tests/testdata/next-command.patch`
 //! runs these tests in a program that knows one more version.
 
-use kvd::driver::Input;
+use kvd::driver::{Input, Note};
 use kvd::kv::{SnapshotContext, SnapshotWriter};
 use kvd_api::nested::NestedTxn;
 use raft_core::NodeId;
 
 use crate::driver::history::{cluster, set};
+use crate::driver::make::present_peer_up;
 use crate::driver::world::{World, Write};
 
 /// The state has parts of command version 6, and n3 knows no later one.
@@ -43,4 +44,26 @@ fn snapshot_version(world: &World) -> u8 {
 #[test]
 fn snapshot_has_the_version_of_its_parts_and_not_that_of_the_program() {
     assert_eq!(snapshot_version(&beside_released_member()), 5);
+}
+
+#[test]
+fn guard_begins_when_the_last_member_knows_it() {
+    let mut world = beside_released_member();
+    let guards = |world: &mut World| {
+        world.handle(1, Note::TimeOfDay(1_800_000_000_000).into());
+        set(world, "a", "1");
+        [1, 2, 3].map(|id| {
+            world
+                .node(id)
+                .driver
+                .store()
+                .rights()
+                .table()
+                .guard
+                .is_some()
+        })
+    };
+    assert_eq!(guards(&mut world), [false; 3]);
+    world.handle(1, present_peer_up(3));
+    assert_eq!(guards(&mut world), [true; 3]);
 }

@@ -52,7 +52,10 @@ WatchAuthors     Read    5 ClusterState Driver       Long  false 1
 TrustOnly        Operate 5 Nothing      Certificates Other true  0
 Allow            Operate 5 Nothing      Certificates Other true  0
 SeenClients      Operate 5 Nothing      Certificates Other false 0
-Memory           Status  6 Nothing      Driver       Other false 0";
+Memory           Status  6 Nothing      Driver       Other false 0
+Guard       ManageRights 6 ClusterState Driver       Other false 0
+Callers          Operate 6 Nothing      Certificates Other false 0
+Authored         Read    6 ClusterState Driver       Other false 1";
 
 fn write(command: &Command) -> Request {
     Request::Write {

@@ -64,7 +64,7 @@ impl EventLoop {
         let follows_recovery = hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
         let (inbox, queued) = Inbox::new(INBOX_MAX);
         let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
-        let mut clients = Clients::new(Audit::new(metrics.clone()));
+        let mut clients = Clients::new(Audit::new(metrics.refusals()));
         let memory = Memory::start(
             config.memory_bytes,
             found,

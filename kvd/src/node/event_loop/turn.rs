@@ -144,7 +144,9 @@ impl EventLoop {
         match (row.part, request) {
             (_, Request::Callers { lists_seen }) => {
                 let has_auth = self.shared.driver.store().rights().table().is_enabled;
-                self.gate.clone().tell_callers(has_auth, *lists_seen, reply);
+                self.gate
+                    .clone()
+                    .tell_callers(has_auth, *lists_seen, |it| reply.send(it));
             }
             (Part::Certificates, _) => self.certificates.handle(principal, request, reply),
             (Part::Events, _) => events::answer(self.observer.data.clone(), request, reply),

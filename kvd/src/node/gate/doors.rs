@@ -8,7 +8,6 @@ use kvd_api::protocol::Response;
 
 use super::{Gate, Proof};
 use crate::config::Config;
-use crate::node::clients::Reply;
 
 /// The ways in that the configuration opens. None of them changes without a restart.
 pub(super) fn of(config: &Config) -> Callers {
@@ -39,7 +38,7 @@ impl Gate {
         self: Arc<Gate>,
         has_auth: bool,
         lists_seen: bool,
-        reply: Reply,
+        reply: impl FnOnce(Response) + Send + 'static,
     ) {
         let mut callers = self.doors.clone();
         let is_closed = self
@@ -52,7 +51,7 @@ impl Gate {
             if lists_seen {
                 callers.seen = self.report();
             }
-            reply.send(Response::Callers(Box::new(callers)));
+            reply(Response::Callers(Box::new(callers)));
         });
     }
 }

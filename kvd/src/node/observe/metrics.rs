@@ -7,6 +7,8 @@ mod etcd;
 mod format;
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_api::health::{Health, State};
@@ -49,7 +51,7 @@ struct Counted {
     segments: u64,
     memory: MemoryStatus,
     backups: BackupState,
-    refusals: u64,
+    refusals: Arc<AtomicU64>,
     first_client_end: Option<SystemTime>,
 }
 
@@ -106,8 +108,8 @@ impl Metrics {
         self.0.lock().memory = memory;
     }
 
-    pub(crate) fn note_refusal(&self) {
-        self.0.lock().refusals += 1;
+    pub(crate) fn refusals(&self) -> Arc<AtomicU64> {
+        self.0.lock().refusals.clone()
     }
 
     pub(crate) fn note_first_client_end(&self, end: Option<SystemTime>) {
@@ -326,27 +328,18 @@ impl Scrape {
     }
 
     fn encode_callers(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        if let Some(Ok(since)) = self
-            .counted
-            .first_client_end
-            .map(|end| end.duration_since(UNIX_EPOCH))
-        {
-            let help = "When the first certificate expires on which a client depends, since 1970";
-            gauge(
-                encoder,
-                "kvd_tls_client_cert_expiry_timestamp",
-                help,
-                Some(&Unit::Seconds),
-                since.as_secs(),
-            )?;
-        }
+        let end = self.counted.first_client_end.unwrap_or(UNIX_EPOCH);
+        let end_s = end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let name = "kvd_tls_client_cert_expiry_timestamp";
+        let help = "Unix time when the first certificate of a client expires; 0 if none is known";
+        gauge(encoder, name, help, Some(&Unit::Seconds), end_s)?;
         let help = "Connections, logins and requests that were refused for their certificate, password or rights";
         counter(
             encoder,
             "kvd_auth_refusals",
             help,
             None,
-            self.counted.refusals,
+            self.counted.refusals.load(Ordering::Relaxed),
         )
     }
 

@@ -68,7 +68,9 @@ fn sessions_and_small_results_keep_their_share_and_idle_sessions_make_room() {
     let mut world = with_small_n3();
     set(&mut world, "doc", &"v".repeat(550));
     let read_in = |world: &mut World, name| {
-        let write = world.write(1, Write::named(name, 1, Op::Range(RangeQuery::key("doc"))));
+        let write = Write::named(name, 1, Op::Range(RangeQuery::key("doc")));
+        let user = Principal::new(Role::Client, format!("user{name}"));
+        let write = world.ask_as(1, user, write.request());
         world.run(1);
         write
     };
@@ -82,6 +84,19 @@ fn sessions_and_small_results_keep_their_share_and_idle_sessions_make_room() {
     world.run(61_000 / TICK_MS);
     let later = read_in(&mut world, 129);
     world.written(later);
+}
+
+#[test]
+fn one_user_leaves_sessions_to_others() {
+    let mut world = with_small_n3();
+    let mut opens = |user: &str, name| {
+        let request = Write::named(name, 1, put("k", "v")).request();
+        let write = world.ask_as(1, Principal::new(Role::Client, user), request);
+        world.run(1);
+        matches!(world.answer(write), Some(Response::Written { .. }))
+    };
+    assert_eq!((1..=128).filter(|name| opens("shop", *name)).count(), 112);
+    assert!(opens("billing", 200));
 }
 
 fn meet_older_n3(world: &mut World) {

@@ -52,7 +52,7 @@ fn top_shows_the_cluster_live_and_restores_the_terminal() {
 
     cluster.nodes[old].kill();
     let lost = format!("n{}: connection refused", old + 1);
-    terminal.wait_for(&["2 of 3 voters, leader n", &lost, "election timeout"]);
+    terminal.wait_for(&["2 of 3 voters, leader n", &lost, "follows n"]);
     // The head stays, and nothing is wrapped.
     terminal.resize(40, 8);
     let shown = terminal.wait_for(&["cluster test", "NODE"]);

@@ -235,15 +235,15 @@ fn revoking_a_client_that_was_never_seen_warns() {
         }
     });
     cluster.kvctl_line("cert issue unused").ok();
-    for (who, warns) in [
-        ("ap", true),
-        (&serial(&client(&cluster, "app")), true),
-        (&serial(&app), false),
-        ("app", false),
-        ("odd.key", false),
-        ("unused", false),
+    for (who, warns, code) in [
+        ("ap", true, 0),
+        (&serial(&client(&cluster, "app")), true, 1),
+        (&serial(&app), false, 0),
+        ("app", false, 0),
+        ("odd.key", false, 0),
+        ("unused", false, 0),
     ] {
-        let ran = cluster.kvctl(&["cert", "revoke", who]).expect_code(0);
+        let ran = cluster.kvctl(&["cert", "revoke", who]).expect_code(code);
         assert_eq!(ran.stderr.contains("never seen"), warns, "{ran:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! Tests users, roles and revocation.
 
+mod ends;
 mod http;
 mod kvctl;
 mod model;

@@ -68,21 +68,20 @@ pub(super) async fn newest_table(
     printer: &Printer,
 ) -> RightsTable {
     let applied = |node: &&NodeReport| node.status.as_ref().map_or(0, |it| it.last_applied);
-    let Some(node) = answering(status).max_by_key(applied) else {
-        return RightsTable::default();
-    };
-    match client.rights_of_node(node, Consistency::Local).await {
-        Ok(rights) => rights,
-        // Beside such a member, the table is empty. Only administrators may read it.
-        Err(NodeError::Older | NodeError::Refused(Refusal::NotAuthorised { .. })) => {
-            RightsTable::default()
-        }
-        Err(why) => {
-            printer.note(format_args!(
+    let mut nodes = Vec::from_iter(answering(status));
+    nodes.sort_by_key(applied);
+    // A caller on the admin socket learns the status of all nodes, but can ask only its own.
+    while let Some(node) = nodes.pop() {
+        match client.rights_of_node(node, Consistency::Local).await {
+            Ok(rights) => return rights,
+            // Beside such a member, the table is empty. Only administrators may read it.
+            Err(NodeError::Older | NodeError::Refused(Refusal::NotAuthorised { .. })) => break,
+            Err(why) if nodes.is_empty() => printer.note(format_args!(
                 "warning: issued and revoked clients are not known: {}: {why}",
                 name_of(node)
-            ));
-            RightsTable::default()
+            )),
+            Err(_) => {}
         }
     }
+    RightsTable::default()
 }

@@ -6,10 +6,10 @@ use crate::store::Store;
 
 const OPEN_TO_ALL: &str = "Hello OpenSession Write Read Status Members Health MemberTable Ask \
     Concerns Scan ScanOn Certificate Events ReadAt Watch KeepLease Leases HistoryLimits Line \
-    Vitals Survey OwnRights WatchAuthors Memory";
+    Vitals Survey OwnRights WatchAuthors Memory Authored";
 const OPERATING: &str = "DiscardLog TransferLeader ChangeMembers Scrub RenewCertificate \
     FindMembers Deny Control Trust DenyList HasSeen PrepareRenewal HasMet RelayMemberChange \
-    TrustOnly Allow SeenClients";
+    TrustOnly Allow SeenClients Callers";
 const BACKING_UP: &str = "Backup BackupOn";
 
 /// What a client that sends this request is told that it may not do.
@@ -17,7 +17,7 @@ fn forbidden_to_clients(request: &str) -> Option<&'static str> {
     let groups = [
         (OPEN_TO_ALL, None),
         (OPERATING, Some("change how the cluster runs")),
-        ("Rights", Some("manage users, roles and revocations")),
+        ("Rights Guard", Some("manage users, roles and revocations")),
         (BACKING_UP, Some("take backups")),
     ];
     let has_it = |(names, _): &(&str, _)| names.split(' ').any(|name| name == request);

@@ -9,6 +9,8 @@ use kvd_api::transaction::{Step, Transaction};
 
 use super::*;
 
+mod guard;
+
 fn admin() -> Principal {
     Principal::new(Role::Admin, "admin").with_credential(Credential::of_serial("ad01"))
 }

@@ -34,6 +34,13 @@ impl Holder {
         }
     }
 
+    /// One that has connected, so that n1 knows its key.
+    fn seen(cluster: &Cluster, name: &str) -> Holder {
+        let holder = Holder::new(cluster, name);
+        assert!(!holder.is_refused(cluster, 0));
+        holder
+    }
+
     fn serial(&self) -> String {
         serial_of(self.credentials.certificate()).expect("a certificate")
     }

@@ -199,9 +199,9 @@ fn certificate_of_a_client_gets_a_warning_until_it_is_renewed() {
     };
     let soon = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() + 3 * 86_400;
     eventually("the warning", || {
-        warns() && first_end().is_some_and(|end| end < soon)
+        warns() && first_end().is_some_and(|end| (1..soon).contains(&end))
     });
-    assert_says(&site.run("cert list -o human"), "ends soon");
+    assert_says(&site.run("cert list -o table"), "ends soon");
     site.run("cert renew --file apiserver.pem --days 365");
     eventually("its end", || !warns() && first_end() > Some(soon));
 }

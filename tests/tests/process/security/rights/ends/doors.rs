@@ -52,7 +52,10 @@ fn assert_closed(node: &NodeProcess) {
         "/livez",
         "/readyz",
     ];
-    let description = node.get("/openapi.json").expect("an answer").json();
+    let description = kvd_tests::wait_for("the node", kvd_tests::PATIENCE, || {
+        node.get("/openapi.json")
+    })
+    .json();
     for (path, methods) in description["paths"].as_object().expect("paths") {
         let target = path.replace("{key}", "hidden/key").replace("{id}", "1");
         for method in methods
@@ -99,7 +102,7 @@ fn cluster_for_kubernetes_is_closed() {
 #[test]
 fn cluster_on_servers_is_closed_with_its_later_members_until_it_is_opened() {
     let mut cluster = found(SERVERS);
-    cluster.add_node("n4", &["member", "add"]);
+    cluster.add_node("n4", &["add"]);
     cluster.nodes[0].kill();
     cluster.start_all();
     cluster.nodes.iter().for_each(assert_closed);

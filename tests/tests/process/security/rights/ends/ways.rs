@@ -61,10 +61,11 @@ fn row(door: Door) -> (&'static [Way], Option<Door>) {
 
 #[test]
 fn every_listener_in_the_settings_has_its_ways() {
-    let keys = kvd::config::KEYS
-        .iter()
-        .filter(|key| key.name.contains("listen") || key.name.contains("socket"));
-    let keys = Vec::from_iter(keys.map(|key| format!("{}.{}", key.section, key.name)));
+    let page = include_str!("../../../../../../docs/reference/settings.md");
+    let keys = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    let keys = Vec::from_iter(keys.filter(|key| key.contains("listen") || key.contains("socket")));
     assert_eq!(
         keys,
         ["node.listen", "node.socket", "http.listen", "etcd.listen"]
@@ -240,7 +241,11 @@ fn quic_reader<'a>(site: &'a Site, holder: &Holder) -> Option<Reader<'a>> {
     Some(Box::new(move || {
         let connection = &mut connection;
         let answer = site.runtime.block_on(async {
-            connection.sender.send(frame.clone()).await.ok()?;
+            connection
+                .sender
+                .send_all(std::slice::from_ref(&frame))
+                .await
+                .ok()?;
             connection.receiver.recv().await.ok()?
         });
         answer.is_some_and(|it| String::from_utf8_lossy(&it).contains(SECRET[0]))

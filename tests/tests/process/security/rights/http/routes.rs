@@ -100,7 +100,7 @@ fn each_route_needs_the_right_to_its_keys_and_no_other() {
     try_routes(&anonymous, "app/1", (Some(401), Some(401)));
     for request in ["GET /get/?prefix", "DELETE /del/?prefix&all"] {
         let refusal = ada.expect(403, request).text();
-        assert!(refusal.contains("kvctl role grant ada"), "{refusal}");
+        assert!(refusal.contains("name a prefix"), "{refusal}");
     }
     for request in STATUS {
         ada.expect(200, request);

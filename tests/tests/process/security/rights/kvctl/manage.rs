@@ -36,13 +36,15 @@ fn commands_that_refusals_suggest_work_as_printed() {
         ("get app/ --prefix --count", 1),
         ("get m --range=p --count", 1),
         ("get  --range=c --count", 1),
-        ("ls", 1),
-        ("user list", 1),
     ] {
         for _ in 0..refusals {
             follow_advice(&cluster, &app.run(line).expect_code(6).stderr);
         }
         app.run(line).ok();
+    }
+    for line in ["ls", "user list"] {
+        let refusal = app.run(line).expect_code(6).stderr;
+        assert!(!refusal.contains(" grant "), "too wide a cure: {refusal}");
     }
 }
 

@@ -239,6 +239,11 @@ fn named(name: &str, revision: u64) -> Request {
             query: watch,
             timeout_ms,
         },
+        "Authored" => Request::Authored {
+            consistency,
+            key: KeyRange::All,
+            timeout_ms,
+        },
         "Ask" => Request::Ask {
             consistency,
             question: machine(),

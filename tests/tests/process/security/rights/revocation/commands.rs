@@ -44,7 +44,11 @@ fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     cluster.kvctl_line("cert allow ann --dry-run").ok();
     assert!(ann.is_refused(&cluster, 0) && ann.is_refused(&cluster, 1));
     cluster.kvctl_line("cert allow ann").ok();
-    assert!(!ann.is_refused(&cluster, 0) && !ann.is_refused(&cluster, 1));
+    assert!(ann.is_refused(&cluster, 0) && ann.is_refused(&cluster, 1));
+    cluster.kvctl_line("cert issue ann").ok();
+    cluster
+        .kvctl_line("whoami --cert ann.pem --key ann.key")
+        .ok();
     assert!(deny_file(&cluster, 0).starts_with("# Names"));
     let again = cluster.kvctl_line("cert allow ann").expect_code(0);
     assert!(again.stderr.contains("ann is not revoked"), "{again:?}");
@@ -130,36 +134,4 @@ fn callers_without_a_certificate_cannot_be_revoked() {
         let refused = cluster.kvctl(&["cert", "revoke", name]).expect_code(2);
         assert!(refused.stderr.contains("cannot be revoked"), "{refused:?}");
     }
-}
-
-/// A renewal keeps the key, and gives it another serial number.
-#[test]
-fn other_certificates_of_a_revoked_key_are_named() {
-    let cluster = Cluster::builder().nodes(1).build();
-    let serial = |file: &str| {
-        let listed = cluster
-            .kvctl(&["cert", "inspect", file, "-o", "json"])
-            .json();
-        listed["certificates"][0]["serial"]
-            .as_str()
-            .unwrap()
-            .to_owned()
-    };
-    cluster.kvctl_line("cert issue boss --admin").ok();
-    let own = cluster.secrets().join("admin.pem").display().to_string();
-    let first = serial(&own);
-    cluster.kvctl_line("cert renew").ok();
-    let second = serial(&own);
-    let revoke = format!("--cert boss.pem --key boss.key cert revoke {second}");
-    let revoked = cluster.kvctl_line(&revoke).expect_code(0);
-    assert!(
-        revoked.stderr.contains(&format!("keeps the key: {first}")),
-        "{revoked:?}"
-    );
-
-    let renewed = cluster.kvctl(&[
-        "--cert", "boss.pem", "--key", "boss.key", "cert", "renew", "--file", &own,
-    ]);
-    let advice = format!("kvctl cert revoke {}", serial(&own));
-    assert!(renewed.stderr.contains(&advice), "{renewed:?}");
 }

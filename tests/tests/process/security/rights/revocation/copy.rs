@@ -23,7 +23,7 @@ fn copy_of(cluster: &Cluster, index: u64, entry: &str) -> String {
 #[test]
 fn new_member_refuses_from_its_first_moment_until_the_client_is_allowed() {
     let mut cluster = Cluster::builder().nodes(1).build();
-    let [named, numbered, later] = ["ann", "bob", "cay"].map(|it| Holder::new(&cluster, it));
+    let [named, numbered, later] = ["ann", "bob", "cay"].map(|it| Holder::seen(&cluster, it));
     cluster.kvctl_line("cert revoke ann").ok();
     cluster.kvctl(&["cert", "revoke", &numbered.serial()]).ok();
     let at = || SocketAddr::from(([127, 0, 0, 1], free_port()));
@@ -45,7 +45,8 @@ fn new_member_refuses_from_its_first_moment_until_the_client_is_allowed() {
     later.wait_refused(&cluster, 1);
     cluster.wait_converged();
     cluster.kvctl_line("cert allow ann").ok();
-    assert!(!named.is_refused(&cluster, 1) && numbered.is_refused(&cluster, 1));
+    cluster.kvctl(&["cert", "allow", &numbered.serial()]).ok();
+    assert!(named.is_refused(&cluster, 1) && !numbered.is_refused(&cluster, 1));
 }
 
 #[test]

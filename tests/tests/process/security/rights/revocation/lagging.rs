@@ -133,7 +133,7 @@ fn local_backup_waits_until_a_node_with_a_leader_has_caught_up() {
 #[test]
 fn node_that_was_away_learns_a_revocation() {
     let mut cluster = Cluster::start();
-    let [named, numbered] = ["ann", "bob"].map(|name| Holder::new(&cluster, name));
+    let [named, numbered] = ["ann", "bob"].map(|name| Holder::seen(&cluster, name));
     cluster.nodes[2].stop();
     for who in [named.name.clone(), numbered.serial()] {
         let words = ["cert", "revoke", &who, "-o", "json"];

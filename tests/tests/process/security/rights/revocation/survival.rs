@@ -10,7 +10,7 @@ const SUMMARY: &str = "auth is on; 1 user, 1 role, 2 revocations";
 
 /// Lets `app` write `app/`, and revokes `ann` and the returned certificate.
 fn set_up(cluster: &Cluster) -> Holder {
-    let numbered = Holder::new(cluster, "bob");
+    let numbered = Holder::seen(cluster, "bob");
     for line in [
         "role add shop",
         "role grant shop app/ --prefix --read --write",
