@@ -15,6 +15,9 @@ use crate::command::{Command, CommandResult, OpResult};
 use crate::protocol::{Outcome, Request, Response};
 use crate::rights::RightsTable;
 
+/// The deleted ranges that one line names. Any writer can cause such lines.
+const RANGES_MAX: usize = 4;
+
 /// Writes the lines of one connection. It knows the address and the certificate.
 pub trait Trail: fmt::Debug + Send + Sync {
     /// Writes that an action has taken effect, or may have.
@@ -84,6 +87,10 @@ impl Deed {
                     }
                     Ok::<(), std::convert::Infallible>(())
                 });
+                if words.len() > RANGES_MAX {
+                    let more = words.drain(RANGES_MAX..).count();
+                    words.push(format!("{more} more ranges in the same transaction"));
+                }
             }
         }
         (!words.is_empty()).then(|| {

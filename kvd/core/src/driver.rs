@@ -297,7 +297,7 @@ impl Driver {
         if !self.halted {
             if self.writes.has_waiting()
                 || !self.replica.store.leases().is_empty()
-                || self.clock.must_close_http(&self.replica)
+                || self.clock.is_guard_due(&self.replica)
             {
                 self.clock.state_time(&mut self.replica);
             }

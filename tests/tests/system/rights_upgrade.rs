@@ -88,3 +88,35 @@ fn rights_and_revocations_hold_and_change_throughout() {
         }
     });
 }
+
+#[test]
+fn no_name_is_freed_before_the_last_upgrade_and_new_rules_need_no_write() {
+    with_each_since_0_1_1(|release| {
+        let mut cluster = Cluster::builder()
+            .nodes(2)
+            .programs(&release.programs)
+            .build();
+        for line in [
+            "cert issue app",
+            "cert issue gone --prefix a",
+            "cert issue job --role root",
+            "cert revoke app",
+        ] {
+            cluster.kvctl_line(line).ok();
+        }
+        upgrade(&mut cluster, 0);
+        cluster.programs = binaries().clone();
+        cluster.kvctl_line("cert allow app").expect_code(1);
+        cluster.kvctl_line("user remove gone").expect_code(1);
+        assert!(is_refused(&cluster, 0, "app"));
+        upgrade(&mut cluster, 1);
+        eventually("root to count", || {
+            cluster
+                .kvctl_line("auth admins")
+                .text()
+                .contains("user\tjob")
+        });
+        cluster.kvctl_line("cert allow app").ok();
+        assert!(is_refused(&cluster, 0, "app"));
+    });
+}

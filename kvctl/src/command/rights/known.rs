@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::auth::{CertifiedKey, Credential, Principal, Role};
 use kvd_api::control::{Callers, SeenClient};
+use kvd_api::rights::CHANGES_MAX;
 use kvd_api::rights::{Denial, Denials, Issued, RightsChange, RightsTable, Stamp};
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
 use raft_net::Identity;
@@ -14,6 +15,9 @@ use crate::output::Printer;
 
 /// The last time that can be printed, in the year 9999.
 const TIME_MS_MAX: u64 = 253_402_300_799_000;
+
+/// The table remembers only certificates with a name and a serial number up to this length.
+const NOTED_BYTES_MAX: usize = 64;
 
 /// A certificate of a client. Older releases tell neither keys nor the ends of seen certificates.
 #[derive(Clone, Default)]
@@ -182,6 +186,29 @@ impl Known {
             .all()
             .find(|it| Credential::of_serial(&it.serial) == Credential::of_serial(text));
         found.filter(|_| self.all().all(|it| it.name != text))
+    }
+
+    /// The changes that tell the table the keys of a name, with room for two more. It revokes the other
+    /// certificates by their dates.
+    pub(crate) fn notes_of(&self, name: &str, table: &RightsTable) -> Vec<RightsChange> {
+        let new = self.all().filter(|it| {
+            it.name == name
+                && table.key_of(&it.serial).is_none()
+                && name.len().max(it.serial.len()) <= NOTED_BYTES_MAX
+        });
+        new.flat_map(|it| it.notes(false))
+            .take(CHANGES_MAX - 2)
+            .collect()
+    }
+
+    /// Whether a text looks like a serial number or a key, and is no known name. `db1` may be a name.
+    pub(crate) fn is_number(&self, text: &str) -> bool {
+        let digits = text.strip_prefix("key:").unwrap_or(text);
+        let is_word =
+            digits.len() < 16 && !digits.contains(':') && digits.starts_with(char::is_lowercase);
+        digits.chars().all(|c| c.is_ascii_hexdigit() || c == ':')
+            && !is_word
+            && self.all().all(|it| it.name != text)
     }
 
     /// Names the nodes that have not told all. Returns whether there are none.

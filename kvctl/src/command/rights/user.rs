@@ -5,7 +5,7 @@ use kvd_api::rights::{OwnRights, ROOT, RightsChange, RightsRefusal, RightsTable,
 
 use super::known::Known;
 use super::password::{self, Source};
-use super::table::{Editor, Subject, with_table};
+use super::table::{Editor, Subject, change_with_keys, with_table};
 use super::{Shown, listed, named, permission};
 use crate::cli::{Global, MembershipArgs, PasswordArgs, UserVerb};
 use crate::command::Answer;
@@ -31,7 +31,7 @@ pub(crate) async fn run(
         }
         UserVerb::Remove { user, dry_run } => remove(editor, user, *dry_run).await,
         UserVerb::List => Ok(list(&editor.table)),
-        UserVerb::Show { user } => show(editor, user),
+        UserVerb::Show { user } => show(editor, user).await,
         UserVerb::Grant(args) => grant(editor, args).await,
         UserVerb::Revoke(args) => revoke(editor, args).await,
         UserVerb::Password(args) => set_password(editor, args).await,
@@ -65,17 +65,24 @@ async fn add(editor: &Editor<'_>, name: &str, source: Option<Source>) -> Result<
 async fn remove(editor: &Editor<'_>, name: &str, dry_run: bool) -> Result<Answer, Fault> {
     find(&editor.table, name)?;
     let user = format!("user {}", named(name));
-    editor.printer.note(match editor.table.guard {
-Some(_) => "note: this revokes every certificate with that name for good, except the one in use here",
-None => "note: this revokes the certificates with that name only if all members run 0.1.2 or later",
-});
+    if editor.table.guard.is_some() {
+        editor.printer.note("note: this revokes every certificate with that name for good, except the key in use here");
+    }
     if dry_run {
         return Ok(editor.would_change(format!("{user} would be removed"), Subject::User(name)));
     }
     let (doing, action) = (format!("removing {user}"), format!("Remove {user}"));
     editor.confirm(&doing, &action).await?;
-    let change = RightsChange::RemoveUser { user: name.into() };
-    editor.change(change).await?;
+    let known = editor.known().await;
+    let mut changes = known.notes_of(name, &editor.table);
+    changes.push(RightsChange::RemoveUser { user: name.into() });
+    change_with_keys(editor.client, changes).await?;
+    if editor.table.guard.is_none() && known.valid().any(|it| it.name == name) {
+        return Err(Fault::no(format!(
+            "{user} is removed, but its certificates stay valid beside a member of an older release"
+        ))
+        .with_help("kvctl cert revoke NAME shuts them out"));
+    }
     editor.note_if_off();
     Ok(editor.changed(format!("{user} is removed"), Subject::User(name)))
 }
@@ -141,9 +148,9 @@ pub(in crate::command) fn revoked_note(name: &str) -> String {
 }
 
 /// Roles do not limit an administrator's certificate with the same name.
-pub(in crate::command) fn admin_note(table: &RightsTable, name: &str) -> Option<String> {
+pub(in crate::command) fn admin_note(known: &Known, name: &str) -> Option<String> {
     let serials = Vec::from_iter(
-        Known::of(table)
+        known
             .valid()
             .filter(|it| it.is_admin && it.name == name)
             .map(|it| it.serial.clone()),
@@ -182,7 +189,7 @@ fn list(table: &RightsTable) -> Answer {
     })
 }
 
-fn show(editor: &Editor<'_>, name: &str) -> Result<Answer, Fault> {
+async fn show(editor: &Editor<'_>, name: &str) -> Result<Answer, Fault> {
     let table = &editor.table;
     let user = facts(table, name, find(table, name)?);
     let roles = rights_of(table, name).roles.unwrap_or_default();
@@ -193,7 +200,7 @@ fn show(editor: &Editor<'_>, name: &str) -> Result<Answer, Fault> {
         lines => format!("may:\n{lines}"),
     };
     let password = if user.password { "yes" } else { "no" };
-    admin_note(table, name)
+    admin_note(&editor.known().await, name)
         .into_iter()
         .for_each(|note| editor.printer.note(note));
     let about = format!("Roles: {}\nPassword: {password}", listed(&user.roles));

@@ -173,6 +173,11 @@ pub enum RightsChange {
         /// It serves only probes, status and metrics.
         is_closed: bool,
     },
+    /// Forgets a certificate whose authority was retired.
+    ForgetIssued {
+        /// Its serial number.
+        serial: String,
+    },
 }
 
 impl RightsChange {
@@ -183,6 +188,7 @@ impl RightsChange {
             RightsChange::NoteKey { .. }
                 | RightsChange::RevokeKey { .. }
                 | RightsChange::PlainHttp { .. }
+                | RightsChange::ForgetIssued { .. }
         )
     }
 }
@@ -243,6 +249,7 @@ impl fmt::Display for RightsChange {
                 true => f.write_str("note that a CA is trusted"),
                 false => f.write_str("note that a CA is retired"),
             },
+            Change::ForgetIssued { serial } => write!(f, "forget the certificate {serial:?}"),
             Change::ForgetTrust => f.write_str("forget the changes of the CAs"),
             Change::OpenJoinToken { member, ttl_ms } => {
                 write!(

@@ -7,7 +7,7 @@
 //! | `TEXT` | the name, and the serial number |
 //! | `key:ID` | every certificate for the key |
 //! | `name⇥TEXT` | only the name |
-//! | `until⇥NAME SECOND SERIAL…` | the certificates of a name that begin up to then, except these; names and serial numbers are hashes |
+//! | `until⇥NAME SECOND SPARED…` | the certificates of a name that begin up to then, except these keys and serial numbers; names and serial numbers are hashes |
 //! | `http⇥closed` | everything but the status, over plain HTTP without a login |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub struct Denials {
     names: BTreeSet<String>,
     serials: BTreeSet<u64>,
     keys: BTreeSet<u64>,
-    /// The last second and the spared serial numbers of each name.
+    /// The last second and the spared keys and serial numbers of each name.
     cut_offs: BTreeMap<u64, (u64, BTreeSet<u64>)>,
     closes_http: bool,
 }
@@ -120,8 +120,8 @@ impl Denials {
             return Some(Denial::Key);
         }
         let (until_s, spared) = self.cut_offs.get(&name_hash(who.user()))?;
-        let is_later =
-            spared.contains(&serial) || key.is_some_and(|key| u64::from(key.since_s) > *until_s);
+        let is_later = spared.contains(&serial)
+            || key.is_some_and(|key| spared.contains(&key.id) || u64::from(key.since_s) > *until_s);
         (!is_later).then_some(Denial::EarlierCertificates)
     }
 

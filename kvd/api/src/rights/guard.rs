@@ -35,7 +35,8 @@ pub struct Guard {
 pub(super) struct CutOff {
     /// Certificates whose validity starts up to this second since 1970 are revoked.
     pub(super) until_s: u32,
-    /// The serial numbers of later ones. Authorities backdate certificates, so the time cannot tell.
+    /// The keys of later ones, or else their serial numbers. Authorities backdate certificates, so the
+    /// time cannot tell.
     pub(super) spared: BTreeSet<u64>,
     /// The name probably has certificates.
     is_needed: bool,
@@ -91,6 +92,13 @@ impl Guard {
             (self.cut_offs.get_mut(&name_hash(name)), certificate)
         {
             cut_off.spared.insert(serial);
+        }
+    }
+
+    /// The same for all certificates of a key, so that a renewal needs no cluster.
+    pub fn spare_key(&mut self, name: &str, id: u64) {
+        if let Some(cut_off) = self.cut_offs.get_mut(&name_hash(name)) {
+            cut_off.spared.insert(id);
         }
     }
 

@@ -7,7 +7,7 @@ use kvd_api::rights::RightsTable;
 use raft_net::pki::Validity;
 
 use super::expiry;
-use crate::node::gate::Gate;
+use crate::node::gate::{Gate, Visitor};
 
 /// How long a certificate is reported after its end.
 const REPORTED_FOR: Duration = Duration::from_secs(7 * 24 * 3_600);
@@ -36,11 +36,12 @@ impl ClientExpiry {
                 false,
             )
         });
-        let seen = gate.seen().into_iter().filter_map(|(visitor, last)| {
+        let visitors = gate.seen();
+        let seen = visitors.iter().filter_map(|(visitor, last)| {
             Some((
                 visitor.principal.clone(),
                 visitor.certificate.as_ref()?.validity,
-                now < last + IN_USE_FOR,
+                now < *last + IN_USE_FOR,
             ))
         });
         let (mut latest, mut needed) = (BTreeMap::new(), Vec::new());
@@ -61,12 +62,27 @@ impl ClientExpiry {
                 && (now + expiry::WARNED_BEFORE < it.not_after || expiry::end(*it, now).is_some())
         });
         needed.sort_by_key(|(_, it)| it.not_after);
-        let warning = needed.first().and_then(|(name, first)| {
+        // This may check a signature, so it stops at the first certificate that passes.
+        let first = needed.iter().find(|(name, validity)| {
+            let is_it = |it: &Visitor| {
+                it.principal.user() == name
+                    && it
+                        .certificate
+                        .iter()
+                        .any(|it| it.validity.not_after == validity.not_after)
+            };
+            validity.not_after <= now
+                || visitors
+                    .iter()
+                    .find(|(it, _)| is_it(it))
+                    .is_none_or(|(it, _)| gate.check(it).is_ok())
+        });
+        let warning = first.and_then(|(name, first)| {
             let when = expiry::end(*first, now)?;
             Some(format!("the certificate of client {name} {when}: renew or revoke it; kvctl cert list shows all"))
         });
         ClientExpiry {
-            first_end: needed.first().map(|(_, it)| it.not_after),
+            first_end: first.map(|(_, it)| it.not_after),
             warning,
         }
     }

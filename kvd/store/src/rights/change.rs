@@ -135,6 +135,10 @@ impl Draft<'_> {
                 is_new,
             } => self.note_key(&serial, key, is_new),
             RightsChange::RevokeKey { id, expires_ms } => self.revoke_key(id, expires_ms),
+            RightsChange::ForgetIssued { serial } => {
+                self.table.issued.remove(&serial);
+                Ok(())
+            }
             RightsChange::PlainHttp { is_closed } => {
                 self.begin_guard().closes_http = Some(is_closed);
                 Ok(())

@@ -1,11 +1,9 @@
 //! `kvctl cert allow`: takes an entry from the replicated table and from the files of the nodes. The
 //! certificates that a name had at its revocation stay revoked.
 
-use std::collections::BTreeMap;
-
 use kvd_api::names::is_same_client;
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable};
+use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable, Stamp};
 use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
 use serde_json::Value;
 
@@ -21,7 +19,7 @@ use crate::document::access::{Allowance, NodeAllowance};
 use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::{Printer, View, record};
+use crate::output::{View, record};
 
 pub(super) async fn run(
     args: &AllowArgs,
@@ -87,15 +85,21 @@ async fn allow(
             .into_iter()
             .chain(certificate.and_then(Certificate::key_entry)),
     );
-    if let Some(table) = present_table(client, &status, &mut allowed).await? {
+    let table = present_table(client, &status, &mut allowed).await?;
+    let in_files = read_files(client, &status).await.contains_key(&args.who);
+    let is_name = certificate.is_none() && !known.is_number(&args.who);
+    if is_name && (in_files || table.iter().any(|it| is_denied(&args.who, it))) {
+        check_cut_off(table.as_ref(), &known)?;
+        session.printer.note(match table.iter().any(|it| keeps_certificate(&args.who, it, &known)) {
+true => "note: the certificates that the name had at its revocation stay revoked; its password counts again",
+false => "note: all present certificates of the name stay revoked, and kvctl cert issue makes a new one; its password counts again",
+});
+    }
+    if let Some(table) = table {
         let mut changes = match certificate {
             Some(certificate) => free_certificate(certificate, &table, &entries, &mut allowed),
-            None => free_name(
-                &args.who,
-                &table,
-                &read_files(client, &status).await,
-                &session.printer,
-            ),
+            None if in_files && !is_denied(&args.who, &table) => pass_through(&args.who),
+            None => Vec::new(),
         };
         let denied = entries.iter().filter(|it| is_denied(it, &table));
         changes.extend(denied.map(|who| RightsChange::Allow { who: who.clone() }));
@@ -132,7 +136,8 @@ async fn present_table(
     Ok(None)
 }
 
-/// Other authorities backdate certificates too, and do not tell the cluster which ones are new.
+/// Other authorities and older releases backdate certificates too, and do not
+/// tell the cluster which ones are new.
 fn free_certificate(
     certificate: &Certificate,
     table: &RightsTable,
@@ -144,37 +149,50 @@ fn free_certificate(
         .denied
         .retain(|entry, _| !entries.iter().any(|it| is_same_client(entry, it)));
     let denial = certificate.denial(&Denials::of(after.denial_entries()));
+    let is_later = |noted: &Stamp| {
+        let second = noted.at_ms.and_then(|ms| u32::try_from(ms / 1_000).ok());
+        table
+            .guard
+            .as_ref()
+            .zip(second)
+            .is_some_and(|(guard, second)| !guard.cuts_off(&certificate.name, second))
+    };
     let is_new = denial == Some(Denial::EarlierCertificates)
-        && certificate.issued.is_none()
+        && certificate.issued.iter().all(is_later)
         && certificate.key.is_some()
         && !table.denied.contains_key(&certificate.name)
         && !is_denied(&certificate.serial, table);
-    (allowed.in_table, allowed.still_refused) = (is_new, denial.is_some() && !is_new);
+    (allowed.in_table, allowed.still_refused) = (
+        is_new,
+        denial.is_some() && !is_new || certificate.is_refused == Some(true),
+    );
     certificate.notes(true).filter(|_| is_new).collect()
 }
 
+/// Checks that the cluster can keep the earlier certificates of a name out.
+fn check_cut_off(table: Option<&RightsTable>, known: &Known) -> Result<(), Fault> {
+    let all_are_new = known.nodes.iter().all(|(_, it)| it.is_ok());
+    if table.is_some_and(|it| it.guard.is_some() || all_are_new) {
+        return Ok(());
+    }
+    Err(Fault::no("allowing the name would let its revoked certificates in").with_known("nothing was changed").with_help("use another name, or wait until the cluster has a quorum and all members are upgraded"))
+}
+
+/// Whether only its name keeps a known certificate out.
+fn keeps_certificate(name: &str, table: &RightsTable, known: &Known) -> bool {
+    let denials = Denials::of(table.denial_entries());
+    known
+        .all()
+        .any(|it| it.name == name && it.denial(&denials) == Some(Denial::Name))
+}
+
 /// A name that only files refuse passes through the table, which revokes its certificates.
-fn free_name(
-    name: &str,
-    table: &RightsTable,
-    files: &BTreeMap<String, Vec<String>>,
-    printer: &Printer,
-) -> Vec<RightsChange> {
-    let (in_table, in_files) = (is_denied(name, table), files.contains_key(name));
-    if in_table || in_files {
-        printer.note(match table.guard {
-Some(_) => "note: the certificates that a name had at its revocation stay revoked; its password counts again",
-None => "warning: the earlier certificates of a name count again, unless all members run 0.1.2 or later",
-});
-    }
+fn pass_through(name: &str) -> Vec<RightsChange> {
     let who = name.to_owned();
-    match in_files && !in_table {
-        true => vec![
-            RightsChange::Deny { who: who.clone() },
-            RightsChange::Allow { who },
-        ],
-        false => Vec::new(),
-    }
+    vec![
+        RightsChange::Deny { who: who.clone() },
+        RightsChange::Allow { who },
+    ]
 }
 
 async fn change_table(client: &Client, changes: Vec<RightsChange>) -> Result<(), Fault> {
@@ -266,7 +284,9 @@ impl Allowed {
                 "would not have it in its deny file".to_owned()
             }
             None if self.0.table_error.is_some() => "does not have it in its deny file".to_owned(),
-            None if self.0.still_refused => "still refuses it, for its name or its key".to_owned(),
+            None if self.0.still_refused => {
+                "still refuses it, for its name, its key or its CA".to_owned()
+            }
             None if self.0.dry_run => "would allow it".to_owned(),
             None => "allows it".to_owned(),
         }

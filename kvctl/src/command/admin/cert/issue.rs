@@ -17,6 +17,7 @@ use super::grant::{Grant, reserved};
 use super::{announce, load_authorities, shown};
 use crate::cli::{Global, IssueArgs};
 use crate::command::Answer;
+use crate::command::rights::known::Known;
 use crate::command::rights::table::{self, AUTH_IS_OFF};
 use crate::command::rights::{user, whoami};
 use crate::connect::{Session, certificate_files};
@@ -116,7 +117,7 @@ fn warn(issued: &Issued, table: Option<&RightsTable>, has_grant: bool, printer: 
     if table.denied.contains_key(name) {
         printer.note(user::revoked_note(name));
     }
-    if let Some(note) = user::admin_note(table, name).filter(|_| !issued.is_admin()) {
+    if let Some(note) = user::admin_note(&Known::of(table), name).filter(|_| !issued.is_admin()) {
         printer.note(note);
     }
     if has_grant && !table.is_enabled {

@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
+use kvd_api::auth::CertifiedKey;
 use kvd_api::control::TrustChange;
 use kvd_api::health::TrustedAuthority;
-use kvd_api::rights::RightsChange;
+use kvd_api::protocol::Consistency;
+use kvd_api::rights::{CHANGES_MAX, RightsChange};
 use kvd_client::client::{
     CertificateFiles, Client, ClusterHealth, ClusterStatus, NodeError, NodeReport, Reachability,
 };
-use raft_net::Credentials;
-use raft_net::pki::Validity;
-use raft_net::pki::read_certificate;
-use raft_net::serial_of;
+use raft_net::pki::{CertificateFacts, Validity, read_certificate};
+use raft_net::{Credentials, serial_of};
 
 use super::announce;
 use super::denials::newest_table;
@@ -26,7 +26,8 @@ use crate::command::Answer;
 use crate::command::admin::authorities::{Authorities, describe};
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::{check_answered, chosen, fault_of};
-use crate::command::rights::known::{Certificate, Known};
+use crate::command::rights::known::{Certificate, Known, time};
+use crate::command::rights::table;
 use crate::command::trust::Trust;
 use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::access::AuthoritiesRetired;
@@ -187,6 +188,12 @@ impl Retirement<'_> {
         self.renew_all(files, keeps_keys).await.map_err(again)?;
         self.drop_others().await.map_err(again)?;
         self.read_back().await?;
+        if let Err(fault) = self.forget_clients().await {
+            self.session.printer.note(format_args!(
+                "note: kvctl cert list still shows the old certificates: {}",
+                fault.what
+            ));
+        }
         if keeps_keys {
             self.session.printer.note(KEPT_KEYS);
         }
@@ -232,6 +239,26 @@ impl Retirement<'_> {
                 }
                 told => told.map_err(|error| fault_of(name, &error))?,
             }
+        }
+        Ok(())
+    }
+
+    /// Takes the certificates from the table that are older than the new authority.
+    async fn forget_clients(&self) -> Result<(), Fault> {
+        let new = CertificateFacts::of(&read_certificate(&self.authorities.newest().own_pem())?)?;
+        let rights = table::read(self.client, Consistency::Linearizable).await?;
+        let is_old =
+            |key: CertifiedKey| time(u64::from(key.since_s) * 1_000) < new.validity.not_before;
+        let old = rights
+            .issued
+            .keys()
+            .filter(|it| rights.key_of(it).is_some_and(is_old));
+        let changes = Vec::from_iter(
+            old.cloned()
+                .map(|serial| RightsChange::ForgetIssued { serial }),
+        );
+        for changes in changes.chunks(CHANGES_MAX) {
+            table::change(self.client, changes.to_vec()).await?;
         }
         Ok(())
     }

@@ -21,8 +21,17 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Whether the state lacks the founders' decision, which must not wait for a write.
-    pub(crate) fn must_close_http(&self, replica: &Replica) -> bool {
+    /// Whether the guard would change somebody's rights, and so must not wait for a write.
+    pub(crate) fn is_guard_due(&self, replica: &Replica) -> bool {
+        let rights = replica.store.rights();
+        self.must_close_http(replica)
+            || rights.table().guard.is_none()
+                && rights.changed_at() > 0
+                && replica.cluster_knows(Feature::GUARD)
+    }
+
+    /// Whether the state lacks the founders' decision.
+    fn must_close_http(&self, replica: &Replica) -> bool {
         self.closes_http && replica.store.rights().table().closes_http().is_none()
     }
 

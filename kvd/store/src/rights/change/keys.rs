@@ -59,8 +59,8 @@ impl Draft<'_> {
             }
         }
         guard.cut_off(name, now_s, is_needed);
-        if let Some(own) = self.who.credential().filter(|_| self.who.user() == name) {
-            guard.spare(name, own);
+        if let Some(own) = own_key.filter(|_| self.who.user() == name) {
+            guard.spare_key(name, own);
         }
     }
 
@@ -69,7 +69,7 @@ impl Draft<'_> {
         let guard = self.begin_guard();
         guard.note_key(serial, key);
         if let Some(name) = name.filter(|name| is_new && guard.cuts_off(name, key.since_s)) {
-            guard.spare(&name, Credential::of_serial(serial));
+            guard.spare_key(&name, key.id);
             at_most(
                 "new certificates of names that were revoked",
                 guard.spared_count(),

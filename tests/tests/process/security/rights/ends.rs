@@ -154,13 +154,26 @@ impl End {
             End::User => {
                 site.run(&format!("user remove {name}"));
                 site.add_user(name);
+                if holder.token.is_none() {
+                    site.cluster
+                        .kvctl(&["cert", "allow", &holder.serial()])
+                        .expect_code(1);
+                }
             }
             End::NewKey => {
                 site.store(holder);
                 site.run(&format!("cert renew --file {name}.pem --new-key"));
             }
             End::DenyFile => site.write_to_nodes("tls/deny", "user0\nuser1\nuser2\n"),
-            End::RevocationList => site.write_revocation_list(Some(holder)),
+            End::RevocationList => {
+                site.write_revocation_list(Some(holder));
+                eventually("cert allow to fail", || {
+                    site.cluster
+                        .kvctl(&["cert", "allow", &holder.serial()])
+                        .code
+                        == 1
+                });
+            }
             End::RetiredCa if is_foreign => {
                 site.write_to_nodes("clients.pem", &site.cluster.secret("ca.pem"))
             }

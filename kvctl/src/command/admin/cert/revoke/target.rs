@@ -1,14 +1,11 @@
 //! Finds the keys that a name or a serial number stands for.
 
-use kvd_api::rights::{CHANGES_MAX, Denial, RightsChange};
+use kvd_api::rights::{Denial, RightsChange};
 use kvd_client::client::{Client, ClusterStatus, NodeError};
 
 use crate::command::admin::cert::denials::newest_table;
 use crate::command::rights::known::Known;
 use crate::output::Printer;
-
-/// The table remembers only certificates with a name and a serial number up to this length.
-const NOTED_BYTES_MAX: usize = 64;
 
 /// What the cluster knows about the argument of the command.
 pub(super) struct Target {
@@ -30,20 +27,10 @@ impl Target {
     ) -> Target {
         let table = newest_table(client, status, printer).await;
         let known = Known::ask(&table, client, status).await;
-        let mut named = known.all().filter(|it| it.name == who).peekable();
-        if named.peek().is_some() || table.users.contains_key(who) {
-            // The table revokes the other ones by their dates.
-            let new = named.filter(|it| {
-                table.key_of(&it.serial).is_none()
-                    && it.name.len().max(it.serial.len()) <= NOTED_BYTES_MAX
-            });
-            let notes = new
-                .flat_map(|it| it.notes(false))
-                .take(CHANGES_MAX - 2)
-                .collect();
+        if known.all().any(|it| it.name == who) || table.users.contains_key(who) {
             return Target {
                 is_known: true,
-                notes,
+                notes: known.notes_of(who, &table),
                 key_entry: None,
                 gap: None,
             };
@@ -51,13 +38,13 @@ impl Target {
         let certificate = known.by_serial(who);
         let is_key = who
             .strip_prefix("key:")
-            .is_some_and(|id| id.len() == 16 && is_serial(id));
+            .is_some_and(|id| id.len() == 16 && known.is_number(id));
         let has_older = known
             .nodes
             .iter()
             .any(|(_, it)| *it == Err(NodeError::Older));
         let why = match certificate {
-            None if !is_serial(who) && !is_key => None,
+            None if !known.is_number(who) => None,
             Some(it) if it.denial(&known.denials) == Some(Denial::EarlierCertificates) => None,
             _ if has_older => Some("a member runs a release that cannot revoke keys"),
             _ if is_key
@@ -86,10 +73,4 @@ impl Target {
             }),
         }
     }
-}
-
-/// Short words such as `db` may be names.
-fn is_serial(text: &str) -> bool {
-    text.chars().all(|c| c.is_ascii_hexdigit() || c == ':')
-        && (text.contains(':') || text.len() >= 16)
 }

@@ -1,6 +1,7 @@
 //! Tests the manual's steps after a leak, and what the commands claim.
 
 use kvd_tests::{Ran, eventually};
+use raft_net::pki::Validity;
 
 use super::site::Site;
 use super::ways::Way;
@@ -89,6 +90,7 @@ fn command_that_leaves_a_key_valid_ends_with_an_error() {
     site.run(&format!("cert allow {}", app.serial()));
     site.assert_served(&app);
 
+    fails(&site, "cert revoke 1000");
     let unknown = site.with_proof("other", CERTIFICATE);
     assert_says(
         &fails(&site, &format!("cert revoke {}", unknown.serial())),
@@ -228,4 +230,30 @@ fn admin_socket_revokes_lists_and_allows_any_user() {
     );
     run(&["cert", "allow", "ann b"]).ok();
     assert_says(&run(&["user", "add", "uid-0"]), "is reserved");
+}
+
+#[test]
+fn new_key_of_a_revoked_name_is_renewed_without_the_cluster() {
+    let site = Site::start();
+    for line in ["cert revoke app", "cert issue app", "cert allow app"] {
+        site.run(line);
+    }
+    site.assert_served(&site.renewed(&site.copy_of("app"), Validity::days(9)));
+}
+
+#[test]
+fn clients_of_a_retired_ca_are_neither_administrators_nor_warned_of() {
+    let site = Site::start();
+    let second = || std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    site.run("cert issue ops --admin --days 2");
+    let issued = second();
+    site.run("user add admin");
+    assert_says(&site.run("user show admin"), "administrator's certificate");
+    eventually("a later date", || second() > issued);
+    site.run("cert renew --authority");
+    site.run("cert retire");
+    assert!(!site.run("auth admins").text().contains("\tops\t"));
+    eventually("no warning", || {
+        !site.run("health").text().contains("client ops")
+    });
 }

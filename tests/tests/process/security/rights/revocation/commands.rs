@@ -19,6 +19,9 @@ fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     let alone = cluster.kvctl_line("cert revoke ann --timeout 3s --quiet");
     let alone = alone.expect_code(1);
     assert!(alone.stderr.contains("is not replicated"), "{alone:?}");
+    cluster
+        .kvctl_line("cert allow ann --timeout 3s")
+        .expect_code(1);
     assert!(ann.is_refused(&cluster, 0));
     let listed = cluster.kvctl_line("cert list --timeout 3s").ok();
     assert!(
