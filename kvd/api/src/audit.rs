@@ -78,20 +78,7 @@ impl Deed {
             _ if row.cluster_only.is_some() => {}
             Command::Rights(changes) => words.extend(changes.iter().map(ToString::to_string)),
             _ if row.operation != Operation::Write => words.push(format!("{command:?}")),
-            _ => {
-                let Ok(()) = row.parts.walk(|part| {
-                    if let Part::Delete { keys, .. } = part
-                        && !matches!(keys, Keys::Key(_))
-                    {
-                        words.push(format!("delete {keys}"));
-                    }
-                    Ok::<(), std::convert::Infallible>(())
-                });
-                if words.len() > RANGES_MAX {
-                    let more = words.drain(RANGES_MAX..).count();
-                    words.push(format!("{more} more ranges in the same transaction"));
-                }
-            }
+            _ => words = deletions(command),
         }
         (!words.is_empty()).then(|| {
             Deed::new(
@@ -186,4 +173,28 @@ fn action_of(request: &Request) -> Option<String> {
         Request::Allow { who } => format!("take {who:?} from the deny file"),
         _ => format!("{request:?}"),
     })
+}
+
+/// Many ranges are named by the first and the last one, which show where all others lie.
+fn deletions(command: &Command) -> Vec<String> {
+    let mut ranges = Vec::new();
+    let Ok(()) = command.row().parts.walk(|part| {
+        if let Part::Delete { keys, .. } = part
+            && let Keys::Prefix(start) | Keys::From(start) | Keys::Between(start, _) = keys
+        {
+            ranges.push((start, keys));
+        }
+        Ok::<(), std::convert::Infallible>(())
+    });
+    ranges.sort_by_key(|(start, _)| *start);
+    match &ranges[..] {
+        [(_, first), more @ .., (_, last)] if ranges.len() > RANGES_MAX => vec![format!(
+            "delete {first}, {last} and {} ranges that begin between them",
+            more.len()
+        )],
+        _ => ranges
+            .iter()
+            .map(|(_, keys)| format!("delete {keys}"))
+            .collect(),
+    }
 }

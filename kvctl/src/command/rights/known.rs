@@ -204,8 +204,7 @@ impl Known {
     /// Whether a text looks like a serial number or a key, and is no known name. `db1` may be a name.
     pub(crate) fn is_number(&self, text: &str) -> bool {
         let digits = text.strip_prefix("key:").unwrap_or(text);
-        let is_word =
-            digits.len() < 16 && !digits.contains(':') && digits.starts_with(char::is_lowercase);
+        let is_word = digits.len() < 4 && digits.starts_with(char::is_lowercase);
         digits.chars().all(|c| c.is_ascii_hexdigit() || c == ':')
             && !is_word
             && self.all().all(|it| it.name != text)

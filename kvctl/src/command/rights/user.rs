@@ -63,7 +63,7 @@ async fn add(editor: &Editor<'_>, name: &str, source: Option<Source>) -> Result<
 }
 
 async fn remove(editor: &Editor<'_>, name: &str, dry_run: bool) -> Result<Answer, Fault> {
-    find(&editor.table, name)?;
+    let has_password = find(&editor.table, name)?.password.is_some();
     let user = format!("user {}", named(name));
     if editor.table.guard.is_some() {
         editor.printer.note("note: this revokes every certificate with that name for good, except the key in use here");
@@ -77,7 +77,8 @@ async fn remove(editor: &Editor<'_>, name: &str, dry_run: bool) -> Result<Answer
     let mut changes = known.notes_of(name, &editor.table);
     changes.push(RightsChange::RemoveUser { user: name.into() });
     change_with_keys(editor.client, changes).await?;
-    if editor.table.guard.is_none() && known.valid().any(|it| it.name == name) {
+    let has_certificates = !has_password || known.valid().any(|it| it.name == name);
+    if has_certificates && editor.table.guard.is_none() && !editor.table.denied.contains_key(name) {
         return Err(Fault::no(format!(
             "{user} is removed, but its certificates stay valid beside a member of an older release"
         ))

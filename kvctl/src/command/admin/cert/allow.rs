@@ -3,7 +3,7 @@
 
 use kvd_api::names::is_same_client;
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable, Stamp};
+use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable};
 use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
 use serde_json::Value;
 
@@ -87,7 +87,8 @@ async fn allow(
     );
     let table = present_table(client, &status, &mut allowed).await?;
     let in_files = read_files(client, &status).await.contains_key(&args.who);
-    let is_name = certificate.is_none() && !known.is_number(&args.who);
+    let is_name = table.iter().any(|it| it.users.contains_key(&args.who))
+        || certificate.is_none() && !known.is_number(&args.who);
     if is_name && (in_files || table.iter().any(|it| is_denied(&args.who, it))) {
         check_cut_off(table.as_ref(), &known)?;
         session.printer.note(match table.iter().any(|it| keeps_certificate(&args.who, it, &known)) {
@@ -97,7 +98,9 @@ false => "note: all present certificates of the name stay revoked, and kvctl cer
     }
     if let Some(table) = table {
         let mut changes = match certificate {
-            Some(certificate) => free_certificate(certificate, &table, &entries, &mut allowed),
+            Some(certificate) => {
+                free_certificate(certificate, &known, &table, &entries, &mut allowed)
+            }
             None if in_files && !is_denied(&args.who, &table) => pass_through(&args.who),
             None => Vec::new(),
         };
@@ -136,10 +139,10 @@ async fn present_table(
     Ok(None)
 }
 
-/// Other authorities and older releases backdate certificates too, and do not
-/// tell the cluster which ones are new.
+/// Other authorities backdate certificates too, and do not tell the cluster which ones are new.
 fn free_certificate(
     certificate: &Certificate,
+    known: &Known,
     table: &RightsTable,
     entries: &[String],
     allowed: &mut Allowance,
@@ -149,16 +152,14 @@ fn free_certificate(
         .denied
         .retain(|entry, _| !entries.iter().any(|it| is_same_client(entry, it)));
     let denial = certificate.denial(&Denials::of(after.denial_entries()));
-    let is_later = |noted: &Stamp| {
-        let second = noted.at_ms.and_then(|ms| u32::try_from(ms / 1_000).ok());
-        table
-            .guard
-            .as_ref()
-            .zip(second)
-            .is_some_and(|(guard, second)| !guard.cuts_off(&certificate.name, second))
-    };
+    let is_only_one = known
+        .all()
+        .filter(|it| it.key_entry() == certificate.key_entry())
+        .count()
+        == 1;
     let is_new = denial == Some(Denial::EarlierCertificates)
-        && certificate.issued.iter().all(is_later)
+        && certificate.issued.is_none()
+        && is_only_one
         && certificate.key.is_some()
         && !table.denied.contains_key(&certificate.name)
         && !is_denied(&certificate.serial, table);

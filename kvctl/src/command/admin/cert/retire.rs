@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use kvd_api::auth::CertifiedKey;
 use kvd_api::control::TrustChange;
 use kvd_api::health::TrustedAuthority;
 use kvd_api::protocol::Consistency;
@@ -33,6 +32,9 @@ use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::access::AuthoritiesRetired;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
+
+/// How long before its signing a certificate begins.
+const BACKDATED_MS: u64 = 3_600_000;
 
 /// How to reach a node that the holder of another authority has given a certificate.
 const FOREIGN_NODES: &str = "if the nodes have certificates of another CA, append the \
@@ -247,16 +249,26 @@ impl Retirement<'_> {
     async fn forget_clients(&self) -> Result<(), Fault> {
         let new = CertificateFacts::of(&read_certificate(&self.authorities.newest().own_pem())?)?;
         let rights = table::read(self.client, Consistency::Linearizable).await?;
-        let is_old =
-            |key: CertifiedKey| time(u64::from(key.since_s) * 1_000) < new.validity.not_before;
-        let old = rights
-            .issued
-            .keys()
-            .filter(|it| rights.key_of(it).is_some_and(is_old));
-        let changes = Vec::from_iter(
-            old.cloned()
-                .map(|serial| RightsChange::ForgetIssued { serial }),
-        );
+        let known = Known::of(&rights);
+        let (old, later): (Vec<_>, Vec<_>) = known.all().partition(|it| {
+            let signed_ms = it
+                .issued
+                .as_ref()
+                .and_then(|stamp| stamp.at_ms?.checked_sub(BACKDATED_MS));
+            let since_ms = it
+                .key
+                .map(|key| u64::from(key.since_s) * 1_000)
+                .or(signed_ms);
+            since_ms.is_some_and(|ms| time(ms) < new.validity.not_before)
+        });
+        // An old serial number must still be able to revoke a key that lives on.
+        let living = BTreeSet::from_iter(later.iter().filter_map(|it| it.key_entry()));
+        let gone = old
+            .iter()
+            .filter(|it| it.key_entry().is_none_or(|key| !living.contains(&key)));
+        let changes = Vec::from_iter(gone.map(|it| RightsChange::ForgetIssued {
+            serial: it.serial.clone(),
+        }));
         for changes in changes.chunks(CHANGES_MAX) {
             table::change(self.client, changes.to_vec()).await?;
         }

@@ -67,6 +67,14 @@ fn trail_has_actions_logins_and_refusals_of_every_listener() {
     ] {
         wait_for_line(&site, &[action, "done", "admin", "certificate=", "quic"]);
     }
+    site.run("set z 1");
+    let steps = ["v", "z", "w", "x", "y"]
+        .map(|it| format!("del-range {it} {it}~\n"))
+        .concat();
+    site.cluster
+        .kvctl_with(&["txn", "-"], steps.as_bytes())
+        .ok();
+    wait_for_line(&site, &["`v`", "`z`", "3 ranges"]);
     let app = site.holder("app", CERTIFICATE);
     let ask =
         |way: Way, holder, request, body| way.line(&site, holder).ask(request, body, &["200 OK"]);

@@ -257,3 +257,17 @@ fn clients_of_a_retired_ca_are_neither_administrators_nor_warned_of() {
         !site.run("health").text().contains("client ops")
     });
 }
+
+#[test]
+fn serial_number_of_a_renewal_frees_no_revoked_key() {
+    let site = Site::start();
+    let leaked = site.with_proof("app", CERTIFICATE);
+    site.run("cert revoke app");
+    site.run("cert allow app");
+    let renewed = site.renewed(&leaked, Validity::days(9));
+    assert!(site.ways_in(&leaked).is_empty() && site.ways_in(&renewed).is_empty());
+    site.cluster
+        .kvctl(&["cert", "allow", &renewed.serial()])
+        .expect_code(1);
+    assert_eq!(site.ways_in(&leaked), []);
+}
