@@ -191,8 +191,12 @@ pub struct EtcdConfig {
     pub client_ca: Option<PathBuf>,
     /// File with revocation lists of those authorities.
     pub client_crl: Option<PathBuf>,
-    /// Whether callers without TLS are administrators.
+    /// Whether callers from loopback without a certificate are administrators.
     pub anonymous_admin: bool,
+    /// Whether connections without TLS are served beyond loopback.
+    pub allow_without_tls: bool,
+    /// Whether callers with TLS need no certificate while auth is off.
+    pub allow_without_cert: bool,
 }
 
 impl EtcdConfig {
@@ -206,12 +210,19 @@ impl EtcdConfig {
             client_ca: None,
             client_crl: None,
             anonymous_admin: false,
+            allow_without_tls: false,
+            allow_without_cert: false,
         }
     }
 
     /// Whether connections without TLS are served.
     pub(crate) fn allows_plain(&self) -> bool {
-        self.listen.ip().is_loopback()
+        self.allow_without_tls || self.listen.ip().is_loopback()
+    }
+
+    /// Whether any caller is served that proves nothing.
+    pub(crate) fn allows_anonymous(&self) -> bool {
+        self.allows_plain() || self.allow_without_cert
     }
 }
 

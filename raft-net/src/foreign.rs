@@ -9,14 +9,17 @@ use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
+use self::verifier::{Verifier, is_trusted_itself};
 use crate::credentials::{
     Access, CredentialError, Credentials, check_key, check_permissions, malformed,
     parse_certificates, provider, read, roots_of, verify_at,
 };
 use crate::tls::without_resumption;
 
+pub(crate) mod client;
 #[cfg(feature = "pki")]
 mod revocation_lists;
+pub(crate) mod verifier;
 
 /// What [`Endpoint::secure_foreign`](crate::Endpoint::secure_foreign) uses beside the credentials
 /// of the node. The default is nothing. Cheap to clone.
@@ -80,7 +83,12 @@ impl Foreign {
     #[must_use]
     pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
         let roots = self.roots.as_ref();
-        roots.is_some_and(|roots| verify_at(roots, chain, UnixTime::now()).is_ok())
+        roots.is_some_and(|roots| match verify_at(roots, chain, UnixTime::now()) {
+            Ok(()) => true,
+            Err(fault) => chain
+                .first()
+                .is_some_and(|it| is_trusted_itself(Some(&fault), it, &self.authorities)),
+        })
     }
 
     /// The certificate that is shown instead of the node's, if there is one.
@@ -94,7 +102,13 @@ impl Foreign {
         let mut roots = RootCertStore::clone(&node.roots());
         roots.extend(self.roots.iter().flat_map(|it| it.roots.clone()));
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
-        let verifier = verifier.allow_unauthenticated().build();
+        let verifier = Verifier {
+            strict: verifier
+                .allow_unauthenticated()
+                .build()
+                .map_err(|error| error.to_string())?,
+            trusted: self.authorities.clone(),
+        };
         let (chain, key) = match &self.own {
             Some(own) => (own.chain.clone(), own.key.clone_key()),
             None => (node.chain(), node.key()),
@@ -102,7 +116,7 @@ impl Foreign {
         let config = rustls::ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
             .map_err(|error| error.to_string())?
-            .with_client_cert_verifier(verifier.map_err(|error| error.to_string())?)
+            .with_client_cert_verifier(Arc::new(verifier))
             .with_single_cert(chain, key)
             .map_err(|error| error.to_string())?;
         Ok(without_resumption(config))

@@ -113,6 +113,8 @@ pub use endpoint::Endpoint;
 pub use error::{BindError, CloseReason, ConnectError, ReloadError, SendError, TransferError};
 pub use event::{Lane, NetEvent};
 pub use foreign::Foreign;
+#[doc(hidden)]
+pub use foreign::{client::ForeignClient, verifier::explain_handshake};
 pub use handshake::{Admission, AdmitAll, Hello, HelloError, Refusal};
 pub use identity::{ANY_NODE_NAME, ClusterId, Identity, IdentityError, node_dns_name};
 pub use impair::{Impairment, Path};

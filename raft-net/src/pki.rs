@@ -1,4 +1,4 @@
-//! Makes the certificates of a cluster: an Ed25519 authority, and the certificates that it signs
+//! Makes the certificates of a cluster: an authority, and the certificates that it signs
 //! for the P-256 keys of nodes and clients.
 
 mod credentials;
@@ -153,7 +153,7 @@ impl Authority {
     /// If the library refuses, for example because no certificate can hold the name.
     pub fn create(cluster: ClusterId, name: &str, days: u32) -> Result<Authority, PkiError> {
         let params = authority_params(&format!("kvd {name} {cluster}"), Validity::days(days));
-        let key = key::authority_key()?;
+        let key = key::generate()?;
         let key_pem = key.serialize_pem();
         let ca_pem = CertifiedIssuer::self_signed(params, key)?.pem();
         Authority::from_pem(cluster, &ca_pem, &key_pem)
@@ -260,7 +260,7 @@ impl Authority {
         let mut names = names.collect::<Result<Vec<_>, _>>()?;
         names.extend(own_names(identity)?);
         let params = certificate_params(identity, names, validity);
-        let key = key::owner_key()?;
+        let key = key::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?;
         let issued = IssuedCertificate {
             cert_pem: certificate.pem(),

@@ -10,5 +10,10 @@
       <artifactId>jetcd-core</artifactId>
       <version>${jetcd.version}</version>
     </dependency>
+    <dependency>
+      <groupId>io.netty</groupId>
+      <artifactId>netty-tcnative-boringssl-static</artifactId>
+      <version>2.0.74.Final</version>
+    </dependency>
   </dependencies>
 </project>

@@ -62,6 +62,9 @@ pub(crate) struct EtcdArgs {
     /// Delete the keys that etcd does not have; with --prefix, only below it.
     #[arg(long)]
     pub(crate) prune: bool,
+    /// Undo what was written or deleted in the cluster since the last import.
+    #[arg(long)]
+    pub(crate) overwrite: bool,
 }
 
 /// How kvctl proves itself to etcd.

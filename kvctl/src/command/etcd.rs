@@ -2,10 +2,13 @@
 
 use std::path::Path;
 
+use hyper_util::rt::TokioIo;
 use kvd_etcd_proto::client::Client;
-use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use kvd_etcd_proto::client::tonic::transport::{self, Channel, Endpoint, Uri};
 use kvd_etcd_proto::client::tonic::{Code, Status};
 use kvd_etcd_proto::{AuthenticateRequest, AuthenticateResponse, Error, Method};
+use raft_net::ForeignClient;
+use tokio::net::TcpStream;
 
 use crate::cli::EtcdAccessArgs;
 use crate::command::shown;
@@ -25,7 +28,31 @@ pub(super) struct Access {
 pub(super) struct Member {
     /// As the user wrote it.
     pub(super) address: String,
-    pub(super) endpoint: Endpoint,
+    endpoint: Endpoint,
+    tls: Option<ForeignClient>,
+}
+
+impl Member {
+    pub(super) async fn connect(&self) -> Result<Channel, transport::Error> {
+        let Some(tls) = self.tls.clone() else {
+            return self.endpoint.connect().await;
+        };
+        let connect = move |uri: Uri| {
+            let (tls, host) = (
+                tls.clone(),
+                uri.host().unwrap_or_default().replace(['[', ']'], ""),
+            );
+            async move {
+                let stream =
+                    TcpStream::connect((&host[..], uri.port_u16().unwrap_or(DEFAULT_PORT))).await?;
+                stream.set_nodelay(true)?;
+                tls.secure(host, stream).await.map(TokioIo::new)
+            }
+        };
+        self.endpoint
+            .connect_with_connector(tower::service_fn(connect))
+            .await
+    }
 }
 
 impl Access {
@@ -33,7 +60,7 @@ impl Access {
     pub(super) fn new(
         flag: &str,
         addresses: &[String],
-        tls: Option<&ClientTlsConfig>,
+        tls: Option<&ForeignClient>,
         login: Option<AuthenticateRequest>,
     ) -> Result<Access, Fault> {
         let members = addresses.iter().map(|it| member(flag, it.trim(), tls));
@@ -85,20 +112,17 @@ pub(super) fn root_cause(mut error: &dyn std::error::Error) -> String {
     shown(error.to_string().as_bytes())
 }
 
-fn member(flag: &str, address: &str, tls: Option<&ClientTlsConfig>) -> Result<Member, Fault> {
+fn member(flag: &str, address: &str, tls: Option<&ForeignClient>) -> Result<Member, Fault> {
     let wrong = |why| Fault::usage(format!("{flag} '{}': {why}", shown(address.as_bytes())));
     let url = url(address, tls.is_some()).map_err(wrong)?;
-    let endpoint = Endpoint::from_shared(url).map_err(|_| wrong("expected HOST:PORT"))?;
-    let endpoint = match tls {
-        Some(tls) => endpoint.tls_config(tls.clone()).map_err(|error| {
-            Fault::usage(format!("TLS for etcd: {}", root_cause(&error)))
-                .with_help("check --etcd-ca, --etcd-cert and --etcd-key")
-        })?,
-        None => endpoint,
-    };
+    let parse = |url: &str| url.parse::<Uri>().map_err(|_| wrong("expected HOST:PORT"));
+    // With `https`, tonic would add its own TLS.
+    let endpoint =
+        Endpoint::from(parse(&url.replacen("https://", "http://", 1))?).origin(parse(&url)?);
     Ok(Member {
         address: address.to_owned(),
         endpoint,
+        tls: tls.cloned(),
     })
 }
 
@@ -124,7 +148,7 @@ fn url(address: &str, has_tls: bool) -> Result<String, &'static str> {
 }
 
 /// The settings of TLS, if the options turn it on.
-pub(super) fn tls(args: &EtcdAccessArgs) -> Result<Option<ClientTlsConfig>, Fault> {
+pub(super) fn tls(args: &EtcdAccessArgs) -> Result<Option<ForeignClient>, Fault> {
     let identity = args.etcd_cert.as_deref().zip(args.etcd_key.as_deref());
     let ca = args.etcd_ca.as_deref();
     ca.map(|ca| tls_of_files(ca, identity)).transpose()
@@ -134,11 +158,15 @@ pub(super) fn tls(args: &EtcdAccessArgs) -> Result<Option<ClientTlsConfig>, Faul
 pub(super) fn tls_of_files(
     ca: &Path,
     identity: Option<(&Path, &Path)>,
-) -> Result<ClientTlsConfig, Fault> {
-    let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read_pem(ca)?));
-    Ok(match identity {
-        Some((cert, key)) => tls.identity(Identity::from_pem(read_pem(cert)?, read_pem(key)?)),
-        None => tls,
+) -> Result<ForeignClient, Fault> {
+    let ca = read_pem(ca)?;
+    let tls = match identity {
+        Some((cert, key)) => ForeignClient::new(&ca, Some((&read_pem(cert)?, &read_pem(key)?))),
+        None => ForeignClient::new(&ca, None),
+    };
+    tls.map_err(|error| {
+        Fault::usage(format!("TLS for etcd: {error}"))
+            .with_help("check --etcd-ca, --etcd-cert and --etcd-key")
     })
 }
 

@@ -44,6 +44,8 @@ pub(crate) struct WouldImportFromEtcd {
     pub(crate) kept: u64,
     /// How many such keys `--prune` would delete.
     pub(crate) pruned: u64,
+    /// How many keys with a newer state in the cluster `--overwrite` would set back.
+    pub(crate) overwritten: u64,
 }
 
 /// How far `--follow` is behind etcd. It is printed when it changes, about once a second at most.

@@ -12,6 +12,7 @@ use crate::access::Keys;
 use crate::auth::{Operation, Principal, Role};
 use crate::command::parts::Part;
 use crate::command::{Command, CommandResult, OpResult};
+use crate::etcd::EtcdChange;
 use crate::protocol::{Outcome, Request, Response};
 use crate::rights::RightsTable;
 
@@ -76,6 +77,7 @@ impl Deed {
         let mut words = Vec::new();
         match command {
             _ if row.cluster_only.is_some() => {}
+            Command::Etcd(EtcdChange::NoteImport(import)) if !import.is_finished => {}
             Command::Rights(changes) => words.extend(changes.iter().map(ToString::to_string)),
             _ if row.operation != Operation::Write => words.push(format!("{command:?}")),
             _ => words = deletions(command),
@@ -154,6 +156,7 @@ fn action_of(request: &Request) -> Option<String> {
         }
         Request::Rights { .. }
         | Request::Guard { .. }
+        | Request::Imports { .. }
         | Request::DenyList
         | Request::HasSeen { .. }
         | Request::HasMet { .. }

@@ -1,5 +1,6 @@
 //! Changes of the state that only clients of etcd's API need.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::command::Command;
@@ -50,6 +51,37 @@ pub enum EtcdChange {
         /// The revision.
         to: u64,
     },
+    /// Keeps a member a learner until it is promoted by hand.
+    HoldLearner {
+        /// The id of the member, which may be added later.
+        member: u64,
+    },
+    /// Records how far an import has come.
+    NoteImport(Box<Import>),
+}
+
+/// What an import from etcd has copied. Snapshots contain it: never change it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    /// The prefix of its keys.
+    pub prefix: Bytes,
+    /// The first key that is not copied yet; `None` after the copy.
+    pub next: Option<Bytes>,
+    /// The id of etcd's cluster.
+    pub source: u64,
+    /// The revision of etcd that the copied keys have.
+    pub source_revision: u64,
+    /// The revision of the store at this record. The store sets it.
+    pub revision: u64,
+    /// The import writes nothing after this record.
+    pub is_finished: bool,
+}
+
+impl Import {
+    /// Whether the import has passed this key.
+    pub fn covers(&self, key: &[u8]) -> bool {
+        key.starts_with(&self.prefix) && self.next.as_deref().is_none_or(|next| key < next)
+    }
 }
 
 /// The kinds of alarms.
@@ -65,4 +97,12 @@ impl From<EtcdChange> for Command {
     fn from(change: EtcdChange) -> Command {
         Command::Etcd(change)
     }
+}
+
+/// What to tell somebody who offers a [snapshot of etcd](is_snapshot).
+pub const SNAPSHOT_ADVICE: &str = "this is a snapshot of etcd: restore it into an etcd, and run kvctl import --from-etcd; see docs/guides/migrate-from-etcd.md";
+
+/// Whether a file that begins with these bytes is a database of etcd. It needs 20 of them.
+pub fn is_snapshot(start: &[u8]) -> bool {
+    start.get(16..20) == Some(&[0xed, 0xda, 0x0c, 0xed]) && start.starts_with(&[0; 8])
 }

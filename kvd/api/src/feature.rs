@@ -79,6 +79,8 @@ features! {
     // Not released yet.
     /// Members keep one account of their memory, and end idle sessions.
     ACCOUNT = (7, 6, 6, 6);
+    /// Imports and waiting learners are remembered, and members compare their clocks.
+    NOTES = (7, 6, 6, 6);
     /// Keys are revoked, plain HTTP can be closed, and present values keep their authors.
     GUARD = (7, 6, 6, 6);
 }

@@ -5,6 +5,7 @@
 
 mod links;
 mod member;
+pub mod probe;
 mod survey;
 #[cfg(test)]
 mod tests;

@@ -436,6 +436,13 @@ pub enum Request {
         /// How long the client waits for the response.
         timeout_ms: u32,
     },
+    /// Reads the records of imports from etcd. Response: [`Response::Imports`].
+    Imports {
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
 }
 
 impl Request {
@@ -748,6 +755,8 @@ pub enum Response {
     Callers(Box<Callers>),
     /// To [`Request::Authored`]. `None` if the key does not exist, or its value has no author.
     Authored(Option<Box<(KeyValue, Authorship)>>),
+    /// To [`Request::Imports`], the oldest first. `None` if no release can have made one.
+    Imports(Option<Vec<crate::etcd::Import>>),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

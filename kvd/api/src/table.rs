@@ -175,6 +175,9 @@ impl Request {
             Request::Guard { consistency, .. } => {
                 row(ManageRights, Feature::GUARD, state(*consistency))
             }
+            Request::Imports { consistency, .. } => {
+                row(Operate, Feature::NOTES, state(*consistency))
+            }
             Request::Authored {
                 consistency, key, ..
             } => row(Read, Feature::GUARD, state(*consistency)).reading(key),

@@ -54,7 +54,7 @@ use raft_core::{Envelope, LogIndex, Node, NodeId, Ready, Storage as _};
 use self::divergence::{checkpoints, quarantine};
 use self::members::peers;
 use self::space::reserve;
-use self::status::{slow_disk, standstill};
+use self::status::{clocks, slow_disk, standstill};
 use self::time::clock;
 use self::writes::results;
 use crate::peers::wire::peer::PeerMessage;
@@ -129,6 +129,7 @@ pub struct Driver {
     leases: leases::Leases,
     results: results::Results,
     standstill: standstill::Standstill,
+    clocks: clocks::Clocks,
     slow_disk: slow_disk::SlowDisk,
     watches: watches::Watches,
     quarantine: quarantine::Quarantine,
@@ -172,6 +173,7 @@ impl Driver {
             leases: leases::Leases::default(),
             results: results::Results::default(),
             standstill: standstill::Standstill::default(),
+            clocks: clocks::Clocks::default(),
             slow_disk: slow_disk::SlowDisk::default(),
             watches: watches::Watches::default(),
             quarantine: quarantine::Quarantine::default(),
@@ -515,6 +517,7 @@ impl Driver {
         }
         replica.watch_progress();
         replica.bound_replay();
+        clocks::Clocks::tick(replica);
         self.standstill.tick(!self.writes.is_idle(), replica);
         self.writes.expire(replica);
         self.reads.expire(replica);
@@ -560,6 +563,7 @@ impl Driver {
                 reserve::store_waiting_entries(replica);
             }
             PeerMessage::UseReserve => {}
+            PeerMessage::TimeOfDay(unix_ms) => self.clocks.note(from, unix_ms, replica),
             PeerMessage::Memory(report) => _ = replica.memory.note(from, report),
             // Handled by the admission, before the driver.
             PeerMessage::Lineage(_) => {}

@@ -142,6 +142,10 @@ impl Call {
         match self.view_with(1).await {
             Ok(_) => Ok(()),
             Err(_) if self.shared.node.standing().leader.is_none() => Err(Error::NoLeader.into()),
+            // Only a node that has all entries can tell that the first revision is missing.
+            Err(_) if !matches!(self.shared.linearizable.next().await, Ok(view) if view.store.revision() == 0) => {
+                Err(rights::catching_up())
+            }
             Err(_) => Err(Status::unavailable(
                 "kvd: this API begins when all members have been seen with a release that has it",
             )),

@@ -54,7 +54,7 @@ pub trait Waiting: Send + Sync + 'static {
 /// Who is at the other end of a connection.
 pub struct Caller {
     from: IpAddr,
-    is_tls: bool,
+    takes_any_host: bool,
     proof: Proof<Principal>,
     trail: Option<Arc<dyn Trail>>,
 }
@@ -75,7 +75,7 @@ impl Caller {
         Caller {
             trail: None,
             from,
-            is_tls,
+            takes_any_host: is_tls,
             proof,
         }
     }
@@ -89,12 +89,21 @@ impl Caller {
         }
     }
 
+    /// Serves the metrics whatever name the caller has dialled, as with TLS.
+    #[must_use]
+    pub fn with_any_host(self) -> Caller {
+        Caller {
+            takes_any_host: true,
+            ..self
+        }
+    }
+
     /// A caller with TLS but without a certificate.
     pub fn without_certificate(from: IpAddr, waiting: impl Waiting) -> Caller {
         Caller {
             trail: None,
             from,
-            is_tls: true,
+            takes_any_host: true,
             proof: Proof::Missing(Box::new(waiting)),
         }
     }
@@ -104,7 +113,7 @@ impl Caller {
         Caller {
             trail: None,
             from,
-            is_tls: true,
+            takes_any_host: true,
             proof: Proof::Refused(Status::unauthenticated(format!("kvd: {why}"))),
         }
     }
@@ -114,7 +123,7 @@ impl Caller {
         Caller {
             trail: None,
             from,
-            is_tls,
+            takes_any_host: is_tls,
             proof: Proof::Refused(no_room(why)),
         }
     }
@@ -125,7 +134,7 @@ pub(crate) struct Peer {
     shared: Arc<Shared>,
     pub(crate) holder: Arc<Holder>,
     pub(crate) from: IpAddr,
-    pub(crate) is_tls: bool,
+    pub(crate) takes_any_host: bool,
     pub(crate) trail: Option<Arc<dyn Trail>>,
     proof: Proof<Arc<User>>,
     /// The result of [`Waiting::take_place`].
@@ -160,7 +169,7 @@ impl Peer {
             holder: shared.node.account().connect(door),
             shared,
             from: caller.from,
-            is_tls: caller.is_tls,
+            takes_any_host: caller.takes_any_host,
             trail: caller.trail,
             proof,
             place: OnceLock::new(),
@@ -172,6 +181,11 @@ impl Peer {
     /// Whether the caller needs no token.
     pub(crate) fn is_known(&self) -> bool {
         matches!(self.proof, Proof::Known(_))
+    }
+
+    /// Whether it has no certificate, and no login can make up for that.
+    pub(crate) fn lacks_certificate(&self) -> bool {
+        matches!(self.proof, Proof::Missing(_)) && !self.has_auth()
     }
 
     pub(crate) fn is_refused(&self) -> bool {

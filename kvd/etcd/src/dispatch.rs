@@ -64,7 +64,7 @@ async fn rare(method: Method, call: &Call, mut request: Incoming) -> Result<Answ
         Method::Hash => maintenance::hash(call, request.only().await?).await,
         Method::HashKv => maintenance::hash_kv(call, request.only().await?).await,
         Method::Downgrade => Err(maintenance::downgrade(&request.only().await?)),
-        Method::HealthCheck => health::check(call, &request.only().await?),
+        Method::HealthCheck => health::check(call, &request.only().await?).await,
 
         Method::AuthEnable => auth::enable(call, request.only().await?).await,
         Method::AuthDisable => auth::disable(call, request.only().await?).await,

@@ -48,7 +48,7 @@ pub use server::Server;
 /// ```
 /// assert!(kvd_etcd::ETCD_VERSION.starts_with("3."));
 /// ```
-pub const ETCD_VERSION: &str = "3.6.0";
+pub const ETCD_VERSION: &str = "3.7.0";
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -7,6 +7,7 @@ use std::time::Duration;
 pub use futures_util::future::BoxFuture;
 use kvd_account::Account;
 use kvd_api::auth::Principal;
+use kvd_api::health::probe::{Trouble, Troubles};
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::PasswordHash;
@@ -44,6 +45,25 @@ pub trait Node: Send + Sync + 'static {
 
     /// Asks for a view of the node's state.
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>>;
+
+    /// What is wrong with the node. Unless `is_local`, a quorum must confirm a read.
+    fn troubles(&self, is_local: bool) -> BoxFuture<'_, Troubles> {
+        Box::pin(async move {
+            let it = self.standing();
+            let is_stuck = !is_local && self.view(Freshness::Linearizable, 1_000).await.is_err();
+            let all = [
+                (Trouble::NoSpace, it.is_full || it.has_space_alarm),
+                (Trouble::Corrupt, it.has_diverged || it.has_corruption_alarm),
+                (Trouble::NoLeader, it.leader.is_none()),
+                (Trouble::Stuck, is_stuck),
+                (Trouble::Drained, it.is_drained),
+            ];
+            let found = all.into_iter().filter(|(_, holds)| *holds);
+            found
+                .map(|(trouble, _)| (trouble, trouble.words().to_owned()))
+                .collect()
+        })
+    }
 
     /// Opens a connection whose requests have the rights of `principal`.
     fn connect(&self, principal: Principal) -> Arc<dyn Connection>;
@@ -150,4 +170,11 @@ pub struct Standing {
     pub limits: CommandLimits,
     /// The store has applied a command of this API, and keeps the history that its clients expect.
     pub is_store_prepared: bool,
+}
+
+impl Standing {
+    /// The largest write. Clients count on etcd's default, whatever the node's limits are.
+    pub(crate) fn request_bytes_max(&self) -> usize {
+        self.limits.value_bytes.max(kvd_api::nested::VALUE_BYTES)
+    }
 }

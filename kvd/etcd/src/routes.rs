@@ -72,7 +72,12 @@ impl Routes {
             return match encoding {
                 Encoding::Protobuf => wire::refusal(encoding, &unknown_call(path)),
                 Encoding::Json => {
-                    Box::pin(probes::respond(&self.shared, &head, self.is_known(headers))).await
+                    Box::pin(probes::respond(
+                        &self.shared,
+                        &head,
+                        self.why_stranger(headers),
+                    ))
+                    .await
                 }
             };
         };
@@ -175,6 +180,10 @@ impl Routes {
         {
             trail.refused(None, status.message());
         }
+        if self.peer.lacks_certificate() {
+            let why = "it has no client certificate; etcd.allow_without_cert serves such callers";
+            self.shared.node.note_refusal(self.peer.from, why);
+        }
         let is_in_stream = method == Method::Watch && asks_for_login(&status);
         let place = match self.peer.admit_unproven() {
             Ok(place) => place,
@@ -197,14 +206,18 @@ impl Routes {
         })
     }
 
-    /// Whether the caller has rights. A web page can point its own name at loopback, and then read
+    /// Why the caller has no rights. A web page can point its own name at loopback, and then read
     /// without an `Origin`.
-    fn is_known(&self, headers: &HeaderMap) -> bool {
+    fn why_stranger(&self, headers: &HeaderMap) -> Option<&'static str> {
         let host = text_of(headers, header::HOST).parse::<Authority>();
         let is_local = |host: &str| {
             host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         };
-        self.peer.is_known() && (self.peer.is_tls || host.ok().is_none_or(|it| is_local(it.host())))
+        if !self.peer.is_known() {
+            return Some("a client certificate is needed\n");
+        }
+        let is_foreign = !self.peer.takes_any_host && host.is_ok_and(|it| !is_local(it.host()));
+        is_foreign.then_some("the Host header names another machine; send localhost, or set etcd.allow_without_tls\n")
     }
 
     fn call(
@@ -301,11 +314,14 @@ struct Counted {
     shared: Arc<Shared>,
     method: Method,
     code: Code,
+    began: Instant,
 }
 
 impl Counted {
     fn new(shared: &Arc<Shared>, method: Method) -> Counted {
+        shared.metrics.begin(method);
         Counted {
+            began: Instant::now(),
             shared: shared.clone(),
             method,
             code: Code::Cancelled,
@@ -319,7 +335,9 @@ impl Counted {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.shared.metrics.count(self.method, self.code);
+        self.shared
+            .metrics
+            .end(self.method, self.code, self.began.elapsed());
     }
 }
 

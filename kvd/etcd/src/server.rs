@@ -77,6 +77,14 @@ impl Server {
         );
     }
 
+    /// Adds the metrics of the calls to an answer of another port.
+    #[doc(hidden)]
+    pub fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {
+        self.shared
+            .metrics
+            .register(self.shared.hub.watcher_count(), registry);
+    }
+
     /// Ends all streams with the status that the server has stopped. Their connections stay open.
     pub fn stop(&self) {
         self.keeps_connections.store(true, Ordering::Relaxed);

@@ -1,5 +1,6 @@
 //! Parses the command line of the program.
 
+mod etcd_flags;
 mod help;
 mod kvctl;
 
@@ -69,7 +70,7 @@ impl Program {
                 let first = std::env::args_os().nth(1);
                 kvctl::refer(first.and_then(|word| word.into_string().ok()).as_ref());
             }
-            error.exit()
+            etcd_flags::explain(error).exit()
         });
         let program = Program::from_arg_matches(&matches).unwrap_or_else(fail);
         let settings = program.command.node_settings();

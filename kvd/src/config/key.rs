@@ -126,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 43] = [
+pub static KEYS: [Key; 45] = [
     required(
         "cluster",
         "id",
@@ -373,7 +373,21 @@ pub static KEYS: [Key; 43] = [
         "anonymous_admin",
         Kind::Text,
         "false",
-        "true makes callers without TLS administrators, as in etcd; only on loopback",
+        "true makes callers from loopback without a certificate administrators, as in etcd",
+    ),
+    key(
+        "etcd",
+        "allow_without_tls",
+        Kind::Text,
+        "false",
+        "true serves plain connections beyond loopback; only for a private network",
+    ),
+    key(
+        "etcd",
+        "allow_without_cert",
+        Kind::Text,
+        "false",
+        "true serves TLS without a client certificate, also while auth is off",
     ),
     key(
         "backup",

@@ -1,12 +1,21 @@
 //! Questions to a node from the same process.
 
 use kvd_api::auth::Principal;
+use kvd_api::health::assess;
+use kvd_api::health::probe::{Trouble, Troubles};
 use kvd_api::protocol::{Request, Response};
+use kvd_store::view::Freshness;
+use prometheus_client::registry::Registry;
+use raft_net::Endpoint;
 use tokio::sync::{mpsc, oneshot};
 
 use super::clients::connection::Connector;
 use super::control::Control;
 use super::links::overview::Overview;
+use super::observe::metrics::{EtcdFacts, Metrics, Peer};
+
+/// How long the read of a probe may take.
+const READ_MS: u32 = 2_000;
 
 /// A cheap handle that makes single requests to a node in the same process. It does not keep the
 /// node alive.
@@ -31,7 +40,42 @@ impl Asker {
 
     /// Whether the loop still runs. The question does not wait behind requests.
     pub(super) async fn is_alive(&self) -> bool {
-        self.control(Control::Ping).await.is_some()
+        self.control(Control::Probe).await.is_some()
+    }
+
+    /// What is wrong with the node, for every probe. Unless `is_local`, a quorum must confirm a read.
+    pub(super) async fn troubles(&self, is_local: bool) -> Troubles {
+        let Some(mut troubles) = self.control(Control::Probe).await else {
+            return vec![(Trouble::Dead, "the node is stopping".to_owned())];
+        };
+        let is_known = troubles
+            .iter()
+            .any(|(it, _)| matches!(it, Trouble::NoLeader | Trouble::Stuck));
+        if !is_local
+            && !is_known
+            && let Err(refusal) = self.connector.view(Freshness::Linearizable, READ_MS).await
+        {
+            troubles.push((Trouble::Stuck, refusal.to_string()));
+        }
+        troubles
+    }
+
+    /// The metrics of one answer, with etcd's names if wanted. `None` if the node has ended.
+    pub(super) async fn scrape(
+        &self,
+        metrics: &Metrics,
+        endpoint: &Endpoint,
+        has_etcd: bool,
+    ) -> Option<Registry> {
+        let overview = self.survey().await?;
+        let mut etcd = None;
+        if has_etcd {
+            let view = self.connector.view(Freshness::Local, 0).await.ok();
+            etcd = Some(EtcdFacts::of(view.as_ref().map(|view| &view.store)));
+        }
+        let status = overview.own_status().clone();
+        let peers = Peer::others(&overview.members, &status.name, endpoint);
+        Some(metrics.gather(status, assess(&overview.survey()), peers, etcd))
     }
 
     async fn control<T>(&self, question: fn(oneshot::Sender<T>) -> Control) -> Option<T> {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use kvd_api::control::NodeOrder;
+use kvd_api::health::probe::Troubles;
 use kvd_api::protocol::Response;
 use tokio::sync::{mpsc, oneshot};
 
@@ -28,8 +29,8 @@ pub(crate) enum Control {
     OwnProcess(Allocator),
     /// Send orders of administrators here.
     PassOrders(mpsc::UnboundedSender<PendingOrder>),
-    /// Answer at once, as a sign of life.
-    Ping(oneshot::Sender<()>),
+    /// Ask what is wrong with the node. The answer shows that the loop runs.
+    Probe(oneshot::Sender<Troubles>),
     /// Ask all members for reports.
     Survey(oneshot::Sender<Overview>),
     /// Drop or delay datagrams to and from these addresses.

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kvd_account::{Account, Kind};
 use kvd_etcd::Phase;
@@ -11,6 +12,7 @@ use super::farewell::{Farewell, Presence};
 
 /// The most connections that are still taken when the port closes. Each needs a file descriptor.
 const LAST_MAX: usize = 64;
+const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
 pub(super) struct Entrance {
     pub(super) address: SocketAddr,
@@ -27,6 +29,11 @@ impl Entrance {
         farewell: Farewell,
     ) -> std::io::Result<Entrance> {
         super::memory::limit_unsent(&listener)?;
+        // Connections inherit this. Nothing else ends a quiet watch whose client has vanished.
+        let keep_alive = socket2::TcpKeepalive::new()
+            .with_time(KEEP_ALIVE)
+            .with_interval(KEEP_ALIVE);
+        socket2::SockRef::from(&listener).set_tcp_keepalive(&keep_alive)?;
         Ok(Entrance {
             address: listener.local_addr()?,
             open: Some((listener, farewell.presence())),

@@ -1,6 +1,7 @@
 //! The listener of the etcd API.
 //!
-//! On a loopback address it serves connections with and without TLS, on any other only with TLS.
+//! On a loopback address it serves connections with and without TLS, on any other only with TLS,
+//! unless the settings allow more.
 
 mod backend;
 mod foreign;
@@ -24,7 +25,6 @@ use self::reception::Reception;
 use self::thread::ApiThread;
 use super::entrance::Entrance;
 use super::farewell::Farewell;
-use super::gate::Proof;
 use crate::config::EtcdConfig;
 use crate::exit::Failure;
 
@@ -56,6 +56,7 @@ pub(super) struct Port {
     pub(super) address: SocketAddr,
     /// The certificates of other authorities that are in use.
     pub(super) foreign: watch::Receiver<Foreign>,
+    pub(super) server: Server,
 }
 
 impl Listener {
@@ -92,15 +93,16 @@ impl Port {
         let url = url::client_url(config, address, service.member_address.as_deref());
         tracing::info!(%address, url, "serving the etcd API");
         let server = Server::new(Arc::new(service.backend), url);
-        let foreign = files.subscribe();
-        let plain = config.allows_plain().then_some(Proof::PlainEtcd {
-            is_admin: config.anonymous_admin,
-        });
+        let port = Port {
+            address,
+            foreign: files.subscribe(),
+            server: server.clone(),
+        };
         let reception = Arc::new(Reception::new(
             server.clone(),
             gate,
             audit,
-            plain,
+            config.clone(),
             account,
             service.connections_max,
         ));
@@ -115,7 +117,7 @@ impl Port {
             };
             tokio::join!(server.run(), stop, reception.accept_all(entrance));
         });
-        Ok(Port { address, foreign })
+        Ok(port)
     }
 }
 

@@ -35,7 +35,12 @@ pub enum Proof<'a> {
     Password(&'a str, Credential),
     /// Nothing, at the HTTP endpoint on loopback.
     PlainHttp,
-    /// Nothing, at the etcd API on loopback.
+    /// TLS without a certificate, where `etcd.allow_without_cert` is set.
+    AnonymousTls {
+        /// `etcd.anonymous_admin`.
+        is_admin: bool,
+    },
+    /// Nothing, where the etcd API is served without TLS.
     PlainEtcd {
         /// `etcd.anonymous_admin`.
         is_admin: bool,
@@ -66,6 +71,8 @@ pub(super) struct Gate {
     denied: Mutex<Denied>,
     seen: Mutex<Seen>,
     doors: Callers,
+    /// What the settings of the etcd API give up, for `status`.
+    pub(super) warnings: Vec<String>,
 }
 
 struct Denied {
@@ -89,6 +96,7 @@ impl Gate {
             denied: denied.into(),
             seen: Mutex::default(),
             doors: doors::of(config),
+            warnings: doors::warnings(config),
         })
     }
 
@@ -123,8 +131,12 @@ impl Gate {
                 Principal::new(Role::Client, user).with_credential(password)
             }
             Proof::PlainHttp => nobody().with_credential(Credential::PlainHttp),
-            Proof::PlainEtcd { is_admin: true } => Principal::new(Role::Admin, ANONYMOUS_ADMIN),
-            Proof::PlainEtcd { is_admin: false } => nobody(),
+            Proof::PlainEtcd { is_admin: true } | Proof::AnonymousTls { is_admin: true } => {
+                Principal::new(Role::Admin, ANONYMOUS_ADMIN)
+            }
+            Proof::PlainEtcd { is_admin: false } | Proof::AnonymousTls { is_admin: false } => {
+                nobody()
+            }
         };
         Ok(Arc::new(Visitor {
             principal,

@@ -3,7 +3,7 @@
 //! On a loopback address it is plain HTTP and gives everybody who can connect the rights of the
 //! client `http`, which has only the status if the cluster has closed plain HTTP.
 //! On any other address it requires TLS and a client certificate, which has the same
-//! rights as over QUIC; only `/livez` and `/readyz` need none. While auth is enabled, a token from
+//! rights as over QUIC; only the probes need none. While auth is enabled, a token from
 //! `/login` takes the place of both. Web pages of others must not use the endpoint through a
 //! browser: a request with an `Origin` or from another site is refused, and on loopback one with a
 //! foreign `Host`.
@@ -17,6 +17,7 @@ mod cluster;
 mod conditions;
 mod connections;
 mod delete;
+mod health;
 mod history;
 mod idempotency;
 mod lease;
@@ -40,9 +41,8 @@ mod writer;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use axum::extract::RawQuery;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
@@ -55,7 +55,7 @@ use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::rights::Denials;
-use kvd_api::status::{NodeRole, NodeStatus, StorageState};
+use kvd_api::status::NodeStatus;
 use kvd_core::driver::answer_bytes;
 use kvd_etcd::Phase;
 use serde_json::{Value, json};
@@ -75,7 +75,7 @@ use super::gate::Gate;
 use super::asker::Asker;
 use super::clients::connection::Connection;
 use super::logins::Logins;
-use super::observe::metrics::{Format, Metrics, Peer};
+use super::observe::metrics::{Format, Metrics};
 use super::observe::recent::Recent;
 use crate::config::ClusterConfig;
 use crate::exit::Failure;
@@ -98,6 +98,8 @@ pub(super) struct Site {
     pub(super) gate: Arc<Gate>,
     pub(super) logins: Logins,
     pub(super) metrics: Arc<Metrics>,
+    /// The etcd API, for its metrics.
+    pub(super) etcd: Option<kvd_etcd::Server>,
     pub(super) recent: Arc<Recent>,
     pub(super) live: LiveCache,
     pub(super) pace: pace::Pace,
@@ -171,8 +173,9 @@ pub(super) async fn serve(listen: SocketAddr, site: Site) -> Result<SocketAddr, 
         )
         .route("/openapi.json", get(openapi::describe))
         .route("/metrics", get(metrics_text))
-        .route("/livez", get(alive))
-        .route("/readyz", get(ready))
+        .route("/livez", get(health::alive))
+        .route("/health", get(health::health))
+        .route("/readyz", get(health::ready))
         .fallback(no_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(axum::middleware::from_fn(write_headers::check))
@@ -325,77 +328,22 @@ fn status_json(status: &NodeStatus, health: &Health) -> Result<Value, serde_json
 /// For Prometheus.
 async fn metrics_text(endpoint: Endpoint, headers: HeaderMap) -> HttpResponse {
     let site = &endpoint.site;
-    let Some(overview) = site.asker.survey().await else {
+    let Some(mut registry) = site
+        .asker
+        .scrape(&site.metrics, &site.endpoint, site.etcd.is_some())
+        .await
+    else {
         return refused(Response::Refused(Refusal::Stopping));
     };
-    let peers = Peer::others(&overview.members, &site.node, &site.endpoint);
+    if let Some(etcd) = &site.etcd {
+        etcd.register_metrics(&mut registry);
+    }
     let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let format = Format::accepted(accept.unwrap_or_default());
-    let status = overview.own_status().clone();
-    let health = assess(&overview.survey());
-    match site.metrics.render(format, status, health, peers, None) {
+    match format.encode(&registry) {
         Ok(text) => ([(header::CONTENT_TYPE, format.content_type())], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
-}
-
-/// Alive as long as the loop answers. Other nodes do not matter, or an outage would make a
-/// supervisor restart healthy nodes.
-async fn alive(endpoint: Endpoint) -> HttpResponse {
-    if endpoint.site.asker.is_alive().await {
-        "ok\n".into_response()
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response()
-    }
-}
-
-/// Ready or not, with warnings in the body, and with `?verbose` also the checks that pass. Load
-/// balancers look only at the status code, and may add parameters of their own.
-async fn ready(endpoint: Endpoint, RawQuery(query): RawQuery) -> HttpResponse {
-    let response = endpoint.ask(Request::Health).await;
-    let Response::Health { healthy, reasons } = response else {
-        return refused(response);
-    };
-    // Such a node may have its links still, but no client can connect. The reasons name the end.
-    let has_ended = endpoint.site.endpoint.credentials().expires() < SystemTime::now();
-    let healthy = healthy && !has_ended;
-    let mut text = String::new();
-    if query.unwrap_or_default().split('&').any(is_verbose) {
-        let response = endpoint.ask(Request::Status).await;
-        let Response::Status(status) = response else {
-            return refused(response);
-        };
-        let line = |check: &str| format!("[+] {check} ok\n");
-        text.extend(passed(&status).map(line));
-    }
-    let code = if healthy {
-        StatusCode::OK
-    } else {
-        StatusCode::SERVICE_UNAVAILABLE
-    };
-    let line = |reason: &String| format!("[-] {reason}\n");
-    text.extend(reasons.iter().map(line));
-    text.push_str(if healthy { "ok\n" } else { "not ready\n" });
-    (code, text).into_response()
-}
-
-/// Whether a part of a query asks for `verbose`.
-fn is_verbose(part: &str) -> bool {
-    let (name, value) = part.split_once('=').unwrap_or((part, ""));
-    name == "verbose" && !matches!(value, "0" | "false")
-}
-
-/// The checks that a node passes. The reasons of a node that is not ready name the others.
-fn passed(status: &NodeStatus) -> impl Iterator<Item = &'static str> {
-    let checks = [
-        ("member", status.role != NodeRole::Removed),
-        ("leader", status.leader.is_some()),
-        ("disk", status.storage.state != StorageState::Full),
-        ("log", status.repair.is_none()),
-        ("state", status.state_hash.alarm.is_none()),
-    ];
-    let passed = checks.into_iter().filter(|(_, is_passed)| *is_passed);
-    passed.map(|(check, _)| check)
 }
 
 impl Endpoint {

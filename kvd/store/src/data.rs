@@ -20,6 +20,8 @@ pub(crate) struct Data {
     keys: CowMap<Key, Tag>,
     /// The sum of [`Record::memory_bytes`].
     records_bytes: u64,
+    /// Counts new values, for a metric.
+    pub(crate) writes: u64,
 }
 
 type Tag = u8;

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 use crate::history::History;
 use crate::store::Store;
 
+pub(crate) mod notes;
+
 /// Client URLs, alarms and the last compaction. Snapshots contain it: never change this type, but
 /// add a new one.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -84,6 +86,14 @@ impl Store {
                 Ok(())
             }
             EtcdChange::RaiseRevision { .. } => Err(OpResult::Overflow),
+            EtcdChange::HoldLearner { member } => {
+                self.hold_learner(member);
+                Ok(())
+            }
+            EtcdChange::NoteImport(import) => {
+                self.note_import(*import);
+                Ok(())
+            }
             _ => crate::unknown_variant(),
         };
         match done {

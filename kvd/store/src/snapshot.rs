@@ -8,7 +8,7 @@
 //!            version 4: Header, Members..., Sessions..., Machines..., Leases..., History,
 //!                       Past..., Changes..., LeasedData..., End
 //!            version 5: as version 4, with Etcd, Clock, Rights and LeaseOwners... after Changes
-//!            version 6: as version 5, with Guard, Authors... and MarkedData... for LeasedData...
+//!            version 6: as version 5, with Notes, Guard, Authors... and MarkedData... for LeasedData...
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -106,6 +106,8 @@ enum BlockKind {
     Authors = 17,
     /// Keys and values with their leases and marks, in place of `Data`.
     MarkedData = 18,
+    /// Imports from etcd, and learners that wait.
+    Notes = 19,
 }
 
 impl BlockKind {
@@ -129,6 +131,7 @@ impl BlockKind {
             BlockKind::Guard,
             BlockKind::Authors,
             BlockKind::MarkedData,
+            BlockKind::Notes,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -149,10 +152,11 @@ impl BlockKind {
             BlockKind::Clock => 9,
             BlockKind::Rights => 10,
             BlockKind::LeaseOwners => 11,
-            BlockKind::Guard => 12,
-            BlockKind::Authors => 13,
-            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 14,
-            BlockKind::End => 15,
+            BlockKind::Notes => 12,
+            BlockKind::Guard => 13,
+            BlockKind::Authors => 14,
+            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 15,
+            BlockKind::End => 16,
         }
     }
 
@@ -169,6 +173,7 @@ impl BlockKind {
             | BlockKind::History
             | BlockKind::Past
             | BlockKind::Changes => Feature::HISTORY.snapshot,
+            BlockKind::Notes => Feature::NOTES.snapshot,
             BlockKind::Etcd => Feature::ETCD.snapshot,
             BlockKind::Clock => Feature::AUTHORS.snapshot,
             BlockKind::Rights | BlockKind::LeaseOwners => Feature::RIGHTS.snapshot,

@@ -81,6 +81,9 @@ impl Store {
         if let Some(table) = self.etcd() {
             hasher.bytes(&codec::extend(Vec::new(), table));
         }
+        if let Some(notes) = self.notes.as_deref() {
+            hasher.bytes(&codec::extend(Vec::new(), notes));
+        }
         if self.rights.changed_at() > 0 || self.is_guarded() {
             hasher.word(self.rights.digest());
             hasher.word(self.leases.owners.len() as u64);

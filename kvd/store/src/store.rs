@@ -31,6 +31,7 @@ use super::record::Record;
 use super::rights::Rights;
 use super::session::{Decision, SessionTable};
 use super::transaction::{self, Undo};
+use crate::etcd::notes::Notes;
 use crate::machine::{Context, Machines};
 use crate::mark::Authors;
 
@@ -214,6 +215,7 @@ pub struct Store {
     /// `None` until the first [`Command::Clock`].
     pub(super) clock_offset_ms: Option<i64>,
     pub(super) authors: Authors,
+    pub(super) notes: Option<Arc<Notes>>,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -247,6 +249,7 @@ impl Store {
             rights: Arc::default(),
             clock_offset_ms: None,
             authors: Authors::default(),
+            notes: None,
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
@@ -644,6 +647,7 @@ impl Store {
     pub fn feature(&self) -> Feature {
         let parts = [
             (Feature::GUARD, self.is_guarded()),
+            (Feature::NOTES, self.notes.is_some()),
             (Feature::AUTHORS, self.clock_offset_ms.is_some()),
             (Feature::RIGHTS, self.rights.changed_at() > 0),
             (Feature::ETCD, self.etcd.is_some()),
@@ -654,6 +658,11 @@ impl Store {
         let used = parts.iter().filter(|(_, is_used)| *is_used);
         let latest = used.max_by_key(|(feature, _)| (feature.peer, feature.snapshot));
         latest.map_or(Feature::BASE, |(feature, _)| *feature)
+    }
+
+    /// How many values this store has written since it was loaded. It is no part of the state.
+    pub fn put_count(&self) -> u64 {
+        self.data.writes
     }
 
     pub(crate) fn is_guarded(&self) -> bool {

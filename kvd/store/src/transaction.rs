@@ -275,6 +275,7 @@ impl<'a> Changes<'a> {
         make: impl FnOnce(Numbers) -> Record,
     ) -> u64 {
         let revision = self.revision;
+        self.data.writes += 1;
         let (old, new) = self.data.write(key, |old| {
             make(Numbers::after(old, revision, lease, self.mark))
         });

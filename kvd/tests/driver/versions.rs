@@ -67,3 +67,22 @@ fn guard_begins_when_the_last_member_knows_it() {
     world.handle(1, present_peer_up(3));
     assert_eq!(guards(&mut world), [true; 3]);
 }
+
+#[test]
+fn clocks_are_compared_only_with_members_that_know_the_message() {
+    let mut world = beside_released_member();
+    for (id, minutes) in [(1, 0), (2, 60), (3, 120)] {
+        world.handle(id, Note::TimeOfDay(minutes * 60_000).into());
+    }
+    world.run(11_000 / kvd::driver::TICK_MS);
+    let warns = |id| {
+        world
+            .node(id)
+            .driver
+            .report()
+            .notes
+            .iter()
+            .any(|it| it.text.contains("minutes ahead"))
+    };
+    assert_eq!([1, 2, 3].map(warns), [false, true, false]);
+}

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519, PublicKeyData as _};
-use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
@@ -36,7 +35,7 @@ impl NewKey {
     ///
     /// If the system has no random numbers.
     pub fn generate() -> Result<NewKey, PkiError> {
-        let key = owner_key()?;
+        let key = generate()?;
         Ok(NewKey {
             pem: key.serialize_pem(),
             public: key.subject_public_key_info(),
@@ -62,21 +61,9 @@ impl fmt::Debug for NewKey {
     }
 }
 
-/// Makes the P-256 key of a node or a client. These keys sign handshakes, and Python's `grpcio`
-/// refuses Ed25519 there. It accepts an authority with such a key.
-pub(super) fn owner_key() -> Result<KeyPair, PkiError> {
+/// Makes a P-256 key. Java 11, BoringSSL and browsers refuse Ed25519.
+pub(super) fn generate() -> Result<KeyPair, PkiError> {
     Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
-}
-
-/// Makes the Ed25519 key of an authority.
-///
-/// ring generates PKCS#8 version 2, which contains the public key. OpenSSL 3.0 refuses it, and so
-/// do curl and Python.
-pub(super) fn authority_key() -> Result<KeyPair, PkiError> {
-    let mut secret = [0; SECRET_BYTES];
-    let random = SystemRandom::new().fill(&mut secret);
-    random.map_err(|_| rcgen::Error::RingUnspecified)?;
-    key_of(&secret)
 }
 
 fn key_of(secret: &[u8]) -> Result<KeyPair, PkiError> {
@@ -93,7 +80,7 @@ pub fn is_key_of(key_pem: &str, certificate: &CertificateDer<'_>) -> bool {
 }
 
 /// Converts a private key to the PEM that all tools can read. `None` if it has that format already,
-/// or was not made by kvd. Release `ed58980` wrote PKCS#8 version 2.
+/// or was not made by kvd. Release `ed58980` wrote PKCS#8 version 2, which OpenSSL 3.0 refuses.
 #[must_use]
 pub fn plain_key(pem: &str) -> Option<String> {
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;

@@ -14,4 +14,5 @@ mod repetition;
 mod shared;
 mod slow_clients;
 mod stops;
+mod surroundings;
 mod watches;

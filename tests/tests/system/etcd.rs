@@ -1,5 +1,6 @@
 //! The etcd v3 API, with etcd itself and with programs that were written for it.
 
+mod certificates;
 mod compared;
 mod compared_commands;
 mod crowd;
@@ -9,6 +10,8 @@ mod jetcd;
 mod kubernetes;
 mod passwords;
 mod patroni;
+mod probes;
 mod script;
+mod setups;
 mod suites;
 mod tools;

@@ -4,10 +4,10 @@
 use std::fs;
 use std::path::Path;
 
-use kvd_tests::{Binaries, Cluster, binaries};
+use kvd_tests::{Binaries, Cluster, Load, binaries, dump};
 use raft_net::pki::{CertificateFacts, NewKey, add_key};
 
-use crate::released::with_each_0_1_0;
+use crate::released::{with_each_0_1_0, with_each_since_0_1_1};
 use crate::upgrade::{assert_all_serve, upgrade};
 
 fn read(file: &Path) -> String {
@@ -149,5 +149,29 @@ fn node_is_renewed_although_its_key_cannot_be_replaced_and_starts_after_half_a_r
         assert!(!facts(&file).has_ed25519_key);
         restart(&mut cluster);
         cluster.kvctl_line("set k v").ok();
+    });
+}
+
+#[test]
+fn released_cluster_gets_a_p256_authority_without_a_failed_write() {
+    with_each_since_0_1_1(|release| {
+        let mut cluster = Cluster::builder().programs(&release.programs).build();
+        (0..2).for_each(|node| upgrade(&mut cluster, node));
+        cluster.programs = binaries().clone();
+        let files = cluster.etcd_files();
+        assert!(facts(&files.ca).has_ed25519_key);
+        let load = Load::writing(&cluster, 2, "k");
+        for line in ["cert renew --authority", "cert retire"] {
+            load.wait_for_each(5);
+            cluster.kvctl_line(line).ok();
+            load.use_credentials(
+                &raft_net::Credentials::load_files(&files.ca, &files.cert, &files.key).unwrap(),
+            );
+        }
+        load.wait_for_each(5);
+        let written = load.finish();
+        assert_eq!(written.failures(), [""; 0]);
+        written.check(&dump(&cluster));
+        assert!(!facts(&files.ca).has_ed25519_key);
     });
 }

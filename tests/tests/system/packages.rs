@@ -18,7 +18,7 @@ const LIBRARIES: [(&str, [&str; 2]); 11] = [
     ("kvd-store", ["belongs to user 7", "belongs to user 7"]),
     ("kvd-timeline", ["n1", "n1"]),
     ("kvd-etcd-proto", ["color 5", "color 5"]),
-    ("kvd-etcd", ["etcd 3.6", "etcd 3.6"]),
+    ("kvd-etcd", ["etcd 3.7", "etcd 3.7"]),
     ("kvd-client", ["000001: 2 apples", "000002: 2 apples"]),
     ("kvd", ["bob gets ticket 2", "bob gets ticket 4"]),
     (

@@ -85,7 +85,7 @@ impl From<SaveError> for Fault {
             SaveError::Damaged { error: ref why, .. } => {
                 let help = if why.is_newer() {
                     "read it with a newer kvctl"
-                } else if let BackupError::NotABackup { .. } = why {
+                } else if let BackupError::NotABackup { .. } | BackupError::EtcdSnapshot = why {
                     "backups are made by kvctl backup save"
                 } else {
                     "take another backup: this one cannot be restored"

@@ -228,11 +228,15 @@ async fn join(
     let (before, after) = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
     new_node::check_files(&new)?;
     let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
+    let is_adopted = new
+        .iter()
+        .any(|new| table.members.iter().any(|it| it.address.id == new.node.id));
     let mut changed = Changed {
         done: format!(
             "{}: added as a learner; {} automatically once it has caught up",
             names.join(", "),
             match &replaces {
+                None if is_adopted => "unless it waits for member promote, it votes".to_owned(),
                 None => "votes".to_owned(),
                 Some(old) => format!("takes the place of {old}"),
             }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use kvd_etcd_proto::client::Client;
-use kvd_etcd_proto::client::tonic::transport::ClientTlsConfig;
 use kvd_etcd_proto::client::tonic::{Code, Status};
 use kvd_etcd_proto::{
     DeleteRangeRequest, DeleteRangeResponse, Empty, Error, Method, PutRequest, PutResponse,
     RangeRequest, RangeResponse, StatusResponse,
 };
+use raft_net::ForeignClient;
 
 use super::store::{self, Connections};
 use crate::cli::{Consistency, EtcdAccessArgs, Global};
@@ -122,7 +122,7 @@ impl Etcd {
     }
 
     async fn dial(&self, member: &Member) -> Result<Client, Status> {
-        let channel = member.endpoint.connect().await;
+        let channel = member.connect().await;
         let channel = channel.map_err(|error| Status::unavailable(root_cause(&error)))?;
         self.access.log_in(Client::new(channel)).await
     }
@@ -163,7 +163,7 @@ impl Connection {
     }
 }
 
-fn tls_of_cluster(global: &Global) -> Result<ClientTlsConfig, Fault> {
+fn tls_of_cluster(global: &Global) -> Result<ForeignClient, Fault> {
     let files = certificate_files(global)?;
     etcd::tls_of_files(&files.ca, Some((&files.cert, &files.key)))
 }

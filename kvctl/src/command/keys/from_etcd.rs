@@ -1,14 +1,16 @@
 //! `kvctl import --from-etcd`: copies a running etcd at one revision, and can follow its changes.
 //!
-//! Every step can be repeated, so a second run after an interruption needs no record of the first.
+//! Every step can be repeated, so a second run completes an interrupted one.
 
 mod batch;
 mod copy;
 mod follow;
+mod inspection;
 mod lag;
 mod leases;
 mod listing;
 mod mirror;
+mod newer;
 mod report;
 mod revisions;
 mod source;
@@ -24,7 +26,6 @@ use self::follow::{Follower, Stop};
 use self::leases::Leases;
 use self::listing::Listing;
 use self::mirror::Mirror;
-use self::report::Others;
 use self::source::Source;
 use crate::cli::{EtcdArgs, Global, ImportArgs};
 use crate::command::confirm::{confirm, name_cluster};
@@ -101,25 +102,22 @@ impl Import<'_> {
         if self.source.has_users().await? {
             report::warn_of_users();
         }
-        if self.args.dry_run {
-            return self.dry_run().await;
-        }
         leases.refuse_same_cluster().await?;
-        self.confirm_pruning(global).await?;
-        let summary = report::summary(self.transfer(mirror, leases).await?, &self.args.etcd);
-        Ok(Answer::confirmed(summary, &self.printer))
-    }
-
-    async fn dry_run(&self) -> Result<Answer, Fault> {
-        let revision = self.source.revision().await?;
-        let mut listing = Listing::new(self.source, self.client, revision);
-        let mut keys = 0;
-        let mut others = Others::new(self.args.etcd.prune);
-        while let Some(page) = listing.next().await? {
-            keys += page.of_etcd.len() as u64;
-            others.count(&page.others);
+        let found = inspection::inspect(self.source, self.client, &self.args.etcd).await?;
+        if self.args.dry_run {
+            return Ok(Answer::done(report::preview(
+                found.etcd_revision,
+                found.keys,
+                &found.others,
+                found.newer.as_ref(),
+            )));
         }
-        Ok(Answer::done(report::preview(revision, keys, &others)))
+        self.confirm_pruning(global).await?;
+        let summary = report::summary(
+            self.transfer(mirror, leases, found.revision).await?,
+            &self.args.etcd,
+        );
+        Ok(Answer::confirmed(summary, &self.printer))
     }
 
     async fn confirm_pruning(&self, global: &Global) -> Result<(), Fault> {
@@ -143,12 +141,13 @@ impl Import<'_> {
         &self,
         mirror: &mut Mirror<'_>,
         leases: &Leases<'_>,
+        checked: u64,
     ) -> Result<ImportedFromEtcd, Fault> {
         let began = Instant::now();
         let mut revision = self.source.revision().await?;
         mirror.begin(revision).await?;
         let listing = Listing::new(self.source, self.client, revision);
-        let copier = Copier::new(self.source, self.args, self.printer);
+        let copier = Copier::new(self.source, self.args, checked, self.printer);
         let copied = copier.run(listing, mirror).await?;
         let mut changes = 0;
         if self.args.etcd.follow {
@@ -157,7 +156,7 @@ impl Import<'_> {
             self.printer.note(report::following(copied.keys, revision));
             (revision, changes) = follower.run(mirror, &self.stop).await?;
         }
-        let (etcd_revision, kvd_revision) = mirror.finish().await?;
+        let (etcd_revision, kvd_revision) = mirror.finish(revision).await?;
         Ok(ImportedFromEtcd {
             keys: copied.keys,
             bytes: copied.bytes,
@@ -174,13 +173,13 @@ impl Import<'_> {
     }
 }
 
-/// Empty for all keys.
 fn access(args: &ImportArgs) -> Result<Access, Fault> {
     let tls = etcd::tls(&args.etcd_access)?;
     let login = etcd::login(&args.etcd_access)?;
     Access::new("--from-etcd", &args.etcd.from_etcd, tls.as_ref(), login)
 }
 
+/// Empty for all keys.
 fn prefix(args: &EtcdArgs) -> Result<Bytes, Fault> {
     match args.prefix.clone().map(argument) {
         // It may be a variable that is not set, and `--prune` would then apply to all keys.

@@ -115,6 +115,9 @@ impl Command {
             Command::Etcd(EtcdChange::Compact { .. }) => {
                 keyless(Feature::ETCD, Compact).using_reserve()
             }
+            Command::Etcd(EtcdChange::HoldLearner { .. } | EtcdChange::NoteImport(_)) => {
+                keyless(Feature::NOTES, Operate)
+            }
             Command::Etcd(EtcdChange::Alarm { .. }) => keyless(Feature::ETCD, Operate),
             Command::Etcd(EtcdChange::Publish { url, .. }) => {
                 Row::new(Feature::ETCD, Operate, Parts::One(Part::Url(url)))

@@ -103,7 +103,7 @@ impl Denials {
     pub fn find(&self, who: PrincipalRef<'_>) -> Option<Denial> {
         if self.names.is_empty() && self.cut_offs.is_empty()
             || who.role == Role::Internal
-            || who.is_anonymous()
+            || who.is_anonymous() && who.key().is_none()
         {
             return None;
         }

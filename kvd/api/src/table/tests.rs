@@ -55,7 +55,8 @@ SeenClients      Operate 5 Nothing      Certificates Other false 0
 Memory           Status  6 Nothing      Driver       Other false 0
 Guard       ManageRights 6 ClusterState Driver       Other false 0
 Callers          Operate 6 Nothing      Certificates Other false 0
-Authored         Read    6 ClusterState Driver       Other false 1";
+Authored         Read    6 ClusterState Driver       Other false 1
+Imports          Operate 6 ClusterState Driver       Other false 0";
 
 fn write(command: &Command) -> Request {
     Request::Write {

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use kvd_api::etcd;
 use kvd_api::wording::counted;
 use serde::{Deserialize, Serialize};
 
@@ -94,6 +95,9 @@ pub enum BackupError {
         /// What is wrong with the snapshot.
         error: SnapshotError,
     },
+    /// The file is a snapshot of etcd.
+    #[error("not a backup; {}", etcd::SNAPSHOT_ADVICE)]
+    EtcdSnapshot,
 }
 
 impl BackupError {
@@ -214,6 +218,9 @@ impl Front {
     fn wanted(&self) -> Result<usize, BackupError> {
         if self.buffer.len() < PRELUDE_BYTES {
             return Ok(PRELUDE_BYTES);
+        }
+        if etcd::is_snapshot(&self.buffer) {
+            return Err(BackupError::EtcdSnapshot);
         }
         if self.buffer[..8] != MAGIC {
             let found = self.buffer[..8].to_vec();

@@ -125,6 +125,21 @@ impl Client {
         }
     }
 
+    /// The records of imports from etcd, as in [`Response::Imports`]. Older releases keep none.
+    #[doc(hidden)]
+    pub async fn imports(&self) -> Result<Option<Vec<kvd_api::etcd::Import>>, ClientError> {
+        let request = Request::Imports {
+            consistency: Consistency::Linearizable,
+            timeout_ms: ATTEMPT_MS,
+        };
+        match self.request(Call::Other(request)).await {
+            Ok(Response::Imports(imports)) => Ok(imports),
+            Ok(_) => Err(unexpected()),
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(Some(Vec::new())),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Asks whether this client may read or write some keys. It costs a write, and touches no key.
     ///
     /// # Errors

@@ -241,6 +241,12 @@ impl Reads {
             Wanted::Rights => {
                 Response::Rights(Box::new(replica.store.rights().table().without_secrets()))
             }
+            Wanted::Imports => Response::Imports(
+                replica
+                    .store
+                    .etcd()
+                    .map(|_| replica.store.imports().to_vec()),
+            ),
             Wanted::Guard => {
                 Response::Guard(replica.store.rights().table().guard.clone().map(Box::new))
             }

@@ -1,5 +1,6 @@
 //! A node's reports about itself: status, health and notes.
 
+pub(super) mod clocks;
 pub(super) mod durations;
 pub(super) mod slow_disk;
 pub(super) mod standstill;
@@ -7,8 +8,10 @@ pub(super) mod standstill;
 use std::collections::BTreeMap;
 
 use kvd_api::cause::Phrase;
+use kvd_api::etcd::Alarm;
 use kvd_api::feature::Feature;
 use kvd_api::health::Vitals;
+use kvd_api::health::probe::{Trouble, Troubles};
 use kvd_api::protocol::{Concern, Response};
 use kvd_api::status::{NodeRole, NodeStatus, StateHash, StorageState, StorageStatus};
 use raft_core::{NodeId, Role};
@@ -144,7 +147,8 @@ impl Driver {
 
     /// Whether the cluster serves, as this node sees it, with any warnings.
     pub(super) fn health(&self) -> Response {
-        let mut reasons = self.troubles();
+        let mut reasons = Vec::from_iter(self.troubles().into_iter().map(|(_, why)| why));
+        reasons.extend(standstill::hanging_disk(&self.replica));
         reasons.extend(self.drained());
         let healthy = reasons.is_empty();
         let line = |concern: Concern| format!("{}: {}", concern.member, concern.text);
@@ -160,7 +164,11 @@ impl Driver {
             member: self.replica.options.name.clone(),
             text,
         };
-        let mut concerns: Vec<Concern> = self.troubles().into_iter().map(own).collect();
+        let mut concerns: Vec<Concern> = self
+            .troubles()
+            .into_iter()
+            .map(|(_, why)| own(why))
+            .collect();
         concerns.extend(self.peers.concerns(&self.replica));
         MemberReport {
             status: self.status(),
@@ -192,33 +200,75 @@ impl Driver {
         self.replica.versions.peer_knows(peer, feature)
     }
 
+    /// What the probes of this node look at.
+    pub fn probe(&self) -> Troubles {
+        let (replica, mut troubles) = (&self.replica, self.troubles());
+        troubles.extend(standstill::hanging_disk(replica).map(|why| (Trouble::Stuck, why)));
+        troubles.extend(self.drained().map(|why| (Trouble::Drained, why)));
+        if !replica.is_removed() && !replica.node.configuration().is_voter(replica.id) {
+            troubles.push((Trouble::Learner, "this node is a learner".into()));
+        }
+        for (_, alarm) in replica.store.etcd().into_iter().flat_map(|it| it.alarms()) {
+            let trouble = match alarm {
+                Alarm::NoSpace => Trouble::NoSpace,
+                Alarm::Corrupt => Trouble::Corrupt,
+            };
+            troubles.push((trouble, format!("{} was raised by hand", trouble.words())));
+        }
+        troubles
+    }
+
     /// Why this node cannot serve.
-    fn troubles(&self) -> Vec<String> {
+    fn troubles(&self) -> Troubles {
         let replica = &self.replica;
         let mut reasons = Vec::new();
         if replica.is_removed() {
-            reasons.push("this node was removed from the cluster".into());
+            reasons.push((
+                Trouble::OutOfService,
+                "this node was removed from the cluster".into(),
+            ));
         } else if replica.leader.is_none() {
-            reasons.push(replica.no_leader().to_string());
+            reasons.push((Trouble::NoLeader, replica.no_leader().to_string()));
         } else if let Some(leader) = replica.leader.filter(|leader| *leader != replica.id)
             && !replica.node.configuration().is_voter(replica.id)
             && !replica.links.contains(&leader)
         {
             // Only a node that stands for election forgets its leader.
             let leader = replica.name_of(leader);
-            reasons.push(format!("no connection to the leader {leader}"));
+            reasons.push((
+                Trouble::NoLeader,
+                format!("no connection to the leader {leader}"),
+            ));
         }
         if replica.space.is_short() {
-            reasons.push("no space left for the log".into());
+            reasons.push((Trouble::NoSpace, "no space left for the log".into()));
         }
-        reasons.extend(self.standstill.text(replica));
+        reasons.extend(
+            self.standstill
+                .text(replica)
+                .map(|why| (Trouble::Stuck, why)),
+        );
         if let Some(repair) = replica.repair_progress() {
-            reasons.push(repair.to_string());
+            reasons.push((Trouble::OutOfService, repair.to_string()));
         }
-        reasons.extend(self.quarantine.why_no_state(replica));
-        reasons.extend(replica.second_history.clone());
+        let no_state = if replica.is_quarantined {
+            Trouble::Corrupt
+        } else {
+            Trouble::OutOfService
+        };
+        reasons.extend(
+            self.quarantine
+                .why_no_state(replica)
+                .map(|why| (no_state, why)),
+        );
+        reasons.extend(
+            replica
+                .second_history
+                .clone()
+                .map(|why| (Trouble::OutOfService, why)),
+        );
         if replica.stopping.is_some() {
-            reasons.push("the node is stopping".into());
+            reasons.push((Trouble::OutOfService, "the node is stopping".into()));
         }
         reasons
     }
@@ -234,6 +284,7 @@ impl Driver {
         let certificates = self.certificate_warnings.iter().cloned();
         let all = certificates.chain(backup).chain(self.drained());
         all.chain(self.replica.other_line.clone())
+            .chain(self.clocks.warning(&self.replica))
             .map(note)
             .chain(Budgets::of(&self.replica).warnings())
             .collect()

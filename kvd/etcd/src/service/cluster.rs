@@ -1,5 +1,6 @@
 //! The service `Cluster`, and the transfer of leadership.
 
+use kvd_api::etcd::EtcdChange;
 use kvd_api::members::MemberState;
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Refusal, Request, Response};
 use kvd_etcd_proto::{
@@ -17,13 +18,17 @@ pub(crate) async fn list(call: &Call, request: MemberListRequest) -> Result<Answ
     all_members(call, !request.linearizable).await
 }
 
-/// A new member is always a learner, and becomes a voter when it has caught up. It needs a bundle
-/// from `kvctl` to start.
+/// A new member begins as a learner, and stays one if that is asked for. It needs a bundle from
+/// `kvctl` to start.
 pub(crate) async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer, Status> {
     let address = free_address(call, &request.peer_urls, None).await?;
     let new =
         MemberAddress::named_after(&address, rand::random()).map_err(|_| Error::MemberBadUrls)?;
     let id = new.id;
+    if request.is_learner {
+        call.propose(&EtcdChange::HoldLearner { member: id }.into())
+            .await?;
+    }
     change(call, MemberRequest::Add(new)).await?;
     let members = members(call, false).await?;
     Ok(call.answer(&MemberAddResponse {

@@ -68,7 +68,7 @@ pub(crate) async fn delete(call: &Call, request: DeleteRangeRequest) -> Result<A
 }
 
 pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Status> {
-    let txn = translate::txn(&request)?;
+    let txn = translate::txn(&request, call.shared.node.standing().limits.txn_ops)?;
     let outcome = match txn.writes() {
         true => write(call, txn, request.encoded_len()).await?,
         false => read(call, txn, translate::is_serializable(&request)).await?,
@@ -103,7 +103,7 @@ async fn read(call: &Call, txn: NestedTxn, is_local: bool) -> Result<Outcome, St
 
 /// `bytes`: the size of the request.
 async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Status> {
-    if bytes > nested::VALUE_BYTES {
+    if bytes > call.shared.node.standing().request_bytes_max() {
         return Err(Error::RequestTooLarge.into());
     }
     call.check_alarms(txn.actions().any(|it| matches!(it, Action::Put { .. })))?;

@@ -17,6 +17,7 @@ use tonic::Status;
 use super::keys;
 use crate::call::Call;
 use crate::pace::Pace;
+use crate::probes::why_not_ready;
 use crate::wire::Answer;
 use crate::{ETCD_VERSION, refusals};
 
@@ -42,6 +43,14 @@ async fn list_alarms(call: &Call, named: &AlarmMember) -> Result<Vec<AlarmMember
         false => Some(call.view(false).await?),
     };
     let mut alarms = all_alarms(call, view.as_deref());
+    // `etcdctl endpoint health` makes a read, which needs no disk, and takes an empty list for health.
+    if alarms.is_empty()
+        && let Some(why) = why_not_ready(&call.shared).await
+    {
+        return Err(Status::unavailable(format!(
+            "kvd: this node is not ready: {why}"
+        )));
+    }
     alarms.retain(|it| named.alarm == AlarmType::None as i32 || it.alarm == named.alarm);
     Ok(alarms)
 }
@@ -131,9 +140,12 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
         };
         format!("memberID:{} alarm:{name} ", it.member_id)
     });
-    let size = view
-        .map_or(0, |view| view.store.snapshot_bytes())
-        .cast_signed();
+    // Clients take 0 for "not set".
+    let (size, quota) = match call.ask(Request::Memory).await {
+        Response::Memory(memory) => (memory.data_bytes().max(1), memory.data_limit_bytes),
+        _ => (view.map_or(0, |view| view.store.snapshot_bytes()), 0),
+    };
+    let [size, quota] = [size, quota].map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
     Ok(call.answer(&StatusResponse {
         header: call.present_header(),
         version: ETCD_VERSION.to_owned(),
@@ -146,7 +158,7 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
         db_size_in_use: size,
         is_learner: status.role == NodeRole::Learner,
         storage_version: ETCD_VERSION.to_owned(),
-        db_size_quota: 0,
+        db_size_quota: quota,
         downgrade_info: Some(DowngradeInfo::default()),
     }))
 }

@@ -17,12 +17,8 @@ use super::read_ahead::Source;
 use super::{Bounds, Encoding, STALL_MAX, Wire, late, take_bytes};
 use crate::pace;
 
-/// The largest message of gRPC that is read, as in etcd. Writes have a lower limit.
-const MESSAGE_BYTES_MAX: usize = 2 << 20;
-
-/// The largest JSON that is read: such a message in base64, with room for names.
-const JSON_BYTES_MAX: usize = 3 << 20;
-
+/// By how much a message that is read may exceed the largest write, as in etcd.
+const OVERHEAD_BYTES: usize = 512 << 10;
 /// A longer request may take more than a slice to decode. A longer write needs a share of memory.
 const SHORT_BYTES: usize = 16 << 10;
 
@@ -35,6 +31,7 @@ pub(crate) struct Incoming {
     encoding: Encoding,
     buffer: BytesMut,
     scanner: Scanner,
+    message_bytes_max: usize,
     bounds: Arc<Bounds>,
     /// The share of the buffer in what the connection may hold, and all connections.
     charge: Option<[OwnedSemaphorePermit; 2]>,
@@ -58,6 +55,7 @@ impl Incoming {
             encoding,
             buffer: BytesMut::new(),
             scanner: Scanner::default(),
+            message_bytes_max: bounds.node.standing().request_bytes_max() + OVERHEAD_BYTES,
             bounds,
             charge: None,
             complete_by: None,
@@ -130,7 +128,9 @@ impl Incoming {
                 let decoded = json::decode::<T>(&bytes)
                     .map_err(|error| Status::invalid_argument(error.to_string()));
                 // The gateway of etcd passes the message on over gRPC.
-                decoded.and_then(|message| check_size(message.encoded_len()).map(|()| message))
+                decoded.and_then(|message| {
+                    check_size(message.encoded_len(), self.message_bytes_max).map(|()| message)
+                })
             }
         };
         // Only transactions can be nested. Both decoders name their limit only in the text.
@@ -145,8 +145,10 @@ impl Incoming {
     async fn next_bytes(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             let message = match self.encoding {
-                Encoding::Protobuf => split_grpc(&mut self.buffer)?,
-                Encoding::Json => self.scanner.split(&mut self.buffer)?,
+                Encoding::Protobuf => split_grpc(&mut self.buffer, self.message_bytes_max)?,
+                Encoding::Json => self
+                    .scanner
+                    .split(&mut self.buffer, as_json(self.message_bytes_max))?,
             };
             if message.is_some() {
                 self.complete_by = None;
@@ -226,8 +228,10 @@ impl Incoming {
                 Some(mut length) => PREFIX_BYTES + length.get_u32() as usize,
                 None => received,
             },
-            (Encoding::Json, Some(left)) => received + left.min(JSON_BYTES_MAX as u64) as usize,
-            (Encoding::Json, None) if received > SHORT_BYTES => JSON_BYTES_MAX,
+            (Encoding::Json, Some(left)) => {
+                received + left.min(as_json(self.message_bytes_max) as u64) as usize
+            }
+            (Encoding::Json, None) if received > SHORT_BYTES => as_json(self.message_bytes_max),
             (Encoding::Json, None) => received,
         }
     }
@@ -245,7 +249,7 @@ impl Incoming {
 }
 
 /// Takes the first message, if it is complete. A large one is refused before it arrives.
-fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
+fn split_grpc(buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>, Status> {
     let Some(mut prefix) = buffer.get(..PREFIX_BYTES) else {
         return Ok(None);
     };
@@ -254,7 +258,7 @@ fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
     if is_compressed {
         return Err(Status::unimplemented("grpc: compression is not supported"));
     }
-    check_size(bytes)?;
+    check_size(bytes, bytes_max)?;
     if buffer.len() < PREFIX_BYTES + bytes {
         return Ok(None);
     }
@@ -262,12 +266,17 @@ fn split_grpc(buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
     Ok(Some(buffer.split_to(bytes).freeze()))
 }
 
-fn check_size(bytes: usize) -> Result<(), Status> {
-    if bytes <= MESSAGE_BYTES_MAX {
+/// The length of a message in base64, with room for names.
+fn as_json(bytes: usize) -> usize {
+    bytes / 2 * 3
+}
+
+fn check_size(bytes: usize, bytes_max: usize) -> Result<(), Status> {
+    if bytes <= bytes_max {
         Ok(())
     } else {
         Err(Status::resource_exhausted(format!(
-            "grpc: received message larger than max ({bytes} vs. {MESSAGE_BYTES_MAX})"
+            "grpc: received message larger than max ({bytes} vs. {bytes_max})"
         )))
     }
 }
@@ -282,10 +291,10 @@ struct Scanner {
 }
 
 impl Scanner {
-    fn split(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, Status> {
+    fn split(&mut self, buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>, Status> {
         while let Some(&byte) = buffer.get(self.scanned) {
             self.scanned += 1;
-            if self.scanned > JSON_BYTES_MAX {
+            if self.scanned > bytes_max {
                 return Err(Error::RequestTooLarge.into());
             }
             if self.ends_with(byte) {
@@ -323,7 +332,9 @@ mod tests {
             let mut found = Vec::new();
             for piece in text.as_bytes().chunks(piece_bytes) {
                 buffer.extend_from_slice(piece);
-                found.extend(std::iter::from_fn(|| scanner.split(&mut buffer).unwrap()));
+                found.extend(std::iter::from_fn(|| {
+                    scanner.split(&mut buffer, usize::MAX).unwrap()
+                }));
             }
             assert_eq!(found, objects, "pieces of {piece_bytes}");
         }

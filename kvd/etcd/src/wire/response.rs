@@ -78,7 +78,13 @@ pub(crate) fn refusal(encoding: Encoding, status: &Status) -> Response<Body> {
     }
     let (code, text) = (status.code() as i32, status.message());
     let body = json!({ "error": text, "code": code, "message": text, "details": [] });
-    json(http_code(status.code()), body.to_string())
+    let mut response = json(http_code(status.code()), body.to_string());
+    if status.code() == Code::Unauthenticated {
+        response
+            .headers_mut()
+            .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    response
 }
 
 fn http_code(code: Code) -> StatusCode {

@@ -15,10 +15,12 @@ impl Reader<'_> {
         let certificate = self.etcd_certificate();
         let client_ca = self.path_or_none("etcd.client_ca");
         let client_crl = self.path_or_none("etcd.client_crl");
-        let anonymous_admin = self.parse("etcd.anonymous_admin", |text| {
-            text.parse()
-                .map_err(|_| "is neither true nor false".to_owned())
-        });
+        let anonymous_admin = self.flag("etcd.anonymous_admin");
+        let (without_tls, without_cert) = (
+            self.flag("etcd.allow_without_tls"),
+            self.flag("etcd.allow_without_cert"),
+        );
+        let (allow_without_tls, allow_without_cert) = (without_tls?, without_cert?);
         let (advertise, certificate, client_ca) = (advertise?, certificate?, client_ca?);
         let (client_crl, anonymous_admin) = (client_crl?, anonymous_admin?);
         if client_crl.is_some() && client_ca.is_none() {
@@ -34,6 +36,8 @@ impl Reader<'_> {
             client_ca,
             client_crl,
             anonymous_admin,
+            allow_without_tls,
+            allow_without_cert,
         });
         match &config {
             Some(config) if !config.allows_plain() => self.check_beyond_loopback(config),
@@ -44,6 +48,13 @@ impl Reader<'_> {
             Some(_) | None => {}
         }
         Some(config)
+    }
+
+    fn flag(&mut self, path: &'static str) -> Option<bool> {
+        self.parse(path, |text| {
+            text.parse()
+                .map_err(|_| "is neither true nor false".to_owned())
+        })
     }
 
     fn etcd_certificate(&mut self) -> Option<Option<EtcdCertificate>> {
@@ -62,7 +73,7 @@ impl Reader<'_> {
 
     fn check_beyond_loopback(&mut self, config: &EtcdConfig) {
         let why = format!("etcd.listen ({}) is not on loopback", config.listen);
-        if config.anonymous_admin {
+        if config.anonymous_admin && !config.allows_anonymous() {
             self.problem(
                 "etcd.anonymous_admin",
                 "etcd.anonymous_admin cannot be used".to_owned(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kvd_account::Account;
 use kvd_api::auth::Principal;
 use kvd_api::etcd::Alarm;
-use kvd_api::health::assess;
+use kvd_api::health::probe::Troubles;
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::PasswordHash;
 use kvd_etcd::{BoxFuture, LoginFailure, Standing};
@@ -24,7 +24,7 @@ use crate::node::gate::Gate;
 use crate::node::intake::Share;
 use crate::node::known_problems::{KnownProblems, words};
 use crate::node::logins::{LoginError, Logins};
-use crate::node::observe::metrics::{EtcdFacts, Format, Metrics, Peer};
+use crate::node::observe::metrics::{Format, Metrics};
 use kvd_core::driver::Driver;
 
 pub(in crate::node) struct Backend {
@@ -118,6 +118,10 @@ impl kvd_etcd::Node for Backend {
         Box::pin(self.asker.connector.view(freshness, timeout_ms))
     }
 
+    fn troubles(&self, is_local: bool) -> BoxFuture<'_, Troubles> {
+        Box::pin(self.asker.troubles(is_local))
+    }
+
     fn connect(&self, principal: Principal) -> Arc<dyn kvd_etcd::Connection> {
         Arc::new(ConcurrentConnection::new(
             self.asker.connector.open(principal),
@@ -126,16 +130,12 @@ impl kvd_etcd::Node for Backend {
 
     fn metrics(&self) -> BoxFuture<'_, Option<String>> {
         Box::pin(async {
-            let overview = self.asker.survey().await?;
-            let view = self.view(Freshness::Local, 0).await.ok();
-            let facts = EtcdFacts::of(view.as_ref().map(|view| &view.store));
-            let status = overview.own_status().clone();
-            let health = assess(&overview.survey());
-            let peers = Peer::others(&overview.members, &status.name, &self.endpoint);
-            let rendered =
-                self.metrics
-                    .render(Format::Prometheus, status, health, peers, Some(facts));
-            rendered
+            let registry = self
+                .asker
+                .scrape(&self.metrics, &self.endpoint, true)
+                .await?;
+            Format::Prometheus
+                .encode(&registry)
                 .inspect_err(|error| tracing::error!(%error, "metrics not encoded"))
                 .ok()
         })

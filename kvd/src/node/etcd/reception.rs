@@ -18,6 +18,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use super::places::{Loan, Place, Places};
+use crate::config::EtcdConfig;
 use crate::node::audit::Audit;
 use crate::node::entrance::Entrance;
 use crate::node::farewell::Presence;
@@ -42,8 +43,8 @@ pub(super) struct Reception {
     server: Server,
     gate: Arc<Gate>,
     audit: Arc<Audit>,
-    /// `None` if TLS is required.
-    plain: Option<Proof<'static>>,
+
+    config: EtcdConfig,
     places: Places,
     problems: KnownProblems,
 }
@@ -56,7 +57,7 @@ struct Guest {
 
 /// A connection whose protocol is known.
 enum Opened {
-    Plain(TcpStream, Proof<'static>),
+    Plain(TcpStream),
     Secure(Box<SecureStream<TcpStream>>),
     /// Plain where TLS is required.
     Refused(TcpStream),
@@ -69,7 +70,7 @@ impl Reception {
         server: Server,
         gate: Arc<Gate>,
         audit: Arc<Audit>,
-        plain: Option<Proof<'static>>,
+        config: EtcdConfig,
         account: Arc<Account>,
         connections_max: usize,
     ) -> Reception {
@@ -77,7 +78,7 @@ impl Reception {
             server,
             gate,
             audit,
-            plain,
+            config,
             places: Places::new(connections_max, account),
             problems: KnownProblems::default(),
         }
@@ -102,10 +103,18 @@ impl Reception {
             () = guest.seat.lost() => Err(io::Error::other("the client did not begin in time")),
         };
         match opened {
-            Ok(Opened::Plain(stream, proof)) => self.serve(stream, guest, proof).await,
+            Ok(Opened::Plain(stream)) => {
+                let is_admin = self.is_admin(&guest);
+                self.serve(stream, guest, Proof::PlainEtcd { is_admin })
+                    .await;
+            }
             Ok(Opened::Secure(stream)) => self.serve_secure(stream, guest).await,
             Ok(Opened::Refused(stream)) => {
-                self.refuse(guest.remote, None, "TLS is required beyond loopback");
+                self.refuse(
+                    guest.remote,
+                    None,
+                    "TLS is required beyond loopback, unless etcd.allow_without_tls is set",
+                );
                 tokio::select! {
                     // The connection is over in any case.
                     _ = ask_for_tls(stream) => {}
@@ -115,7 +124,7 @@ impl Reception {
             Ok(Opened::Closed) => {}
             Err(error) => {
                 self.audit.handshake_failed("etcd", guest.remote, &error);
-                self.log_refusal(guest.remote, &error.to_string());
+                self.log_refusal(guest.remote, &raft_net::explain_handshake(&error));
             }
         }
     }
@@ -126,7 +135,7 @@ impl Reception {
         if !matches!(stream.peek(&mut first).await, Ok(1)) {
             return Ok(Opened::Closed);
         }
-        match (first, self.plain) {
+        match (first, self.config.allows_plain()) {
             ([TLS_HANDSHAKE], _) => {
                 let foreign = self.gate.foreign.borrow().clone();
                 Ok(Opened::Secure(
@@ -137,21 +146,29 @@ impl Reception {
                         .into(),
                 ))
             }
-            (_, Some(proof)) => Ok(Opened::Plain(stream, proof)),
-            (_, None) => Ok(Opened::Refused(stream)),
+            (_, true) => Ok(Opened::Plain(stream)),
+            (_, false) => Ok(Opened::Refused(stream)),
         }
     }
 
     async fn serve_secure(self: Arc<Self>, stream: Box<SecureStream<TcpStream>>, guest: Guest) {
         let chain = stream.chain().to_vec();
-        if chain.is_empty() {
-            return self.serve_without_certificate(stream, guest).await;
-        }
-        let proof = match self.gate.endpoint.credentials().has_issued(&chain) {
-            true => Proof::Certificate(&chain),
+        let proof = match chain.is_empty() {
+            true if self.config.allow_without_cert => Proof::AnonymousTls {
+                is_admin: self.is_admin(&guest),
+            },
+            true => return self.serve_without_certificate(stream, guest).await,
+            false if self.gate.endpoint.credentials().has_issued(&chain) => {
+                Proof::Certificate(&chain)
+            }
             false => Proof::ForeignCertificate(&chain),
         };
         self.serve(stream, guest, proof).await;
+    }
+
+    /// Whether a caller without a certificate is an administrator.
+    fn is_admin(&self, guest: &Guest) -> bool {
+        self.config.anonymous_admin && guest.remote.ip().to_canonical().is_loopback()
     }
 
     /// Serves a connection as long as its proof counts.
@@ -166,7 +183,7 @@ impl Reception {
                     .await;
             }
         };
-        let is_tls = visitor.certificate.is_some();
+        let is_tls = !matches!(proof, Proof::PlainEtcd { .. });
         let _place = match self.take_place(guest.remote, &visitor.principal, None) {
             Ok(place) => place,
             Err(why) => {
@@ -177,6 +194,11 @@ impl Reception {
         guest.seat.leave_as_client();
         let trail = self.audit.trail("etcd", Some(guest.remote), Some(&visitor));
         let caller = Caller::known(visitor.principal.clone(), from, is_tls).audited(trail);
+        let caller = if self.config.allow_without_tls {
+            caller.with_any_host()
+        } else {
+            caller
+        };
         tokio::select! {
             biased;
             why = self.gate.end_of(&visitor) => self.refuse(guest.remote, Some(&visitor), &why.to_string()),

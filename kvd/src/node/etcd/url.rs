@@ -10,8 +10,9 @@ pub(super) fn client_url(config: &EtcdConfig, address: SocketAddr, member: Optio
     if let Some(url) = &config.advertise {
         return url.clone();
     }
-    let has_own_tls = config.certificate.is_some() || config.client_ca.is_some();
-    let scheme = match config.allows_plain() && !has_own_tls {
+    let has_own_tls =
+        config.certificate.is_some() || config.client_ca.is_some() || config.allow_without_cert;
+    let scheme = match config.allow_without_tls || config.allows_plain() && !has_own_tls {
         true => "http",
         false => "https",
     };

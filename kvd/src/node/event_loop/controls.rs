@@ -1,7 +1,9 @@
 //! Carries out the commands of the node's owner.
 
 use std::time::Duration;
+use std::time::SystemTime;
 
+use kvd_api::health::probe::Trouble;
 use raft_net::Impairment;
 
 use super::EventLoop;
@@ -40,9 +42,14 @@ impl EventLoop {
                     let _ = inbox.send(Input::Shutdown).await;
                 });
             }
-            Some(Control::Ping(answer)) => {
+            Some(Control::Probe(answer)) => {
+                let mut troubles = self.shared.driver.probe();
+                // Such a node may have its links still, but no client can connect.
+                if self.shared.endpoint.credentials().expires() < SystemTime::now() {
+                    troubles.push((Trouble::OutOfService, "its certificate has expired".into()));
+                }
                 // The caller may have stopped waiting.
-                let _ = answer.send(());
+                let _ = answer.send(troubles);
             }
             Some(Control::Survey(answer)) => {
                 let (survey, sources) = self.links.survey(&self.shared);

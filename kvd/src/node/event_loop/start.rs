@@ -112,26 +112,6 @@ impl EventLoop {
         let (connections, watchers) =
             share_descriptors(descriptors, config.http_clients, config.http_watchers);
         let farewell = Farewell::default();
-        let site = Site {
-            asker: asker.clone(),
-            gate: gate.clone(),
-            logins: logins.clone(),
-            metrics: metrics.clone(),
-            recent: recent.clone(),
-            live: LiveCache::default(),
-            pace: Default::default(),
-            cluster: config.cluster.clone(),
-            node: config.node.name.clone(),
-            endpoint: endpoint.clone(),
-            watchers: WatcherPlaces::new(watchers),
-            connections: UsualPlaces::new(connections),
-            farewell: farewell.clone(),
-            request_bytes: config.limits.request_bytes,
-        };
-        let http = match config.http.listen {
-            Some(listen) => Some(http::serve(listen, site).await?),
-            None => None,
-        };
         let backend = Backend {
             asker: asker.clone(),
             board: Board::default(),
@@ -151,6 +131,27 @@ impl EventLoop {
             farewell.clone(),
         )
         .await?;
+        let site = Site {
+            asker: asker.clone(),
+            gate: gate.clone(),
+            logins: logins.clone(),
+            metrics: metrics.clone(),
+            etcd: etcd.as_ref().map(|it| it.port.server.clone()),
+            recent: recent.clone(),
+            live: LiveCache::default(),
+            pace: Default::default(),
+            cluster: config.cluster.clone(),
+            node: config.node.name.clone(),
+            endpoint: endpoint.clone(),
+            watchers: WatcherPlaces::new(watchers),
+            connections: UsualPlaces::new(connections),
+            farewell: farewell.clone(),
+            request_bytes: config.limits.request_bytes,
+        };
+        let http = match config.http.listen {
+            Some(listen) => Some(http::serve(listen, site).await?),
+            None => None,
+        };
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
             unix_socket::listen(

@@ -49,6 +49,7 @@ impl EventLoop {
             .look_at_clients(shared.driver.store().rights());
         self.observer.metrics.note_first_client_end(first_end);
         let mut warnings = self.certificates.warnings(shared.foreign.as_ref());
+        warnings.extend(self.gate.warnings.iter().cloned());
         warnings.extend(self.revocations.warning(shared));
         shared
             .driver

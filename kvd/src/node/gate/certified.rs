@@ -74,10 +74,11 @@ impl Gate {
     }
 }
 
-/// The user with this common name. `root` is an administrator, as in etcd.
+/// The user with this common name. `root` is an administrator, as in etcd. Without a name, the
+/// caller is trusted, but no user.
 fn foreign_user(name: &str) -> Result<Principal, String> {
     if name.is_empty() {
-        return Err("it has no common name".to_owned());
+        return Ok(Principal::new(Role::Http, "(unnamed)"));
     }
     if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(format!(

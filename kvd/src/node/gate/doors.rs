@@ -12,7 +12,7 @@ use crate::config::Config;
 /// The ways in that the configuration opens. None of them changes without a restart.
 pub(super) fn of(config: &Config) -> Callers {
     let shown = |path: &PathBuf| path.display().to_string();
-    let plain_etcd = config.etcd.as_ref().filter(|it| it.allows_plain());
+    let plain_etcd = config.etcd.as_ref().filter(|it| it.allows_anonymous());
     Callers {
         seen: Vec::new(),
         socket: config.node.socket.as_ref().map(shown),
@@ -31,6 +31,20 @@ pub(super) fn of(config: &Config) -> Callers {
             .map(|it| it.to_string()),
         open_etcd: plain_etcd.map(|it| it.listen.to_string()),
     }
+}
+
+pub(super) fn warnings(config: &Config) -> Vec<String> {
+    let settings = config.etcd.iter().flat_map(|it| {
+        [
+            (it.allow_without_tls, "allow_without_tls"),
+            (it.allow_without_cert, "allow_without_cert"),
+        ]
+    });
+    let effect = "while auth is off, whoever reaches the etcd port may use all keys";
+    settings
+        .filter(|(is_set, _)| *is_set)
+        .map(|(_, name)| format!("etcd.{name} is set: {effect}"))
+        .collect()
 }
 
 impl Gate {

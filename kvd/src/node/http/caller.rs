@@ -207,7 +207,10 @@ fn in_place_of(old: &HttpResponse, new: HttpResponse) -> HttpResponse {
 
 /// Probes must not take a busy node for dead, and watches have a limit of their own.
 fn is_served_beyond_the_limit(path: &str) -> bool {
-    matches!(path, "/livez" | "/readyz" | "/metrics" | "/status") || path.starts_with("/watch/")
+    matches!(
+        path,
+        "/health" | "/livez" | "/readyz" | "/metrics" | "/status"
+    ) || path.starts_with("/watch/")
 }
 
 impl FromRequestParts<Arc<Site>> for Endpoint {

@@ -12,8 +12,9 @@ use axum::response::{IntoResponse as _, Response as HttpResponse};
 
 use super::authorization::{is_login, login_required, token};
 use super::caller::{Caller, NO_CERTIFICATE, Unserved, check_headers, shield};
+use super::health::{alive, health, ready};
 use super::login::log_in;
-use super::{Endpoint, Site, alive, close, ready};
+use super::{Endpoint, Site, close};
 use crate::node::gate::nobody;
 use crate::node::lobby::LOGIN_STAY;
 use crate::node::logins::LoginError;
@@ -60,9 +61,11 @@ async fn answer(site: Arc<Site>, caller: Caller, request: Request) -> HttpRespon
     }
     let endpoint = Endpoint::new(site, nobody(), caller);
     let (head, _) = request.into_parts();
+    let query = RawQuery(head.uri.query().map(str::to_owned));
     let whole = match (head.method, head.uri.path()) {
         (Method::GET | Method::HEAD, "/livez") => alive(endpoint).await,
-        (Method::GET | Method::HEAD, "/readyz") => ready(endpoint, RawQuery(None)).await,
+        (Method::GET | Method::HEAD, "/readyz") => ready(endpoint, query).await,
+        (Method::GET | Method::HEAD, "/health") => return health(endpoint, query).await,
         _ => {
             endpoint
                 .trail

@@ -5,6 +5,7 @@
 
 mod etcd;
 mod format;
+mod peers;
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,9 +22,11 @@ use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 use raft_net::{Endpoint, PeerStats};
+use rustix::process::{Resource, getrlimit};
 
 pub(crate) use self::etcd::EtcdFacts;
 pub(crate) use self::format::Format;
+use self::peers::Traffic;
 use super::process::ProcessFacts;
 use super::tally::{OPS, RESULTS, Sums};
 use crate::node::backup::scheduled::BackupState;
@@ -53,6 +56,7 @@ struct Counted {
     backups: BackupState,
     refusals: Arc<AtomicU64>,
     first_client_end: Option<SystemTime>,
+    traffic: Traffic,
 }
 
 /// The link to another member.
@@ -116,22 +120,23 @@ impl Metrics {
         self.0.lock().first_client_end = end;
     }
 
+    /// Samples the links to the other members, by their ids.
+    pub(crate) fn note_links(&self, links: impl Iterator<Item = (u64, Option<PeerStats>)>) {
+        self.0.lock().traffic.sample(links);
+    }
+
     pub(crate) fn note_backups(&self, state: BackupState) {
         self.0.lock().backups = state;
     }
 
-    /// The metrics as text.
-    ///
-    /// # Errors
-    /// The text cannot be written, which never happens.
-    pub(crate) fn render(
+    /// The metrics of one answer.
+    pub(crate) fn gather(
         &self,
-        format: Format,
         status: NodeStatus,
         health: Health,
         peers: Vec<Peer>,
         etcd: Option<EtcdFacts>,
-    ) -> Result<String, fmt::Error> {
+    ) -> Registry {
         let counted = self.0.lock().clone();
         let mut registry = Registry::default();
         registry.register_collector(Box::new(Scrape {
@@ -142,7 +147,7 @@ impl Metrics {
             process: ProcessFacts::read(),
             etcd,
         }));
-        format.encode(&registry)
+        registry
     }
 }
 
@@ -171,6 +176,7 @@ impl Collector for Scrape {
         encode_backups(&self.counted.backups, encoder)?;
         if let Some(facts) = &self.etcd {
             self.encode_etcd(facts, encoder)?;
+            self.counted.traffic.encode(encoder)?;
         }
         match &self.process {
             Some(process) => encode_process(process, encoder),
@@ -468,6 +474,14 @@ fn encode_process(process: &ProcessFacts, encoder: &mut DescriptorEncoder<'_>) -
         help,
         bytes,
         process.resident_bytes,
+    )?;
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    gauge(
+        encoder,
+        "process_max_fds",
+        "The most open files",
+        None,
+        limit,
     )?;
     let help = "Open files of the process";
     gauge(encoder, "process_open_fds", help, None, process.open_files)

@@ -101,6 +101,10 @@ impl Observer {
     /// Passes the counts of about a second to the metrics.
     pub(crate) fn note_counts(&mut self, shared: &Shared, segments: u64) {
         self.metrics.note_memory(shared.driver.memory_status());
+        let ids = shared.driver.members().into_iter().map(|it| it.id);
+        let others = ids.filter(|id| *id != shared.driver.node().id().0);
+        self.metrics
+            .note_links(others.map(|id| (id, shared.endpoint.peer_stats(id))));
         let proposals = shared.driver.proposed_count() as u64;
         self.metrics
             .note_counts(&self.tally.take(), proposals, segments);

@@ -176,6 +176,7 @@ impl Builder {
             BlockKind::LeaseOwners => self.take_lease_owners(block),
             BlockKind::Data => self.take_data(block),
             BlockKind::LeasedData => self.take_leased_data(block),
+            BlockKind::Notes => self.take_notes(block),
             BlockKind::Guard => self.take_guard(block),
             BlockKind::Authors => self.take_authors(block),
             BlockKind::MarkedData => self.take_marked_data(block),
@@ -440,6 +441,11 @@ impl Builder {
             }
         }
         Ok(())
+    }
+
+    fn take_notes(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let earlier = self.store(block)?.notes.replace(Arc::new(block.only()?));
+        earlier.map_or(Ok(()), |_| Err(block.malformed()))
     }
 
     fn take_guard(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {

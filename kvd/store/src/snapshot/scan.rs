@@ -110,6 +110,7 @@ impl Counts {
             | BlockKind::Clock
             | BlockKind::Rights
             | BlockKind::LeaseOwners
+            | BlockKind::Notes
             | BlockKind::Guard
             | BlockKind::Authors => {}
             BlockKind::MarkedData => {

@@ -51,6 +51,7 @@ enum Next {
     Rights,
     /// Owners of leases with a higher id.
     LeaseOwners(u64),
+    Notes,
     Guard,
     /// Authors with a higher number.
     Authors(u64),
@@ -330,7 +331,11 @@ impl Iterator for SnapshotWriter {
                 Next::LeaseOwners(after) => {
                     let owners = self.store.leases.owners.iter_from(Bound::Excluded(&after));
                     let rows = rows(owners.map(|(id, owner)| (*id, owner)));
-                    self.go_on(BlockKind::LeaseOwners, rows, Next::LeaseOwners, Next::Guard)
+                    self.go_on(BlockKind::LeaseOwners, rows, Next::LeaseOwners, Next::Notes)
+                }
+                Next::Notes => {
+                    self.next = Next::Guard;
+                    (BlockKind::Notes, single(self.store.notes.as_deref()))
                 }
                 Next::Guard => {
                     self.next = Next::Authors(0);

@@ -38,6 +38,7 @@ impl Store {
     fn run_put(&mut self, who: PrincipalRef<'_>, put: PutRef<'_>) -> Outcome {
         self.sign_as(who.without_credential());
         self.revision += 1;
+        self.data.writes += 1;
         let revision = self.revision;
         let (old, new) = self.data.write(put.key, |old| {
             Record::new(

@@ -6,6 +6,8 @@ use kvd_tests::{Background, Cluster, EtcdAccess, eventually};
 use rustix::process::Signal;
 use serde_json::Value;
 
+mod newer;
+
 fn source(nodes: usize) -> Cluster {
     Cluster::builder()
         .nodes(nodes)

@@ -25,6 +25,25 @@ fn all_watchers_resume_after_their_token_has_expired() {
     run("expired-token", &builder);
 }
 
+#[test]
+fn boringssl_takes_the_files_of_cert_issue() {
+    let release = "jetcd-0.8.7";
+    if let Err(missing) = need_long().and_then(|()| tools::install(release, &["javac", "mvn"])) {
+        return skip(&missing);
+    }
+    let mut cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Tls).build();
+    cluster.kvctl_line("cert issue app").ok();
+    let mut command = Command::new("java");
+    command.arg("-cp").arg(tools::directory(release).join("*"));
+    command.args([
+        &PROGRAM.replace("Steps.java", "Certificate.java"),
+        "../app.pem",
+        "../app.key",
+    ]);
+    script::run_without_certificate(&mut command, &mut cluster);
+    cluster.kvctl_line("get java").ok();
+}
+
 fn run(scenario: &str, builder: &ClusterBuilder) {
     for release in ["jetcd-0.7.7", "jetcd-0.8.7"] {
         let install = |()| tools::install(release, &["javac", "mvn"]);

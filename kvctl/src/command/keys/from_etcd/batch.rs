@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use kvd_api::command::{Command, TXN_LIST_CEILING};
-use kvd_api::nested::{Action, NestedTxn, PARTS_MAX};
+use kvd_api::command::{CmpOp, Command, TXN_LIST_CEILING};
+use kvd_api::nested::{Action, Comparison, Field, NestedTxn, PARTS_MAX};
 use kvd_api::span::Span;
 use kvd_etcd_proto::KeyValue;
 
@@ -29,6 +29,8 @@ pub(super) struct Batch {
     changes: Vec<Change>,
     keys: HashSet<Bytes>,
     bytes: usize,
+    /// The batch has no effect if one of its keys is newer than this revision.
+    pub(super) checked: Option<u64>,
 }
 
 impl Change {
@@ -70,12 +72,22 @@ impl Change {
 
 impl Batch {
     /// Batches of at most `keys_max` changes.
-    pub(super) fn split(changes: impl IntoIterator<Item = Change>, keys_max: usize) -> Vec<Batch> {
-        let (mut batches, mut open) = (Vec::new(), Batch::default());
+    pub(super) fn split(
+        changes: impl IntoIterator<Item = Change>,
+        keys_max: usize,
+        checked: Option<u64>,
+    ) -> Vec<Batch> {
+        let (mut batches, mut open) = (
+            Vec::new(),
+            Batch {
+                checked,
+                ..Batch::default()
+            },
+        );
         for change in changes {
             batches.extend(open.push(change));
             if open.changes.len() >= keys_max {
-                batches.push(std::mem::take(&mut open));
+                batches.push(open.take());
             }
         }
         batches.extend((!open.changes.is_empty()).then_some(open));
@@ -89,12 +101,25 @@ impl Batch {
             let earlier = self.changes.extract_if(.., |it| it.key == change.key);
             self.bytes -= earlier.map(|it| it.bytes()).sum::<usize>();
         }
-        let fits = self.changes.len() < CHANGES_MAX && self.bytes + change.bytes() <= BYTES_MAX;
-        let full = (!fits && !self.changes.is_empty()).then(|| std::mem::take(self));
+        // A comparison repeats its key.
+        let compared = self
+            .checked
+            .map_or(0, |_| self.keys.iter().map(Bytes::len).sum());
+        let fits =
+            self.changes.len() < CHANGES_MAX && compared + self.bytes + change.bytes() <= BYTES_MAX;
+        let full = (!fits && !self.changes.is_empty()).then(|| self.take());
         self.bytes += change.bytes();
         self.keys.insert(change.key.clone());
         self.changes.push(change);
         full
+    }
+
+    fn take(&mut self) -> Batch {
+        let next = Batch {
+            checked: self.checked,
+            ..Batch::default()
+        };
+        std::mem::replace(self, next)
     }
 
     pub(super) fn changes(&self) -> &[Change] {
@@ -110,7 +135,15 @@ impl Batch {
     pub(super) fn command(&self) -> Command {
         let groups = self.changes.chunks(TXN_LIST_CEILING);
         let groups = groups.map(|group| NestedTxn::of(group.iter().map(Change::action).collect()));
-        NestedTxn::of(groups.map(Action::Txn).collect()).into()
+        let is_unchanged = |change: &Change| {
+            Some(Comparison {
+                field: Field::ModRevision(self.checked?.cast_signed() + 1),
+                op: CmpOp::Less,
+                span: Span::Key(change.key.clone()),
+            })
+        };
+        let when = self.changes.iter().filter_map(is_unchanged).collect();
+        NestedTxn::new(when, groups.map(Action::Txn).collect(), Vec::new()).into()
     }
 }
 
@@ -131,7 +164,7 @@ mod tests {
     #[test]
     fn a_full_batch_is_within_the_limits_of_a_node() {
         let deletes = (0..=CHANGES_MAX).map(|number| Change::delete(number.to_string().into()));
-        let batches = Batch::split(deletes, usize::MAX);
+        let batches = Batch::split(deletes, usize::MAX, None);
         assert_eq!(batches.len(), 2);
         let command = Command::decode(&batches[0].command().encode()).unwrap();
         assert_eq!(check(&CommandLimits::default(), &command), Ok(()));
@@ -140,14 +173,16 @@ mod tests {
     #[test]
     fn a_batch_ends_at_its_size_in_bytes() {
         let puts = ["a", "b", "c"].map(|key| put(key, BYTES_MAX / 2 - 1));
-        let sizes = Batch::split(puts, 16).into_iter().map(|it| it.bytes());
+        let sizes = Batch::split(puts, 16, None)
+            .into_iter()
+            .map(|it| it.bytes());
         assert_eq!(Vec::from_iter(sizes), [BYTES_MAX, BYTES_MAX / 2]);
     }
 
     #[test]
     fn the_last_change_of_a_key_counts() {
         let delete = Change::delete("a".into());
-        let batches = Batch::split([put("a", 5), put("b", 5), delete.clone()], 16);
+        let batches = Batch::split([put("a", 5), put("b", 5), delete.clone()], 16, None);
         assert_eq!(batches[0].changes(), [put("b", 5), delete]);
         assert_eq!(batches[0].bytes(), 7);
     }

@@ -2,26 +2,26 @@
 
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use indicatif::ProgressBar;
-use kvd_etcd_proto::RangeRequest;
 
 use super::batch::{Batch, Change};
-use super::listing::{Listing, successor};
+use super::listing::Listing;
 use super::mirror::Mirror;
 use super::report::{Others, progress_bar};
-use super::source::Source;
+use super::source::{Source, successor};
 use crate::cli::ImportArgs;
 use crate::fault::Fault;
 use crate::output::Printer;
 
 /// Values in one answer of etcd, unless `--batch` is higher. etcd cannot limit an answer in bytes;
 /// with its largest values these have 96 MiB.
-const VALUES_PER_READ: usize = 64;
+pub(super) const VALUES_PER_READ: usize = 64;
 
 pub(super) struct Copier<'a> {
     source: &'a Source,
     batch_keys: usize,
+    /// A key of the cluster that is newer than this revision stops the copy.
+    checked: Option<u64>,
     /// Keys per second.
     rate: Option<u32>,
     began: Instant,
@@ -37,10 +37,16 @@ pub(super) struct Copied {
 }
 
 impl<'a> Copier<'a> {
-    pub(super) fn new(source: &'a Source, args: &ImportArgs, printer: Printer) -> Copier<'a> {
+    pub(super) fn new(
+        source: &'a Source,
+        args: &ImportArgs,
+        checked: u64,
+        printer: Printer,
+    ) -> Copier<'a> {
         Copier {
             source,
             batch_keys: args.batch.into(),
+            checked: (!args.etcd.overwrite).then_some(checked),
             rate: args.rate,
             began: Instant::now(),
             bar: progress_bar("importing {bar:30} {pos}/{len}  eta {eta}", !printer.quiet),
@@ -62,36 +68,30 @@ impl<'a> Copier<'a> {
             self.copied.others.count(&page.others);
             if self.copied.others.are_pruned {
                 let deletes = page.others.into_iter().map(Change::delete);
-                for batch in Batch::split(deletes, self.batch_keys) {
+                for batch in Batch::split(deletes, self.batch_keys, self.checked) {
                     mirror.write(batch).await?;
                 }
             }
             for keys in page.of_etcd.chunks(VALUES_PER_READ.max(self.batch_keys)) {
-                let puts = self.read(keys, listing.revision).await?;
-                self.write(puts, mirror).await?;
+                let items = self.source.values(keys, listing.revision).await?;
+                self.write(items.into_iter().map(Change::put).collect(), mirror)
+                    .await?;
+            }
+            if let Some(last) = page.of_etcd.last() {
+                mirror
+                    .note_progress(listing.revision, Some(successor(last)))
+                    .await?;
             }
         }
-        mirror.flush().await?;
+        mirror.note_progress(listing.revision, None).await?;
         self.bar.finish_and_clear();
         self.copied.others.warn();
         Ok(self.copied)
     }
 
-    /// Reads the values of some neighbouring keys.
-    async fn read(&self, keys: &[Bytes], revision: u64) -> Result<Vec<Change>, Fault> {
-        let request = RangeRequest {
-            key: keys[0].clone(),
-            range_end: successor(&keys[keys.len() - 1]),
-            revision: revision.cast_signed(),
-            ..RangeRequest::default()
-        };
-        let items = self.source.range(request).await?.kvs;
-        Ok(items.into_iter().map(Change::put).collect())
-    }
-
     async fn write(&mut self, puts: Vec<Change>, mirror: &mut Mirror<'_>) -> Result<(), Fault> {
         mirror.prepare(&puts).await?;
-        for batch in Batch::split(puts, self.batch_keys) {
+        for batch in Batch::split(puts, self.batch_keys, self.checked) {
             self.keep_to_rate().await;
             self.copied.keys += batch.changes().len() as u64;
             self.copied.bytes += batch.bytes() as u64;

@@ -94,6 +94,7 @@ impl<'a> Follower<'a> {
         self.compare_leases(mirror).await?;
         let newest = self.newest().await?;
         let began = Instant::now();
+        let changes_before = self.changes;
         let lag = self.meter.measure(self.watch.revision(), newest, began);
         self.display.show(lag).await;
         while began.elapsed() < ROUND && !is_done(self.watch.revision()) {
@@ -106,7 +107,10 @@ impl<'a> Follower<'a> {
                 mirror.write(batch).await?;
             }
         }
-        mirror.flush().await
+        if self.changes > changes_before {
+            mirror.note_progress(self.watch.revision(), None).await?;
+        }
+        Ok(())
     }
 
     async fn compare_leases(&mut self, mirror: &mut Mirror<'_>) -> Result<(), Fault> {

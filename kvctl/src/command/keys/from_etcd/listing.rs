@@ -8,7 +8,7 @@ use kvd_api::protocol::Consistency;
 use kvd_client::client::Client;
 use kvd_etcd_proto::RangeRequest;
 
-use super::source::Source;
+use super::source::{Source, successor};
 use crate::fault::Fault;
 
 /// Keys without values in one answer of etcd. It counts all later keys for each answer, so small
@@ -107,11 +107,6 @@ impl Cursor {
         self.last = self.unread.back().cloned();
         self.is_complete = !more || self.unread.is_empty();
     }
-}
-
-/// The first key after this one.
-pub(super) fn successor(key: &[u8]) -> Bytes {
-    [key, b"\0"].concat().into()
 }
 
 /// Takes keys from both lists until one of them needs its next page.

@@ -5,8 +5,9 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use kvd_api::command::{CommandResult, RangeQuery};
-use kvd_api::etcd::EtcdChange;
+use kvd_api::etcd::{EtcdChange, Import};
 use kvd_api::protocol::{Consistency, Refusal};
 use kvd_client::client::{Client, ClientError, PendingWrite};
 
@@ -14,6 +15,7 @@ use super::batch::{Batch, Change};
 use super::leases::Leases;
 use super::source::Source;
 use crate::command::shown;
+use crate::exit::ExitCode;
 use crate::fault::Fault;
 
 const BATCHES_IN_FLIGHT_MAX: usize = 128;
@@ -53,7 +55,42 @@ impl<'a> Mirror<'a> {
     pub(super) async fn begin(&mut self, revision: u64) -> Result<(), Fault> {
         self.raise_revision(revision).await?;
         self.written = Some(0);
-        Ok(())
+        self.note_progress(revision, Some(Bytes::new())).await
+    }
+
+    /// Records that the keys before `next`, or all keys, are those of this revision of etcd.
+    pub(super) async fn note_progress(
+        &mut self,
+        revision: u64,
+        next: Option<Bytes>,
+    ) -> Result<(), Fault> {
+        self.flush().await?;
+        self.note(revision, next, false).await
+    }
+
+    async fn note(
+        &self,
+        source_revision: u64,
+        next: Option<Bytes>,
+        is_finished: bool,
+    ) -> Result<(), Fault> {
+        let import = Import {
+            prefix: self.source.prefix().clone(),
+            next,
+            source: self.source.id(),
+            source_revision,
+            revision: 0,
+            is_finished,
+        };
+        match self
+            .client
+            .write(EtcdChange::NoteImport(import.into()).into())
+            .await
+        {
+            // Without a record, the next import takes every difference for newer data.
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(()),
+            result => Ok(result.map(drop)?),
+        }
     }
 
     /// Creates the leases that these changes need.
@@ -97,7 +134,7 @@ impl<'a> Mirror<'a> {
     }
 
     /// Hands the cluster over to etcd's clients. Returns the revisions of etcd and of the cluster.
-    pub(super) async fn finish(&mut self) -> Result<(u64, u64), Fault> {
+    pub(super) async fn finish(&mut self, copied: u64) -> Result<(u64, u64), Fault> {
         self.flush().await?;
         self.leases.examine_all().await?;
         self.compare_leases(u64::MAX).await?;
@@ -110,13 +147,15 @@ impl<'a> Mirror<'a> {
         // import as if they were new. Without this history it is told to read everything again.
         let raised = of_cluster.max(of_etcd + 1) + 1;
         self.raise_revision(raised).await?;
+        self.note(copied, None, true).await?;
         self.leases.renew_all().await?;
         Ok((of_etcd, raised))
     }
 
     async fn raise_revision(&self, to: u64) -> Result<(), Fault> {
         let raise = EtcdChange::RaiseRevision { to };
-        Ok(checked(self.client.write(raise.into()).await)?)
+        checked(self.client.write(raise.into()).await)?;
+        Ok(())
     }
 
     async fn wait_for_oldest(&mut self) -> Result<(), Fault> {
@@ -132,9 +171,12 @@ impl<'a> Mirror<'a> {
 
     /// Writes a batch again that has missed its lease, and all later ones, which have overtaken it.
     async fn repeat(&mut self, first: Batch) -> Result<(), Fault> {
-        let later = self.in_flight.drain(..).map(|(batch, _)| batch);
-        let batches: Vec<Batch> = [first].into_iter().chain(later).collect();
-        self.bytes_in_flight = 0;
+        let mut batches = vec![first];
+        // The batches of the copy share no key, and would take their own writes for newer ones.
+        if batches[0].checked.is_none() {
+            batches.extend(self.in_flight.drain(..).map(|(batch, _)| batch));
+            self.bytes_in_flight = 0;
+        }
         for batch in batches {
             let mut result = checked(self.client.write(batch.command()).await);
             while let Err(ClientError::Refused(Refusal::NoSuchLease { id })) = result {
@@ -146,8 +188,15 @@ impl<'a> Mirror<'a> {
         Ok(())
     }
 
-    fn count(&mut self, result: Result<(), ClientError>, batch: &Batch) -> Result<(), Fault> {
-        result.map_err(|error| failure(error, batch))?;
+    fn count(&mut self, result: Result<bool, ClientError>, batch: &Batch) -> Result<(), Fault> {
+        if !result.map_err(|error| failure(error, batch))? {
+            let near = shown(&batch.changes()[0].key);
+            return Err(Fault::new(
+                ExitCode::Refused,
+                format!("a key from {near} on was written in the cluster during the import"),
+            )
+            .with_help("stop its writer; --overwrite undoes its writes"));
+        }
         *self.written.get_or_insert(0) += batch.changes().len() as u64;
         Ok(())
     }
@@ -158,7 +207,7 @@ impl<'a> Mirror<'a> {
         keys.retain(|key| key.starts_with(self.source.prefix()));
         for key in keys {
             let item = self.source.get(key).await?.filter(|item| item.lease == id);
-            for batch in Batch::split(item.map(Change::put), 1) {
+            for batch in Batch::split(item.map(Change::put), 1, None) {
                 self.write(batch).await?;
             }
         }
@@ -166,10 +215,12 @@ impl<'a> Mirror<'a> {
     }
 }
 
-/// Turns a write that was undone into an error.
-fn checked(result: Result<CommandResult, ClientError>) -> Result<(), ClientError> {
-    let refusal = result?.refusal();
-    refusal.map_or(Ok(()), |refusal| Err(ClientError::Refused(refusal)))
+/// Turns a write that was undone into an error. Returns whether its comparisons held.
+fn checked(result: Result<CommandResult, ClientError>) -> Result<bool, ClientError> {
+    let result = result?;
+    result.refusal().map_or(Ok(result.succeeded), |refusal| {
+        Err(ClientError::Refused(refusal))
+    })
 }
 
 /// Names the key that is too large: etcd's limit can be configured higher than the cluster's.

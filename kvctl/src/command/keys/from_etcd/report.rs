@@ -118,7 +118,20 @@ pub(super) fn following(keys: u64, revision: u64) -> String {
     format!("copied {keys} at revision {revision}; following etcd until Ctrl-C or TERM")
 }
 
-pub(super) fn preview(revision: u64, keys: u64, others: &Others) -> Sentence<WouldImportFromEtcd> {
+pub(super) fn undone((count, key): &(u64, Bytes)) -> String {
+    let (keys, such_as) = (counted(*count, "key"), agreeing(*count, "", "such as "));
+    format!(
+        "the import would undo what was written or deleted in the cluster: {keys} ({such_as}{})",
+        shown(key)
+    )
+}
+
+pub(super) fn preview(
+    revision: u64,
+    keys: u64,
+    others: &Others,
+    newer: Option<&(u64, Bytes)>,
+) -> Sentence<WouldImportFromEtcd> {
     let mut text = format!(
         "{} would be copied at revision {revision}",
         counted(keys, "key")
@@ -131,7 +144,9 @@ pub(super) fn preview(revision: u64, keys: u64, others: &Others) -> Sentence<Wou
         };
         text += &format!("\n{keys} would {fate}");
     }
+    text.extend(newer.map(|it| format!("\n{}", undone(it))));
     let facts = WouldImportFromEtcd {
+        overwritten: newer.map_or(0, |(count, _)| *count),
         dry_run: true,
         revision,
         keys,

@@ -102,6 +102,26 @@ impl Source {
         }
     }
 
+    /// The id of etcd's cluster, once it has answered.
+    pub(super) fn id(&self) -> u64 {
+        self.cluster_id.get().copied().unwrap_or(0)
+    }
+
+    /// Reads the values of some neighbouring keys.
+    pub(super) async fn values(
+        &self,
+        keys: &[Bytes],
+        revision: u64,
+    ) -> Result<Vec<KeyValue>, Fault> {
+        let request = RangeRequest {
+            key: keys[0].clone(),
+            range_end: successor(&keys[keys.len() - 1]),
+            revision: revision.cast_signed(),
+            ..RangeRequest::default()
+        };
+        Ok(self.range(request).await?.kvs)
+    }
+
     /// The present value of a key.
     pub(super) async fn get(&self, key: Bytes) -> Result<Option<KeyValue>, Fault> {
         let request = RangeRequest {
@@ -223,8 +243,7 @@ impl Source {
         if let Some((_, client)) = connection.as_ref().filter(|(made, _)| *made >= turn) {
             return Ok(client.clone());
         }
-        let endpoint = &self.access.members[self.place(turn)].endpoint;
-        let channel = endpoint.connect().await;
+        let channel = self.access.members[self.place(turn)].connect().await;
         let channel = channel.map_err(|error| Status::unavailable(root_cause(&error)))?;
         // A member that is cut off from its leader then ends its watches.
         let client =
@@ -258,6 +277,11 @@ impl Source {
             "check the addresses, and for TLS --etcd-ca, --etcd-cert and --etcd-key; --timeout waits longer",
         )
     }
+}
+
+/// The first key after this one.
+pub(super) fn successor(key: &[u8]) -> Bytes {
+    [key, b"\0"].concat().into()
 }
 
 /// The error when etcd has dropped a revision that the import needs.

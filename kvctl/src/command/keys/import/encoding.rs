@@ -5,6 +5,7 @@ use std::io::{self, BufRead as _, BufReader, ErrorKind, Read};
 
 use encoding_rs::DecoderResult::{self, Malformed};
 use encoding_rs::{UTF_16BE, UTF_16LE, WINDOWS_1252};
+use kvd_api::etcd;
 
 use crate::cli::TextEncoding;
 
@@ -34,6 +35,16 @@ pub(super) fn decode(
 ) -> io::Result<(Input, Encoding)> {
     let mut start = Vec::new();
     input.by_ref().take(4).read_to_end(&mut start)?;
+    // Text from a pipe must not wait for more bytes.
+    if start == [0; 4] {
+        input.by_ref().take(16).read_to_end(&mut start)?;
+    }
+    if etcd::is_snapshot(&start) {
+        return Err(io::Error::new(
+            ErrorKind::InvalidData,
+            etcd::SNAPSHOT_ADVICE,
+        ));
+    }
     let refuse = |what: &str| {
         let why = format!("the file {what}; save it as UTF-8");
         Err(io::Error::new(ErrorKind::InvalidData, why))

@@ -75,7 +75,7 @@ impl Members {
             .filter(|(id, record)| {
                 record.state == MemberState::Learner && replica.links.contains(&NodeId(*id))
             })
-            .filter(|(id, _)| !tokens.contains_key(id))
+            .filter(|(id, _)| !tokens.contains_key(id) && !replica.store.holds_learner(*id))
             .filter(|(id, _)| Budgets::of(replica).check_voter(NodeId(*id)).is_ok())
             .map(|(id, record)| (id, record.replaces))
             .collect();

@@ -21,6 +21,8 @@ pub(crate) enum Wanted {
     Rights,
     /// The guard of that table.
     Guard,
+    /// The records of imports from etcd.
+    Imports,
     /// A key with the author of its value.
     Authored(KeyRange),
     /// What the caller may do.
@@ -73,6 +75,10 @@ impl Wanted {
                 consistency,
                 timeout_ms,
             } => (Wanted::Rights, consistency, timeout_ms),
+            Request::Imports {
+                consistency,
+                timeout_ms,
+            } => (Wanted::Imports, consistency, timeout_ms),
             Request::Guard {
                 consistency,
                 timeout_ms,
@@ -109,6 +115,7 @@ impl Wanted {
             Wanted::Authored(key) => Some(key),
             Wanted::Rights
             | Wanted::Guard
+            | Wanted::Imports
             | Wanted::OwnRights
             | Wanted::HistoryLimits
             | Wanted::Leases { .. } => None,
@@ -134,6 +141,7 @@ impl Wanted {
             | Wanted::HistoryLimits
             | Wanted::Rights
             | Wanted::Guard
+            | Wanted::Imports
             | Wanted::OwnRights
             | Wanted::Everything
             | Wanted::View

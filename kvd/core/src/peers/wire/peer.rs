@@ -127,6 +127,8 @@ pub enum PeerMessage {
     },
     /// The memory budget of the sender. Version 5.
     Memory(MemoryReport),
+    /// The clock of the sender, in milliseconds since 1970. Version 6.
+    TimeOfDay(u64),
 }
 
 impl PeerMessage {
@@ -247,6 +249,7 @@ enum Head<'a> {
         response: Response,
     },
     Memory(MemoryReport),
+    TimeOfDay(u64),
 }
 
 impl Head<'_> {
@@ -261,6 +264,7 @@ impl Head<'_> {
             Head::Raft(_) | Head::Forward { .. } | Head::ForwardReply { .. } => Feature::BASE,
             Head::StateHash(_) | Head::StateAsk { .. } => Feature::STATE_HASH,
             Head::UseReserve => Feature::RESERVE,
+            Head::TimeOfDay(_) => Feature::NOTES,
             Head::Memory(_) => Feature::MEMORY,
             Head::Vitals(_) => Feature::SURVEY,
             Head::Relay(_) | Head::RelayReply { .. } => Feature::RELAY,
@@ -319,6 +323,7 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         }
         PeerMessage::ReportAsk => Head::ReportAsk,
         PeerMessage::UseReserve => Head::UseReserve,
+        PeerMessage::TimeOfDay(ms) => Head::TimeOfDay(*ms),
         PeerMessage::Memory(report) => Head::Memory(*report),
         PeerMessage::Vitals(vitals) => Head::Vitals(vitals.clone()),
         PeerMessage::RecordsAsk(ask) => Head::RecordsAsk(*ask),
@@ -417,6 +422,7 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::Addresses(found) => PeerMessage::Addresses(found),
         Head::ReportAsk => PeerMessage::ReportAsk,
         Head::UseReserve => PeerMessage::UseReserve,
+        Head::TimeOfDay(ms) => PeerMessage::TimeOfDay(ms),
         Head::Memory(report) => PeerMessage::Memory(report),
         Head::Vitals(vitals) => PeerMessage::Vitals(vitals),
         Head::RecordsAsk(ask) => PeerMessage::RecordsAsk(ask),

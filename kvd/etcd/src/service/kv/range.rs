@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvd_account::{Charge, Holder};
+use kvd_account::{Charge, Holder, Kind};
 use kvd_etcd_proto::{
     Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
 };
@@ -57,7 +57,7 @@ pub(crate) async fn range_stream(
 ) -> Result<(), Status> {
     let selection = select(call, &request).await?;
     let (options, present) = (Options::of(&request), selection.view.store.revision());
-    if options.is_sorted() || options.is_filtered() {
+    if options.is_sorted() && options.order != SortOrder::None || options.is_filtered() {
         return Err(Status::unimplemented(
             "RangeStream does not support custom sort orders or revision filters",
         ));
@@ -70,18 +70,31 @@ pub(crate) async fn range_stream(
     } else {
         count.min(options.limit)
     };
+    let selected = Selected::new(call, selection, &request, count);
+    let (mut sorted, mut last, mut _sorted_bytes) = (Vec::new().into_iter(), None, None);
     let (mut cursor, mut part, mut bytes) = (
-        selection.cursor(&mut pace).await?,
+        selected.selection.cursor(&mut pace).await?,
         RangeResponse::default(),
         0,
     );
-    for _ in 0..wanted {
+    for left in (1..=wanted).rev() {
         if bytes >= PART_BYTES {
             send_part(call, std::mem::take(&mut part), sink).await?;
             bytes = 0;
         }
-        let item = cursor.next(&mut pace).await.ok_or(Error::Corrupt)?;
-        let shown = options.show(item);
+        if options.is_sorted() && sorted.len() == 0 {
+            let (batch, ..) = selected
+                .next_batch(last, left.min(SMALL_SORT_MAX), &mut pace)
+                .await?;
+            _sorted_bytes = Some(sink.holder.charge(Kind::Request, size_of_val(&batch[..])));
+            sorted = batch.into_iter();
+        }
+        last = if options.is_sorted() {
+            sorted.next()
+        } else {
+            cursor.next(&mut pace).await
+        };
+        let shown = options.show(last.ok_or(Error::Corrupt)?);
         bytes += shown.encoded_len().max(size_of::<KeyValue>());
         if bytes > SHORT_BYTES {
             sink.reserve(bytes.max(PART_BYTES)).await?;

@@ -12,7 +12,8 @@ use tonic::Status;
 
 use crate::service::keys;
 
-/// The longest list of a transaction. A nested one gets what the lists around it have left.
+/// The longest list of a transaction, unless the node allows more. A nested one gets what the lists
+/// around it have left.
 const TXN_OPS_MAX: usize = 128;
 
 /// A step of a transaction.
@@ -34,9 +35,9 @@ impl Step<'_> {
     }
 }
 
-pub(super) fn txn(request: &TxnRequest) -> Result<NestedTxn, Status> {
+pub(super) fn txn(request: &TxnRequest, ops_max: usize) -> Result<NestedTxn, Status> {
     let mut parts = 0;
-    let txn = level(request, TXN_OPS_MAX, &mut parts)?;
+    let txn = level(request, ops_max.max(TXN_OPS_MAX), &mut parts)?;
     match txn.written_twice() {
         Some(_) => Err(Error::DuplicateKey.into()),
         None => Ok(txn),

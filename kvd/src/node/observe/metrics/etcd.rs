@@ -14,6 +14,7 @@ use super::{SNAPSHOT_UNIT_US, Scrape, counter, gauge, histogram};
 #[derive(Debug, Default)]
 pub(crate) struct EtcdFacts {
     bytes: u64,
+    puts: u64,
     keys: u64,
     revision: u64,
 }
@@ -22,7 +23,8 @@ impl EtcdFacts {
     /// A node in quarantine has no store.
     pub(crate) fn of(store: Option<&Store>) -> EtcdFacts {
         store.map_or_else(EtcdFacts::default, |store| EtcdFacts {
-            bytes: store.snapshot_bytes(),
+            bytes: store.data_sizes().total(),
+            puts: store.put_count(),
             keys: store.key_count() as u64,
             revision: store.revision(),
         })
@@ -61,8 +63,23 @@ impl Scrape {
             ),
             (
                 "etcd_mvcc_db_total_size_in_bytes",
-                "Approximate size of a snapshot",
+                "Memory of the data",
                 facts.bytes,
+            ),
+            (
+                "etcd_mvcc_db_total_size_in_use_in_bytes",
+                "The same: there are no free pages",
+                facts.bytes,
+            ),
+            (
+                "etcd_server_quota_backend_bytes",
+                "The size at which new data is refused",
+                counted.memory.data_limit_bytes,
+            ),
+            (
+                "etcd_server_is_learner",
+                "1 if the node is a learner",
+                (status.role == NodeRole::Learner).into(),
             ),
             ("etcd_debugging_mvcc_keys_total", "Keys", facts.keys),
             (
@@ -72,6 +89,23 @@ impl Scrape {
             ),
         ] {
             gauge(encoder, name, help, None, value)?;
+        }
+        for (name, help, label) in [
+            (
+                "etcd_server_version",
+                "The version of etcd's API",
+                ("server_version", kvd_etcd::ETCD_VERSION),
+            ),
+            (
+                "etcd_server_id",
+                "The id of the member",
+                ("server_id", status.id.trim_start_matches('0')),
+            ),
+        ] {
+            encoder
+                .encode_descriptor(name, help, None, MetricType::Gauge)?
+                .encode_family(&[label])?
+                .encode_gauge(&1_u64)?;
         }
         let [_, [_, refused, unknown], _] = counted.sums.requests;
         for (name, help, value) in [
@@ -84,6 +118,11 @@ impl Scrape {
                 "etcd_server_proposals_failed",
                 "Writes that were refused or timed out",
                 refused + unknown,
+            ),
+            (
+                "etcd_mvcc_put",
+                "Values that the node has applied",
+                facts.puts,
             ),
         ] {
             counter(encoder, name, help, None, value)?;

@@ -30,7 +30,7 @@ impl Format {
         }
     }
 
-    pub(super) fn encode(self, registry: &Registry) -> Result<String, fmt::Error> {
+    pub(crate) fn encode(self, registry: &Registry) -> Result<String, fmt::Error> {
         let mut encoded = String::new();
         match self {
             Format::Prometheus => prometheus_text::encode(&mut encoded, registry)?,

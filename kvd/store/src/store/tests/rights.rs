@@ -9,7 +9,7 @@ const OPEN_TO_ALL: &str = "Hello OpenSession Write Read Status Members Health Me
     Vitals Survey OwnRights WatchAuthors Memory Authored";
 const OPERATING: &str = "DiscardLog TransferLeader ChangeMembers Scrub RenewCertificate \
     FindMembers Deny Control Trust DenyList HasSeen PrepareRenewal HasMet RelayMemberChange \
-    TrustOnly Allow SeenClients Callers";
+    TrustOnly Allow SeenClients Callers Imports";
 const BACKING_UP: &str = "Backup BackupOn";
 
 /// What a client that sends this request is told that it may not do.

@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use kvd::node::Proof;
 use kvd_api::auth::Credential;
+use kvd_tests::Cluster;
 use kvd_tests::eventually;
 use raft_net::pki::Validity;
 
@@ -49,7 +50,8 @@ fn row(proof: Proof<'_>) -> (&'static [End], Option<Proof<'static>>) {
             &[Auth, ClosedHttp],
             Some(Proof::PlainEtcd { is_admin: true }),
         ),
-        Proof::PlainEtcd { .. } => (&[Auth], None),
+        Proof::PlainEtcd { .. } => (&[Auth], Some(Proof::AnonymousTls { is_admin: true })),
+        Proof::AnonymousTls { .. } => (&[Auth], None),
     }
 }
 
@@ -84,7 +86,8 @@ ends! {
 }
 
 fn cross(end: End) {
-    let site = Site::start();
+    let site =
+        Site::start_with(Cluster::builder().set("etcd", "allow_without_cert", end == End::Auth));
     if !matches!(end, End::Auth | End::ClosedHttp) {
         site.run("auth enable");
     }

@@ -195,6 +195,7 @@ fn samples() -> Vec<PeerMessage> {
         is_exhausted: true,
         applied: 9,
     }));
+    samples.push(PeerMessage::TimeOfDay(300));
     samples
 }
 
@@ -396,6 +397,7 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::RecordsAsk(_)
             | PeerMessage::Records(_)
             | PeerMessage::Memory(_)
+            | PeerMessage::TimeOfDay(_)
             | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
@@ -440,6 +442,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_) => 3,
+            PeerMessage::TimeOfDay(_) => 6,
             PeerMessage::UseReserve
             | PeerMessage::Vitals(_)
             | PeerMessage::Memory(_)

@@ -49,6 +49,7 @@ fn assert_closed(node: &NodeProcess) {
         "/version",
         "/openapi.json",
         "/metrics",
+        "/health",
         "/livez",
         "/readyz",
     ];

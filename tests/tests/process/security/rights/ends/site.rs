@@ -188,7 +188,7 @@ impl Site {
                         .to_owned(),
                 );
             }
-            Proof::PlainHttp | Proof::PlainEtcd { .. } => {}
+            Proof::PlainHttp | Proof::PlainEtcd { .. } | Proof::AnonymousTls { .. } => {}
         }
         Holder {
             name: name.to_owned(),

@@ -95,6 +95,7 @@ impl Way {
         match proof {
             Proof::Certificate(_) | Proof::ForeignCertificate(_) => self.has_tls(),
             Proof::Password(..) => self != Way::Quic,
+            Proof::AnonymousTls { .. } => self.is_etcd() && self.has_tls(),
             Proof::PlainHttp => self == Way::Http(false),
             Proof::PlainEtcd { .. } => self.is_etcd() && !self.has_tls(),
         }

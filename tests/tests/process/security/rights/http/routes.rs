@@ -5,13 +5,14 @@ use serde_json::{Value, json};
 
 use super::{Caller, Cluster, cluster};
 
-const STATUS: [&str; 11] = [
+const STATUS: [&str; 12] = [
     "GET /",
     "GET /page.json",
     "GET /status",
     "GET /cluster",
     "GET /events",
     "GET /metrics",
+    "GET /health",
     "GET /livez",
     "GET /readyz?verbose",
     "GET /version",

@@ -88,7 +88,7 @@ fn needs_of(request: &str) -> Needs {
         "DiscardLog" | "TransferLeader" | "ChangeMembers" | "RelayMemberChange" | "FindMembers"
         | "Scrub" | "Control" | "Backup" | "BackupOn" | "RenewCertificate" | "PrepareRenewal"
         | "Deny" | "DenyList" | "Trust" | "HasSeen" | "HasMet" | "Rights" | "Allow"
-        | "SeenClients" | "TrustOnly" | "Guard" | "Callers" => Needs::Admin,
+        | "SeenClients" | "TrustOnly" | "Guard" | "Callers" | "Imports" => Needs::Admin,
         _ => panic!("who may send {request}?"),
     }
 }

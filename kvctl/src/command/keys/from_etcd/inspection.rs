@@ -1,0 +1,182 @@
+//! Reads both sides before an import writes, and finds what would stop it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use indicatif::HumanBytes;
+use kvd_api::command::{Command, KeyRange, KeyValue, Op, RangeQuery, Txn};
+use kvd_api::limits::CommandLimits;
+use kvd_api::nested;
+use kvd_api::protocol::Consistency;
+use kvd_client::client::Client;
+use kvd_etcd_proto::KeyValue as EtcdItem;
+
+use super::copy::VALUES_PER_READ;
+use super::listing::Listing;
+use super::newer::Newer;
+use super::report::{Others, undone};
+use super::source::{Source, successor};
+use crate::cli::EtcdArgs;
+use crate::command::shown;
+use crate::exit::ExitCode;
+use crate::fault::Fault;
+
+/// What an import would do.
+pub(super) struct Inspection {
+    pub(super) etcd_revision: u64,
+    /// The revision of the cluster before its first key was read.
+    pub(super) revision: u64,
+    pub(super) keys: u64,
+    pub(super) others: Others,
+    /// See [`Newer::found`].
+    pub(super) newer: Option<(u64, Bytes)>,
+}
+
+/// Fails if the import would.
+pub(super) async fn inspect(
+    source: &Source,
+    client: &Client,
+    args: &EtcdArgs,
+) -> Result<Inspection, Fault> {
+    let mut newer = Newer::new(client, source.id()).await?;
+    let revision = client
+        .read(RangeQuery::key("\0"), Consistency::Linearizable)
+        .await?
+        .result
+        .revision;
+    let mut listing = Listing::new(source, client, source.revision().await?);
+    let (mut others, mut growth, mut allowed) = (Others::new(args.prune), 0, nested::VALUE_BYTES);
+    while let Some(page) = listing.next().await? {
+        others.count(&page.others);
+        for keys in page.others.chunks(VALUES_PER_READ).filter(|_| args.prune) {
+            for ours in read(client, keys).await?.values() {
+                newer.prune(ours);
+                growth -= memory(&ours.key, &ours.value);
+            }
+        }
+        for keys in page.of_etcd.chunks(VALUES_PER_READ) {
+            let items = source.values(keys, listing.revision).await?;
+            for theirs in &items {
+                check_size(theirs, &mut allowed, client).await?;
+            }
+            let present = read(client, keys).await?;
+            for theirs in &items {
+                growth += memory(&theirs.key, &theirs.value);
+                let Some(ours) = present.get(&theirs.key) else {
+                    newer.create(theirs);
+                    continue;
+                };
+                newer.overwrite(ours, theirs);
+                growth -= memory(&ours.key, &ours.value);
+            }
+        }
+    }
+    let newer = newer.found();
+    if let Some(newer) = newer.as_ref().filter(|_| !args.overwrite) {
+        return Err(Fault::new(ExitCode::Refused, undone(newer))
+            .with_help("--prefix copies other keys; --overwrite undoes these changes for good"));
+    }
+    check_memory(growth.try_into().unwrap_or(0), client).await?;
+    Ok(Inspection {
+        etcd_revision: listing.revision,
+        revision,
+        keys: listing.total.unwrap_or(0),
+        others,
+        newer,
+    })
+}
+
+/// Those of some sorted keys that the cluster has.
+async fn read(client: &Client, keys: &[Bytes]) -> Result<BTreeMap<Bytes, KeyValue>, Fault> {
+    let mut query = RangeQuery::new(around(&keys[0], &keys[keys.len() - 1]));
+    let mut found = BTreeMap::new();
+    loop {
+        let page = client
+            .read(query.clone(), Consistency::Linearizable)
+            .await?
+            .result;
+        query.after = page.items.last().map(|it| it.key.clone());
+        let wanted = page
+            .items
+            .into_iter()
+            .filter(|it| keys.binary_search(&it.key).is_ok());
+        found.extend(wanted.map(|it| (it.key.clone(), it)));
+        if !page.more {
+            return Ok(found);
+        }
+    }
+}
+
+/// A range with both keys. Its bounds are short, because `limits.key_bytes` applies to them.
+fn around(first: &Bytes, last: &Bytes) -> KeyRange {
+    const BOUND_BYTES_MAX: usize = 255;
+    let start = first.slice(..first.len().min(BOUND_BYTES_MAX));
+    if last.len() <= BOUND_BYTES_MAX {
+        return KeyRange::Between {
+            start,
+            end: successor(last),
+        };
+    }
+    match KeyRange::Prefix(last.slice(..BOUND_BYTES_MAX)).bounds() {
+        (_, std::ops::Bound::Excluded(end)) => KeyRange::Between { start, end },
+        _ => KeyRange::All,
+    }
+}
+
+/// `allowed`: the longest value that the cluster is known to take.
+async fn check_size(item: &EtcdItem, allowed: &mut usize, client: &Client) -> Result<(), Fault> {
+    let key = || shown(&item.key[..item.key.len().min(200)]);
+    if item.key.len() > CommandLimits::CEILING.key_bytes {
+        return Err(Fault::new(
+            ExitCode::Refused,
+            format!("the key {} is longer than 64 KiB", key()),
+        ));
+    }
+    if item.value.len() > *allowed {
+        // This branch never runs, but the leader checks its limits.
+        let put = Op::Put {
+            key: "k".into(),
+            value: item.value.clone(),
+            want_previous: false,
+        };
+        let probe = Command::Txn(Txn {
+            otherwise: vec![put],
+            ..Txn::default()
+        });
+        client.write(probe).await.map_err(|error| {
+            Fault::from(error).with_known(format!("that is the value of {}", key()))
+        })?;
+        *allowed = item.value.len();
+    }
+    Ok(())
+}
+
+async fn check_memory(growth: u64, client: &Client) -> Result<(), Fault> {
+    let nodes = client.cluster_health().await.memory;
+    let rooms = nodes
+        .values()
+        .map(|it| it.data_limit_bytes.saturating_sub(it.data_bytes()));
+    match rooms.min() {
+        Some(room) if room < growth => Err(Fault::new(
+            ExitCode::Refused,
+            format!(
+                "the keys need about {} of memory, and the cluster has room for {}",
+                HumanBytes(growth),
+                HumanBytes(room)
+            ),
+        )
+        .with_help("raise limits.memory_bytes, or give the nodes more memory")),
+        _ => Ok(()),
+    }
+}
+
+/// About what a key takes of a node's budget: a block of the allocator, and its place in the tree.
+fn memory(key: &[u8], value: &[u8]) -> i64 {
+    let block =
+        |bytes: usize| bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(16, 4096));
+    let bytes = match key.len() + value.len() {
+        own @ ..=1024 => block(own + 40),
+        _ => block(key.len() + 20) + block(value.len()) + 112,
+    };
+    bytes as i64 + 88
+}

@@ -1,0 +1,54 @@
+//! Compares the clocks of the members. Tokens and certificates expire by them.
+
+use std::collections::BTreeMap;
+
+use kvd_api::feature::Feature;
+use raft_core::NodeId;
+
+use crate::driver::TICK_MS;
+use crate::driver::replica::Replica;
+use crate::peers::wire::peer::PeerMessage;
+
+const TELL_TICKS: u64 = 10_000 / TICK_MS;
+/// A smaller lead may be the delay of the message.
+const LEAD_MINUTES_MIN: u64 = 2;
+
+/// By how many minutes this node's clock is ahead of each other one.
+#[derive(Debug, Default)]
+pub(crate) struct Clocks(BTreeMap<NodeId, u64>);
+
+impl Clocks {
+    pub(crate) fn tick(replica: &mut Replica) {
+        let Some(time) = replica
+            .time
+            .of_day
+            .filter(|_| replica.now.0.is_multiple_of(TELL_TICKS))
+        else {
+            return;
+        };
+        for peer in replica.links.clone() {
+            if replica.versions.peer_knows(peer, Feature::NOTES) {
+                replica.send(peer, PeerMessage::TimeOfDay(time.0));
+            }
+        }
+    }
+
+    pub(crate) fn note(&mut self, peer: NodeId, unix_ms: u64, replica: &Replica) {
+        let lead_ms = replica
+            .time
+            .of_day
+            .map_or(0, |own| own.0.saturating_sub(unix_ms));
+        self.0.insert(peer, lead_ms / 60_000);
+    }
+
+    pub(crate) fn warning(&self, replica: &Replica) -> Option<String> {
+        let (peer, minutes) = self
+            .0
+            .iter()
+            .find(|(peer, lead)| **lead >= LEAD_MINUTES_MIN && replica.links.contains(peer))?;
+        let peer = replica.name_of(*peer);
+        Some(format!(
+            "its clock is {minutes} minutes ahead of that of {peer}, so tokens and certificates may be refused"
+        ))
+    }
+}

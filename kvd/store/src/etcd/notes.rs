@@ -1,0 +1,64 @@
+//! Remembers imports from etcd, and the learners that wait for their promotion.
+
+use std::sync::Arc;
+
+use kvd_api::etcd::Import;
+use kvd_api::members::{MEMBERS_CEILING, MemberState};
+use serde::{Deserialize, Serialize};
+
+use crate::store::Store;
+
+/// Beyond this size, the oldest imports are forgotten. Replicas apply it, so it must never change.
+const IMPORTS_BYTES_MAX: usize = 256 << 10;
+
+/// Both lists begin with the oldest element. Snapshots contain this type: never change it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Notes {
+    imports: Vec<Import>,
+    learners: Vec<u64>,
+}
+
+impl Store {
+    /// The imports from etcd, the oldest first.
+    pub fn imports(&self) -> &[Import] {
+        self.notes.as_ref().map_or(&[], |it| &it.imports)
+    }
+
+    /// Whether a learner waits until it is promoted by hand.
+    pub fn holds_learner(&self, member: u64) -> bool {
+        self.notes.iter().any(|it| it.learners.contains(&member))
+    }
+
+    pub(super) fn hold_learner(&mut self, member: u64) {
+        let learners = &mut Arc::make_mut(self.notes.get_or_insert_default()).learners;
+        let is_learner = |id: &u64| {
+            self.members
+                .get(*id)
+                .is_some_and(|it| it.state < MemberState::Voter)
+        };
+        if learners.len() >= MEMBERS_CEILING
+            && let Some(place) = learners.iter().position(|id| !is_learner(id))
+        {
+            learners.remove(place);
+        }
+        if !learners.contains(&member) {
+            learners.push(member);
+        }
+    }
+
+    pub(super) fn note_import(&mut self, new: Import) {
+        let imports = &mut Arc::make_mut(self.notes.get_or_insert_default()).imports;
+        let is_passed =
+            |old: &Import| new.next.is_none() || old.next.is_some() && old.next <= new.next;
+        imports.retain(|old| !(old.prefix.starts_with(&new.prefix) && is_passed(old)));
+        imports.push(Import {
+            revision: self.revision,
+            ..new
+        });
+        let bytes =
+            |it: &Import| 64 + it.prefix.len() + it.next.as_ref().map_or(0, |key| key.len());
+        while imports.iter().map(bytes).sum::<usize>() > IMPORTS_BYTES_MAX {
+            imports.remove(0);
+        }
+    }
+}

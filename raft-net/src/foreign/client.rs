@@ -1,0 +1,85 @@
+//! TLS for HTTP/2 to a server from outside of the cluster.
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls_pki_types::pem::PemObject as _;
+use rustls_pki_types::{PrivateKeyDer, ServerName};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+
+use super::verifier::{Verifier, explain_handshake};
+use crate::credentials::{CredentialError, malformed, parse_certificates, provider, roots_of};
+
+/// Whom a client trusts, and what it shows.
+#[derive(Clone, Debug)]
+pub struct ForeignClient(Arc<ClientConfig>);
+
+impl ForeignClient {
+    /// Reads the trusted certificates, and the own certificate with its key. All are PEM.
+    ///
+    /// # Errors
+    ///
+    /// If a text cannot be read, or the key is not that of the certificate.
+    pub fn new(trusted: &str, own: Option<(&str, &str)>) -> Result<ForeignClient, CredentialError> {
+        let trusted = parse_certificates("CA", trusted.as_bytes())?;
+        let strict =
+            WebPkiServerVerifier::builder_with_provider(roots_of(&trusted)?.into(), provider());
+        let strict: Arc<dyn ServerCertVerifier> =
+            strict.build().map_err(|error| malformed("CA", error))?;
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| malformed("CA", error))?;
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier {
+                strict,
+                trusted: trusted.into(),
+            }));
+        let mut config = match own {
+            Some((certificate, key)) => {
+                builder.with_client_cert_resolver(Arc::new(identity(certificate, key)?))
+            }
+            None => builder.with_no_client_auth(),
+        };
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(ForeignClient(config.into()))
+    }
+
+    /// Makes the handshake with the server of this name or address.
+    ///
+    /// # Errors
+    ///
+    /// If the stream breaks, or a certificate is refused.
+    pub async fn secure<S: AsyncRead + AsyncWrite + Unpin>(
+        self,
+        host: String,
+        stream: S,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin> {
+        let name = ServerName::try_from(host).map_err(io::Error::other)?;
+        let secured = TlsConnector::from(self.0).connect(name, stream).await;
+        secured.map_err(|error| io::Error::new(error.kind(), explain_handshake(&error)))
+    }
+}
+
+/// The server judges the certificate. It may take one that webpki cannot read, such as version 1.
+fn identity(certificate: &str, key: &str) -> Result<SingleCertAndKey, CredentialError> {
+    let key =
+        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| malformed("key", error))?;
+    let key = provider()
+        .key_provider
+        .load_private_key(key)
+        .map_err(|error| malformed("key", error))?;
+    let certified = CertifiedKey::new(
+        parse_certificates("certificate", certificate.as_bytes())?,
+        key,
+    );
+    match certified.keys_match() {
+        Err(rustls::Error::InconsistentKeys(_)) => Err(CredentialError::KeyMismatch),
+        _ => Ok(certified.into()),
+    }
+}

@@ -1,0 +1,91 @@
+//! Tests that an import undoes no newer data unasked, and finds what would stop it.
+
+use super::*;
+
+#[test]
+fn later_import_takes_etcds_changes_but_undoes_none_of_the_cluster() {
+    let (source, mut target) = (source(1), target());
+    let import = |target: &Cluster, flags: &str| target.kvctl_line(&import_line(&source, flags));
+    fill(&source, "shop/", 0..4, "1");
+    fill(&source, "mail/", 0..1, "1");
+    import(&target, "--prefix shop/").ok();
+    for line in ["set shop/0000 later", "del shop/0001", "set shop/later 1"] {
+        source.kvctl_line(line).ok();
+    }
+    import(&target, "--prefix shop/ --prune").ok();
+    for line in ["set shop/0002 ours", "del shop/0003", "set shop/ours 1"] {
+        target.kvctl_line(line).ok();
+    }
+    source.kvctl_line("set shop/0002 theirs").ok();
+    // This drops the history, and the records must come from a snapshot.
+    import(&target, "--prefix mail/").ok();
+    target.kvctl_line("log discard").ok();
+    target.nodes[0].stop();
+    target.start_all();
+    let before = export(&target);
+    for (flags, count) in [
+        ("--yes", "2 keys"),
+        ("--prefix shop/ --dry-run", "2 keys"),
+        ("--prune --yes", "3 keys"),
+        ("--prefix shop/0003", "1 key"),
+    ] {
+        let refusal = import(&target, flags).expect_code(7).stderr;
+        assert!(refusal.contains(count), "{flags}: {refusal}");
+    }
+    assert_eq!(
+        import(&target, "--overwrite --dry-run -ojson").json()["overwritten"],
+        2
+    );
+    assert_eq!(export(&target), before);
+    import(&target, "--overwrite --prune").ok();
+    assert_eq!(export(&target), export(&source));
+}
+
+#[test]
+fn write_during_the_copy_stops_it_and_a_second_run_completes_it() {
+    let (source, target) = (source(1), target());
+    fill(&source, "a", 0..100, "128");
+    let line = import_line(&source, "--rate 30");
+    let mut import = Background::start(target.kvctl_command(&Vec::from_iter(line.split(' '))));
+    eventually("the first key", || target.kvctl_line("get a0000").code == 0);
+    import.send(Signal::STOP);
+    target.kvctl_line("set a0099 ours").ok();
+    import.send(Signal::CONT);
+    assert_eq!(import.end(), Some(7));
+    assert_eq!(target.kvctl_line("get a0099").ok().trim(), "ours");
+    target.kvctl_line("del a0099").ok();
+    target.kvctl_line(&import_line(&source, "--prune")).ok();
+    assert_eq!(export(&target), export(&source));
+}
+
+#[test]
+fn dry_run_finds_a_large_value_and_a_lack_of_memory() {
+    let source = Cluster::builder()
+        .nodes(1)
+        .etcd(EtcdAccess::Plain)
+        .set("limits", "value_bytes", "2MiB")
+        .build();
+    let target = Cluster::builder()
+        .nodes(1)
+        .set("limits", "memory_bytes", "64MiB")
+        .build();
+    let pair = |key: String, bytes| format!("{key}\t{}\n", "v".repeat(bytes));
+    let pairs: String = (0..24)
+        .map(|number| pair(format!("many/{number}"), 1 << 20))
+        .chain([pair("one".into(), 2 << 20)])
+        .collect();
+    source
+        .kvctl_with(&["import", "-", "--batch=1"], pairs.as_bytes())
+        .ok();
+    for (flags, why) in [
+        ("--dry-run --prefix one", "value of one"),
+        ("--dry-run --prefix many/", "has room for"),
+        ("--yes", "no key was written"),
+    ] {
+        let refusal = target
+            .kvctl_line(&import_line(&source, flags))
+            .expect_code(7)
+            .stderr;
+        assert!(refusal.contains(why), "{refusal}");
+    }
+}
