@@ -205,6 +205,16 @@ impl NodeProcess {
     /// Pauses the process with SIGSTOP.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
+        // The other threads go on until one of them has got a processor and taken the signal.
+        let file = format!("/proc/{}/stat", self.pid().expect("it runs"));
+        let runs = || {
+            std::fs::read_to_string(&file).is_ok_and(|it| {
+                [") R ", ") S ", ") D "]
+                    .iter()
+                    .any(|state| it.contains(state))
+            })
+        };
+        crate::eventually("the node to pause", || !runs());
     }
 
     /// Sends SIGHUP, so that the node reloads its configuration and its certificates.

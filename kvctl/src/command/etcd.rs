@@ -166,7 +166,7 @@ pub(super) fn tls_of_files(
     };
     tls.map_err(|error| {
         Fault::usage(format!("TLS for etcd: {error}"))
-            .with_help("check --etcd-ca, --etcd-cert and --etcd-key")
+            .with_help("check --etcd-ca, --etcd-cert and --etcd-key; keys must be RSA, P-256, P-384 or Ed25519")
     })
 }
 

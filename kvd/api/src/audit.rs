@@ -77,6 +77,7 @@ impl Deed {
         let mut words = Vec::new();
         match command {
             _ if row.cluster_only.is_some() => {}
+            Command::Imported { .. } => words = deletions(command),
             Command::Etcd(EtcdChange::NoteImport(import)) if !import.is_finished => {}
             Command::Rights(changes) => words.extend(changes.iter().map(ToString::to_string)),
             _ if row.operation != Operation::Write => words.push(format!("{command:?}")),

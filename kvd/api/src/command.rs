@@ -321,6 +321,14 @@ pub enum Command {
         /// Closes plain HTTP, unless an administrator has decided that.
         closes_http: bool,
     },
+    /// As [`Command::Nested`], with an [author](crate::etcd::IMPORT_SUFFIX) that tells its values from
+    /// all others.
+    Imported {
+        /// The changes.
+        txn: NestedTxn,
+        /// It fails without an effect if one of its keys has a value that was not imported.
+        spares_others: bool,
+    },
 }
 
 /// The hash of the state after one log entry.

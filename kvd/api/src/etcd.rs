@@ -19,6 +19,9 @@ pub const URL_BYTES_MAX: usize = 512;
 /// The highest revision that can be asked for. Clients of etcd hold revisions in signed numbers.
 pub const REVISION_MAX: u64 = 1 << 62;
 
+/// What follows the name of the user in the author of an imported value.
+pub const IMPORT_SUFFIX: &str = " (import)";
+
 /// A change of that state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -73,6 +76,8 @@ pub struct Import {
     pub source_revision: u64,
     /// The revision of the store at this record. The store sets it.
     pub revision: u64,
+    /// The same at the first import of any of these keys.
+    pub first_revision: u64,
     /// The import writes nothing after this record.
     pub is_finished: bool,
 }

@@ -1,5 +1,7 @@
 //! Questions to a node from the same process.
 
+use std::sync::Arc;
+
 use kvd_api::auth::Principal;
 use kvd_api::health::assess;
 use kvd_api::health::probe::{Trouble, Troubles};
@@ -14,6 +16,10 @@ use super::control::Control;
 use super::links::overview::Overview;
 use super::observe::metrics::{EtcdFacts, Metrics, Peer};
 
+mod trial_sync;
+
+pub(super) use self::trial_sync::TrialSync;
+
 /// How long the read of a probe may take.
 const READ_MS: u32 = 2_000;
 
@@ -24,6 +30,7 @@ pub struct Asker {
     pub(super) connector: Connector,
     /// Weak, because the node ends when its last strong sender is dropped.
     pub(super) controls: mpsc::WeakSender<Control>,
+    pub(super) disk: Arc<TrialSync>,
 }
 
 impl Asker {
@@ -43,7 +50,7 @@ impl Asker {
         self.control(Control::Probe).await.is_some()
     }
 
-    /// What is wrong with the node, for every probe. Unless `is_local`, a quorum must confirm a read.
+    /// What is wrong with the node, for every probe. Unless `is_local`, it tries a read and a sync.
     pub(super) async fn troubles(&self, is_local: bool) -> Troubles {
         let Some(mut troubles) = self.control(Control::Probe).await else {
             return vec![(Trouble::Dead, "the node is stopping".to_owned())];
@@ -51,12 +58,23 @@ impl Asker {
         let is_known = troubles
             .iter()
             .any(|(it, _)| matches!(it, Trouble::NoLeader | Trouble::Stuck));
-        if !is_local
-            && !is_known
-            && let Err(refusal) = self.connector.view(Freshness::Linearizable, READ_MS).await
-        {
-            troubles.push((Trouble::Stuck, refusal.to_string()));
+        if is_local || is_known {
+            return troubles;
         }
+        let (view, hangs) = tokio::join!(
+            async {
+                self.connector
+                    .view(Freshness::Linearizable, READ_MS)
+                    .await
+                    .map(drop)
+            },
+            self.disk.hangs()
+        );
+        troubles.extend(
+            view.err()
+                .map(|refusal| (Trouble::Stuck, refusal.to_string())),
+        );
+        troubles.extend(hangs.then(|| (Trouble::Stuck, "its disk hangs".to_owned())));
         troubles
     }
 

@@ -466,6 +466,9 @@ impl Store {
             Instruction::Custom(custom) => (self.run_machine(&custom)?, Undo::new()),
             Instruction::Lease(change) => self.change_leases(who, change),
             Instruction::History(change) => (self.change_history(&change), Undo::new()),
+            Instruction::Imported { txn, spares_others } => {
+                self.run_imported(who, &txn, spares_others)
+            }
             Instruction::Nested(txn) => self.run_nested(&txn),
             Instruction::Etcd(change) => (self.change_etcd(change), Undo::new()),
             Instruction::Rights(changes) => (self.change_rights(who, changes), Undo::new()),

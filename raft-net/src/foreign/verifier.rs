@@ -17,7 +17,8 @@ pub(super) struct Verifier<V: ?Sized> {
     pub(super) trusted: Arc<[CertificateDer<'static>]>,
 }
 
-/// Whether the only fault of a certificate is that it is a trusted CA. webpki checks the dates first.
+/// Whether a certificate was refused because it is a trusted CA. webpki checks the dates first. The
+/// purposes are not checked: its owner could sign a certificate for any.
 pub(super) fn is_trusted_itself(
     fault: Option<&webpki::Error>,
     shown: &CertificateDer<'_>,
@@ -29,13 +30,11 @@ pub(super) fn is_trusted_itself(
 /// Why a handshake has failed, and what to do if the TLS library cannot take a certificate.
 #[must_use]
 pub fn explain_handshake(error: &io::Error) -> String {
-    let fault = error
-        .get_ref()
-        .and_then(|it| it.downcast_ref())
-        .and_then(cause);
-    match fault {
+    let tls = error.get_ref().and_then(|it| it.downcast_ref());
+    match tls.and_then(cause) {
 Some(webpki::Error::CaUsedAsEndEntity) => "its certificate is that of a CA: add this very certificate to the trusted ones".to_owned(),
 Some(webpki::Error::UnsupportedCertVersion) => "its certificate has X.509 version 1: sign it again with an extension, as with openssl x509 -req -extfile".to_owned(),
+_ if matches!(tls, Some(Error::AlertReceived(rustls::AlertDescription::HandshakeFailure))) => format!("{error}; keys must be RSA, P-256, P-384 or Ed25519"),
 _ => error.to_string(),
 }
 }

@@ -41,6 +41,8 @@ use crate::signals::Signals;
 /// end the import.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+const LAST_RECORD_MAX: Duration = Duration::from_secs(2);
+
 /// The parts of one import.
 struct Import<'a> {
     args: &'a ImportArgs,
@@ -81,12 +83,16 @@ pub(crate) async fn run(
         stop: Stop::default(),
     };
     let leases = Leases::new(&source, &lease_client, session.printer);
-    let mut mirror = Mirror::new(&source, &client, &leases);
+    let mut mirror = Mirror::new(&source, &client, &leases, args.etcd.overwrite);
     let result = tokio::select! {
         result = import.run(&mut mirror, &leases, global) => result,
         fault = leases.keep_alive() => Err(fault),
         fault = import.stop.listen(&mut signals, session.printer) => Err(fault),
     };
+    if result.is_err() {
+        // The first error is the one to report. Without this record, that of the last page counts.
+        let _ = tokio::time::timeout(LAST_RECORD_MAX, mirror.note_interruption()).await;
+    }
     tokio::join!(client.close(), lease_client.close());
     result.map_err(|fault| explain(fault, &mirror))
 }
@@ -106,7 +112,7 @@ impl Import<'_> {
         let found = inspection::inspect(self.source, self.client, &self.args.etcd).await?;
         if self.args.dry_run {
             return Ok(Answer::done(report::preview(
-                found.etcd_revision,
+                found.records.source_revision,
                 found.keys,
                 &found.others,
                 found.newer.as_ref(),
@@ -114,7 +120,7 @@ impl Import<'_> {
         }
         self.confirm_pruning(global).await?;
         let summary = report::summary(
-            self.transfer(mirror, leases, found.revision).await?,
+            self.transfer(mirror, leases, &found).await?,
             &self.args.etcd,
         );
         Ok(Answer::confirmed(summary, &self.printer))
@@ -141,13 +147,13 @@ impl Import<'_> {
         &self,
         mirror: &mut Mirror<'_>,
         leases: &Leases<'_>,
-        checked: u64,
+        found: &inspection::Inspection,
     ) -> Result<ImportedFromEtcd, Fault> {
         let began = Instant::now();
         let mut revision = self.source.revision().await?;
         mirror.begin(revision).await?;
         let listing = Listing::new(self.source, self.client, revision);
-        let copier = Copier::new(self.source, self.args, checked, self.printer);
+        let copier = Copier::new(self.source, self.args, found, self.printer);
         let copied = copier.run(listing, mirror).await?;
         let mut changes = 0;
         if self.args.etcd.follow {

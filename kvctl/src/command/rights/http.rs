@@ -46,7 +46,7 @@ pub(super) async fn switch(editor: &Editor<'_>, is_closed: bool) -> Result<Answe
     let with_etcd = nodes_where(client, &status, |it| is_closed && it.open_etcd.is_some()).await;
     if !with_etcd.is_empty() {
         let nodes = with_etcd.join(", ");
-        editor.printer.note(format_args!("warning: the etcd API serves all keys to every local user of {nodes}; kvctl auth enable ends that"));
+        editor.printer.note(format_args!("warning: the etcd API serves all keys to whoever reaches it on {nodes}; kvctl auth enable ends that"));
     }
     let facts = HttpSwitched {
         ok: true,

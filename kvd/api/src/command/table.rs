@@ -57,6 +57,10 @@ pub enum Instruction {
     Txn(Txn),
     Transaction(Transaction, Reads),
     Nested(NestedTxn),
+    Imported {
+        txn: NestedTxn,
+        spares_others: bool,
+    },
     Custom(Custom),
     Lease(LeaseChange),
     History(HistoryChange),
@@ -99,6 +103,7 @@ impl Command {
             Command::StrictTransaction(txn) => {
                 write(Feature::STRICT_READS, Parts::Transaction(txn))
             }
+            Command::Imported { txn, .. } => Row::new(Feature::NOTES, Operate, Parts::Nested(txn)),
             Command::Nested(txn) => write(Feature::ETCD, Parts::Nested(txn)),
             Command::Custom(custom) => write(Feature::MACHINES, Parts::One(Part::Machine(custom))),
             Command::Lease(change) => Row::of_lease(change),
@@ -154,6 +159,9 @@ impl Command {
             Command::Txn(txn) => Instruction::Txn(txn),
             Command::Transaction(txn) => Instruction::Transaction(txn, Reads::Lenient),
             Command::StrictTransaction(txn) => Instruction::Transaction(txn, Reads::Strict),
+            Command::Imported { txn, spares_others } => {
+                Instruction::Imported { txn, spares_others }
+            }
             Command::Nested(txn) => Instruction::Nested(txn),
             Command::Custom(custom) => Instruction::Custom(custom),
             Command::Lease(change) => Instruction::Lease(change),

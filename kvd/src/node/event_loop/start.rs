@@ -13,6 +13,7 @@ use super::{Bound, EventLoop, Queues};
 use crate::config::{Config, FoundBudget};
 use crate::exit::Failure;
 use crate::node::asker::Asker;
+use crate::node::asker::TrialSync;
 use crate::node::audit::Audit;
 use crate::node::backup::Backups;
 use crate::node::boot;
@@ -74,6 +75,7 @@ impl EventLoop {
         );
         let connector = clients.connector(inbox.clone());
         let asker = Asker {
+            disk: TrialSync::new(config.node.data.clone()).into(),
             connector: connector.clone(),
             controls,
         };

@@ -2,11 +2,16 @@
 
 use std::sync::Arc;
 
-use kvd_api::etcd::Import;
+use kvd_api::auth::{Principal, PrincipalRef};
+use kvd_api::command::{CommandResult, KeyRange};
+use kvd_api::etcd::{IMPORT_SUFFIX, Import};
 use kvd_api::members::{MEMBERS_CEILING, MemberState};
+use kvd_api::nested::{Action, NestedTxn};
+use kvd_api::span::Span;
 use serde::{Deserialize, Serialize};
 
 use crate::store::Store;
+use crate::transaction::Undo;
 
 /// Beyond this size, the oldest imports are forgotten. Replicas apply it, so it must never change.
 const IMPORTS_BYTES_MAX: usize = 256 << 10;
@@ -46,13 +51,55 @@ impl Store {
         }
     }
 
+    pub(crate) fn run_imported(
+        &mut self,
+        who: PrincipalRef<'_>,
+        txn: &NestedTxn,
+        spares_others: bool,
+    ) -> (CommandResult, Undo) {
+        let hits_other = |action: &Action| match action {
+            Action::Put { key, .. }
+            | Action::Delete {
+                span: Span::Key(key),
+                ..
+            } => {
+                let author = self
+                    .authored(&KeyRange::Key(key.clone()))
+                    .map(|(_, it)| it.author);
+                author.map_or(self.data.get(key).is_some(), |it| {
+                    !it.name.ends_with(IMPORT_SUFFIX)
+                })
+            }
+            Action::Delete { .. } => true,
+            Action::Read { .. } | Action::Txn(_) => false,
+        };
+        if spares_others && txn.actions().any(hits_other) {
+            return (
+                CommandResult {
+                    succeeded: false,
+                    ..self.without_results()
+                },
+                Undo::new(),
+            );
+        }
+        self.sign_as(Principal::new(who.role, [who.user(), IMPORT_SUFFIX].concat()).borrowed());
+        self.run_nested(txn)
+    }
+
     pub(super) fn note_import(&mut self, new: Import) {
         let imports = &mut Arc::make_mut(self.notes.get_or_insert_default()).imports;
         let is_passed =
             |old: &Import| new.next.is_none() || old.next.is_some() && old.next <= new.next;
+        let overlapping = imports.iter().filter(|old| {
+            old.prefix.starts_with(&new.prefix) || new.prefix.starts_with(&old.prefix)
+        });
+        let first_revision = overlapping
+            .map(|old| old.first_revision)
+            .fold(self.revision, u64::min);
         imports.retain(|old| !(old.prefix.starts_with(&new.prefix) && is_passed(old)));
         imports.push(Import {
             revision: self.revision,
+            first_revision,
             ..new
         });
         let bytes =

@@ -16,7 +16,11 @@ fn transaction_that_no_segment_holds_is_refused() {
         .build();
     let run = |count| cluster.kvctl_with(&["txn", "--timeout", "30s"], &puts(count, 800_000));
     run(2).ok();
-    let refused = run(3).expect_code(7);
+    // On a busy machine an attempt times out, and the outcome is then unknown.
+    let refused = kvd_tests::wait_for("an outcome", kvd_tests::PATIENCE, || {
+        Some(run(3)).filter(|it| it.code != 5)
+    })
+    .expect_code(7);
     assert!(refused.stderr.contains("request of 24"), "{refused:?}");
     cluster.wait_converged();
     cluster

@@ -173,7 +173,9 @@ fn probes_tell_a_living_node_from_a_ready_one() {
         );
         cluster.kvctl_line("node drain n1 --force").ok();
         let paths = ["/readyz", "/readyz/linearizable_read", "/readyz/unknown"];
-        assert_eq!(paths.map(|path| probe(cluster, path).0), [503, 200, 404]);
+        kvd_tests::eventually("n1 to know its successor", || {
+            paths.map(|path| probe(cluster, path).0) == [503, 200, 404]
+        });
         cluster.kvctl_line("node drain n1 --undo").ok();
         cluster.nodes[1].kill();
         let codes = [

@@ -84,7 +84,10 @@ fn hanging_disks_a_drain_and_a_lost_quorum_fail_every_probe_of_readiness() {
     for (disk, failing) in [(first, first), (second, leader)] {
         wait_for_all(&cluster, failing, true);
         hanging.push(hang_syncs(&cluster, disk));
-        cluster.kvctl_at(leader, &["set", "a", "1", "--timeout", "2s"]);
+        // A node finds its own disk out without a write.
+        if disk != failing {
+            cluster.kvctl_at(leader, &["set", "a", "1", "--timeout", "2s"]);
+        }
         wait_for_all(&cluster, failing, false);
     }
     hanging

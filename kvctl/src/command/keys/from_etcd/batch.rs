@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use kvd_api::command::{CmpOp, Command, TXN_LIST_CEILING};
+use kvd_api::command::{CmpOp, TXN_LIST_CEILING};
 use kvd_api::nested::{Action, Comparison, Field, NestedTxn, PARTS_MAX};
 use kvd_api::span::Span;
 use kvd_etcd_proto::KeyValue;
@@ -18,9 +18,11 @@ const BYTES_MAX: usize = 3 << 20;
 pub(super) struct Change {
     pub(super) key: Bytes,
     /// `None` deletes the key.
-    value: Option<Bytes>,
+    pub(super) value: Option<Bytes>,
     /// 0 for none.
     pub(super) lease: i64,
+    /// An earlier import has copied the key, so the cluster lacks it only after a deletion.
+    pub(super) must_exist: bool,
 }
 
 /// Changes of different keys that fit into one write.
@@ -39,6 +41,7 @@ impl Change {
             key: item.key,
             value: Some(item.value),
             lease: item.lease,
+            must_exist: false,
         }
     }
 
@@ -47,6 +50,7 @@ impl Change {
             key,
             value: None,
             lease: 0,
+            must_exist: false,
         }
     }
 
@@ -101,10 +105,10 @@ impl Batch {
             let earlier = self.changes.extract_if(.., |it| it.key == change.key);
             self.bytes -= earlier.map(|it| it.bytes()).sum::<usize>();
         }
-        // A comparison repeats its key.
+        // Two comparisons may repeat a key.
         let compared = self
             .checked
-            .map_or(0, |_| self.keys.iter().map(Bytes::len).sum());
+            .map_or(0, |_| self.keys.iter().map(|key| 2 * key.len()).sum());
         let fits =
             self.changes.len() < CHANGES_MAX && compared + self.bytes + change.bytes() <= BYTES_MAX;
         let full = (!fits && !self.changes.is_empty()).then(|| self.take());
@@ -132,23 +136,30 @@ impl Batch {
     }
 
     /// One list of a transaction is too short for a batch, so the changes are nested in groups.
-    pub(super) fn command(&self) -> Command {
+    pub(super) fn txn(&self) -> NestedTxn {
         let groups = self.changes.chunks(TXN_LIST_CEILING);
         let groups = groups.map(|group| NestedTxn::of(group.iter().map(Change::action).collect()));
-        let is_unchanged = |change: &Change| {
-            Some(Comparison {
-                field: Field::ModRevision(self.checked?.cast_signed() + 1),
-                op: CmpOp::Less,
+        let mut when = Vec::new();
+        for (change, checked) in self
+            .changes
+            .iter()
+            .filter_map(|it| Some((it, self.checked?)))
+        {
+            let compare = |op, revision| Comparison {
                 span: Span::Key(change.key.clone()),
-            })
-        };
-        let when = self.changes.iter().filter_map(is_unchanged).collect();
-        NestedTxn::new(when, groups.map(Action::Txn).collect(), Vec::new()).into()
+                op,
+                field: Field::ModRevision(revision),
+            };
+            when.push(compare(CmpOp::Less, checked.cast_signed() + 1));
+            when.extend(change.must_exist.then(|| compare(CmpOp::Greater, 0)));
+        }
+        NestedTxn::new(when, groups.map(Action::Txn).collect(), Vec::new())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use kvd_api::command::Command;
     use kvd_api::limits::{CommandLimits, check};
 
     use super::*;
@@ -166,7 +177,7 @@ mod tests {
         let deletes = (0..=CHANGES_MAX).map(|number| Change::delete(number.to_string().into()));
         let batches = Batch::split(deletes, usize::MAX, None);
         assert_eq!(batches.len(), 2);
-        let command = Command::decode(&batches[0].command().encode()).unwrap();
+        let command = Command::decode(&Command::Nested(batches[0].txn()).encode()).unwrap();
         assert_eq!(check(&CommandLimits::default(), &command), Ok(()));
     }
 

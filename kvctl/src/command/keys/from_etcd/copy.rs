@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 
 use super::batch::{Batch, Change};
+use super::inspection::Inspection;
 use super::listing::Listing;
 use super::mirror::Mirror;
+use super::newer::Records;
 use super::report::{Others, progress_bar};
 use super::source::{Source, successor};
 use crate::cli::ImportArgs;
@@ -22,6 +24,7 @@ pub(super) struct Copier<'a> {
     batch_keys: usize,
     /// A key of the cluster that is newer than this revision stops the copy.
     checked: Option<u64>,
+    records: &'a Records,
     /// Keys per second.
     rate: Option<u32>,
     began: Instant,
@@ -40,13 +43,14 @@ impl<'a> Copier<'a> {
     pub(super) fn new(
         source: &'a Source,
         args: &ImportArgs,
-        checked: u64,
+        found: &'a Inspection,
         printer: Printer,
     ) -> Copier<'a> {
         Copier {
             source,
             batch_keys: args.batch.into(),
-            checked: (!args.etcd.overwrite).then_some(checked),
+            checked: (!args.etcd.overwrite).then_some(found.revision),
+            records: &found.records,
             rate: args.rate,
             began: Instant::now(),
             bar: progress_bar("importing {bar:30} {pos}/{len}  eta {eta}", !printer.quiet),
@@ -74,7 +78,11 @@ impl<'a> Copier<'a> {
             }
             for keys in page.of_etcd.chunks(VALUES_PER_READ.max(self.batch_keys)) {
                 let items = self.source.values(keys, listing.revision).await?;
-                self.write(items.into_iter().map(Change::put).collect(), mirror)
+                let put = |item| Change {
+                    must_exist: self.records.has_copied(&item) && item.lease == 0,
+                    ..Change::put(item)
+                };
+                self.write(items.into_iter().map(put).collect(), mirror)
                     .await?;
             }
             if let Some(last) = page.of_etcd.last() {

@@ -13,7 +13,7 @@ use kvd_etcd_proto::KeyValue as EtcdItem;
 
 use super::copy::VALUES_PER_READ;
 use super::listing::Listing;
-use super::newer::Newer;
+use super::newer::{Newer, Records};
 use super::report::{Others, undone};
 use super::source::{Source, successor};
 use crate::cli::EtcdArgs;
@@ -23,7 +23,7 @@ use crate::fault::Fault;
 
 /// What an import would do.
 pub(super) struct Inspection {
-    pub(super) etcd_revision: u64,
+    pub(super) records: Records,
     /// The revision of the cluster before its first key was read.
     pub(super) revision: u64,
     pub(super) keys: u64,
@@ -38,19 +38,24 @@ pub(super) async fn inspect(
     client: &Client,
     args: &EtcdArgs,
 ) -> Result<Inspection, Fault> {
-    let mut newer = Newer::new(client, source.id()).await?;
+    let records = Records {
+        imports: client.imports().await?,
+        source: source.id(),
+        source_revision: source.revision().await?,
+    };
+    let mut newer = Newer::new(client, &records).await?;
     let revision = client
         .read(RangeQuery::key("\0"), Consistency::Linearizable)
         .await?
         .result
         .revision;
-    let mut listing = Listing::new(source, client, source.revision().await?);
+    let mut listing = Listing::new(source, client, records.source_revision);
     let (mut others, mut growth, mut allowed) = (Others::new(args.prune), 0, nested::VALUE_BYTES);
     while let Some(page) = listing.next().await? {
         others.count(&page.others);
         for keys in page.others.chunks(VALUES_PER_READ).filter(|_| args.prune) {
             for ours in read(client, keys).await?.values() {
-                newer.prune(ours);
+                newer.prune(ours).await?;
                 growth -= memory(&ours.key, &ours.value);
             }
         }
@@ -66,7 +71,7 @@ pub(super) async fn inspect(
                     newer.create(theirs);
                     continue;
                 };
-                newer.overwrite(ours, theirs);
+                newer.overwrite(ours, theirs).await?;
                 growth -= memory(&ours.key, &ours.value);
             }
         }
@@ -78,7 +83,7 @@ pub(super) async fn inspect(
     }
     check_memory(growth.try_into().unwrap_or(0), client).await?;
     Ok(Inspection {
-        etcd_revision: listing.revision,
+        records,
         revision,
         keys: listing.total.unwrap_or(0),
         others,

@@ -6,14 +6,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use kvd_api::command::{CommandResult, RangeQuery};
+use kvd_api::command::{Command, CommandResult, RangeQuery};
 use kvd_api::etcd::{EtcdChange, Import};
 use kvd_api::protocol::{Consistency, Refusal};
 use kvd_client::client::{Client, ClientError, PendingWrite};
 
 use super::batch::{Batch, Change};
 use super::leases::Leases;
-use super::source::Source;
+use super::source::{Source, successor};
 use crate::command::shown;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -29,6 +29,11 @@ pub(super) struct Mirror<'a> {
     bytes_in_flight: usize,
     /// Changes that have certainly taken effect; `None` until the import begins.
     written: Option<u64>,
+    overwrites: bool,
+    /// All members know imports, and so mark their values.
+    is_marked: bool,
+    /// During the copy: its revision of etcd, and the first key that may not be written yet.
+    copy: Option<(u64, Bytes)>,
 }
 
 impl<'a> Mirror<'a> {
@@ -36,6 +41,7 @@ impl<'a> Mirror<'a> {
         source: &'a Source,
         client: &'a Client,
         leases: &'a Leases<'a>,
+        overwrites: bool,
     ) -> Mirror<'a> {
         Mirror {
             source,
@@ -44,6 +50,9 @@ impl<'a> Mirror<'a> {
             in_flight: VecDeque::new(),
             bytes_in_flight: 0,
             written: None,
+            overwrites,
+            is_marked: false,
+            copy: None,
         }
     }
 
@@ -65,11 +74,31 @@ impl<'a> Mirror<'a> {
         next: Option<Bytes>,
     ) -> Result<(), Fault> {
         self.flush().await?;
+        self.copy = next.clone().map(|next| (revision, next));
         self.note(revision, next, false).await
     }
 
+    /// Records how far an interrupted copy has come.
+    pub(super) async fn note_interruption(&mut self) -> Result<(), Fault> {
+        let flushed = self.flush().await;
+        if let Some((revision, next)) = self.copy.take() {
+            self.note(revision, Some(next), false).await?;
+        }
+        flushed
+    }
+
+    /// The copy compares revisions instead, because it may replace values that were not imported.
+    fn command(&self, batch: &Batch) -> Command {
+        let (txn, spares_others) = (batch.txn(), !self.overwrites && batch.checked.is_none());
+        if self.is_marked {
+            Command::Imported { txn, spares_others }
+        } else {
+            txn.into()
+        }
+    }
+
     async fn note(
-        &self,
+        &mut self,
         source_revision: u64,
         next: Option<Bytes>,
         is_finished: bool,
@@ -80,6 +109,7 @@ impl<'a> Mirror<'a> {
             source: self.source.id(),
             source_revision,
             revision: 0,
+            first_revision: 0,
             is_finished,
         };
         match self
@@ -89,7 +119,10 @@ impl<'a> Mirror<'a> {
         {
             // Without a record, the next import takes every difference for newer data.
             Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(()),
-            result => Ok(result.map(drop)?),
+            result => {
+                self.is_marked = true;
+                Ok(result.map(drop)?)
+            }
         }
     }
 
@@ -109,7 +142,7 @@ impl<'a> Mirror<'a> {
         {
             self.wait_for_oldest().await?;
         }
-        let write = self.client.submit(batch.command()).await;
+        let write = self.client.submit(self.command(&batch)).await;
         let write = write.map_err(|error| failure(error, &batch))?;
         self.bytes_in_flight += batch.bytes();
         self.in_flight.push_back((batch, write));
@@ -178,10 +211,10 @@ impl<'a> Mirror<'a> {
             self.bytes_in_flight = 0;
         }
         for batch in batches {
-            let mut result = checked(self.client.write(batch.command()).await);
+            let mut result = checked(self.client.write(self.command(&batch)).await);
             while let Err(ClientError::Refused(Refusal::NoSuchLease { id })) = result {
                 self.leases.recreate(id.cast_signed()).await?;
-                result = checked(self.client.write(batch.command()).await);
+                result = checked(self.client.write(self.command(&batch)).await);
             }
             self.count(result, &batch)?;
         }
@@ -189,13 +222,23 @@ impl<'a> Mirror<'a> {
     }
 
     fn count(&mut self, result: Result<bool, ClientError>, batch: &Batch) -> Result<(), Fault> {
+        // Later batches must not count as progress.
+        if !matches!(result, Ok(true)) {
+            self.in_flight.clear();
+        }
         if !result.map_err(|error| failure(error, batch))? {
             let near = shown(&batch.changes()[0].key);
             return Err(Fault::new(
                 ExitCode::Refused,
-                format!("a key from {near} on was written in the cluster during the import"),
+                format!("a key from {near} on was written or deleted in the cluster"),
             )
             .with_help("stop its writer; --overwrite undoes its writes"));
+        }
+        if let (Some((_, next)), Some(last)) = (
+            &mut self.copy,
+            batch.changes().last().filter(|it| it.value.is_some()),
+        ) {
+            *next = successor(&last.key);
         }
         *self.written.get_or_insert(0) += batch.changes().len() as u64;
         Ok(())

@@ -4,19 +4,28 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kvd_api::command::KeyValue;
-use kvd_api::etcd::Import;
-use kvd_client::client::Client;
+use kvd_api::etcd::{IMPORT_SUFFIX, Import};
+use kvd_api::protocol::Refusal;
+use kvd_client::client::{Client, ClientError};
 use kvd_etcd_proto::KeyValue as EtcdItem;
 
 use crate::command::all_leases;
 use crate::fault::Fault;
 
-pub(super) struct Newer {
-    /// The records of imports from this etcd, the newest first. `None` if there never was an import.
-    imports: Option<Vec<Import>>,
+/// The earlier imports, and the etcd of this one.
+pub(super) struct Records {
+    /// The oldest comes first. `None` if no release can have imported.
+    pub(super) imports: Option<Vec<Import>>,
+    pub(super) source: u64,
+    pub(super) source_revision: u64,
+}
+
+pub(super) struct Newer<'a> {
+    client: &'a Client,
+    records: &'a Records,
     leases: BTreeSet<u64>,
     changed: Keys,
-    /// Keys that only one side has, where no import is recorded.
+    /// Keys that only one side has, where no import of this etcd is recorded.
     one_sided: Keys,
     /// Both sides have a key there, so an older release may have imported it.
     has_unrecorded: bool,
@@ -28,17 +37,40 @@ struct Keys {
     first: Option<Bytes>,
 }
 
-impl Newer {
-    /// `source`: the id of etcd's cluster.
-    pub(super) async fn new(client: &Client, source: u64) -> Result<Newer, Fault> {
-        let own = |all: Vec<Import>| {
-            all.into_iter()
-                .rev()
-                .filter(|it| it.source == source)
-                .collect()
-        };
+impl Records {
+    /// Whether an import has copied this key since etcd created it.
+    pub(super) fn has_copied(&self, item: &EtcdItem) -> bool {
+        self.copy(&item.key).is_some_and(|it| {
+            it.source == self.source && item.create_revision.cast_unsigned() <= it.source_revision
+        })
+    }
+
+    /// The last import that was to copy a key.
+    fn last(&self, key: &[u8]) -> Option<&Import> {
+        self.imports
+            .iter()
+            .flatten()
+            .rfind(|it| key.starts_with(&it.prefix))
+    }
+
+    /// The last one that is known to have passed it.
+    fn copy(&self, key: &[u8]) -> Option<&Import> {
+        self.imports.iter().flatten().rfind(|it| it.covers(key))
+    }
+
+    /// Whether this etcd is that of the key's last import, and no older copy of it.
+    fn continues(&self, key: &[u8]) -> bool {
+        self.last(key).is_some_and(|it| {
+            it.source == self.source && it.source_revision <= self.source_revision
+        })
+    }
+}
+
+impl<'a> Newer<'a> {
+    pub(super) async fn new(client: &'a Client, records: &'a Records) -> Result<Newer<'a>, Fault> {
         Ok(Newer {
-            imports: client.imports().await?.map(own),
+            client,
+            records,
             leases: all_leases(client).await?.iter().map(|it| it.id).collect(),
             changed: Keys::default(),
             one_sided: Keys::default(),
@@ -47,47 +79,60 @@ impl Newer {
     }
 
     /// Judges a key that both sides have.
-    pub(super) fn overwrite(&mut self, ours: &KeyValue, theirs: &EtcdItem) {
-        let differs = ours.value != theirs.value;
-        let (last, copy) = self.imports_of(&ours.key);
-        let is_newer = match copy {
-            // An unfinished import may have written after its last record.
-            Some(copy) if ours.mod_revision > copy.revision => {
-                differs || last.is_some_and(|it| it.is_finished)
-            }
-            Some(copy) => differs && theirs.mod_revision.cast_unsigned() <= copy.source_revision,
-            None => differs,
+    pub(super) async fn overwrite(
+        &mut self,
+        ours: &KeyValue,
+        theirs: &EtcdItem,
+    ) -> Result<(), Fault> {
+        let (key, records) = (&ours.key, self.records);
+        let is_newer = if ours.value == theirs.value {
+            // Its lease may differ.
+            records
+                .copy(key)
+                .is_some_and(|it| it.revision < ours.mod_revision)
+                && !self.is_imported(key).await?
+        } else {
+            let is_update = records
+                .copy(key)
+                .is_none_or(|it| it.source_revision < theirs.mod_revision.cast_unsigned());
+            !(is_update && records.continues(key) && self.is_imported(key).await?)
         };
-        self.has_unrecorded |= last.is_none() && self.imports.is_some();
+        self.has_unrecorded |= !records.continues(key) && records.imports.is_some();
         if is_newer {
-            self.changed.add(&ours.key);
+            self.changed.add(key);
         }
+        Ok(())
     }
 
     /// Judges a key that only etcd has.
     pub(super) fn create(&mut self, theirs: &EtcdItem) {
-        // Copied leases expire while no import runs.
-        if theirs.lease != 0 && !self.leases.contains(&theirs.lease.cast_unsigned()) {
+        let lacks_lease = theirs.lease != 0 && !self.leases.contains(&theirs.lease.cast_unsigned());
+        // Copied leases expire while an import is interrupted.
+        if lacks_lease
+            && self
+                .records
+                .last(&theirs.key)
+                .is_some_and(|it| !it.is_finished)
+        {
             return;
         }
-        match self.imports_of(&theirs.key) {
-            (None, _) => self.one_sided.add(&theirs.key),
-            (_, Some(copy)) if theirs.create_revision.cast_unsigned() <= copy.source_revision => {
-                self.changed.add(&theirs.key)
-            }
-            _ => {}
+        if self.records.has_copied(theirs) {
+            self.changed.add(&theirs.key);
+        } else if !self.records.continues(&theirs.key) {
+            self.one_sided.add(&theirs.key);
         }
     }
 
-    /// Judges a key that `--prune` deletes.
-    pub(super) fn prune(&mut self, ours: &KeyValue) {
-        match self.imports_of(&ours.key) {
-            (None, _) => self.one_sided.add(&ours.key),
-            (Some(last), copy) if ours.mod_revision > copy.unwrap_or(last).revision => {
-                self.changed.add(&ours.key)
-            }
-            _ => {}
+    /// Judges a key that `--prune` deletes. The flag is for those from before the first import.
+    pub(super) async fn prune(&mut self, ours: &KeyValue) -> Result<(), Fault> {
+        let key = &ours.key;
+        match self.records.last(key) {
+            None => self.one_sided.add(key),
+            Some(last) if ours.mod_revision <= last.first_revision => {}
+            Some(_) if self.records.continues(key) && self.is_imported(key).await? => {}
+            Some(_) => self.changed.add(key),
         }
+        Ok(())
     }
 
     /// The number of such keys, and one of them.
@@ -103,13 +148,12 @@ impl Newer {
         ))
     }
 
-    /// The last import that was to copy a key, and the last one that has.
-    fn imports_of(&self, key: &[u8]) -> (Option<&Import>, Option<&Import>) {
-        let all = || self.imports.iter().flatten();
-        (
-            all().find(|it| key.starts_with(&it.prefix)),
-            all().find(|it| it.covers(key)),
-        )
+    async fn is_imported(&self, key: &Bytes) -> Result<bool, Fault> {
+        match self.client.authored(key.clone()).await {
+            // No request can name a key beyond `limits.key_bytes`.
+            Err(ClientError::Refused(Refusal::TooLarge { .. })) => Ok(false),
+            found => Ok(found?.is_some_and(|(_, it)| it.author.name.ends_with(IMPORT_SUFFIX))),
+        }
     }
 }
 

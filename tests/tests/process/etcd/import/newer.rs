@@ -89,3 +89,36 @@ fn dry_run_finds_a_large_value_and_a_lack_of_memory() {
         assert!(refusal.contains(why), "{refusal}");
     }
 }
+
+#[test]
+fn own_values_stay_the_clusters_through_imports_and_following() {
+    let (source, target) = (source(1), target());
+    let import = |flags| target.kvctl_line(&import_line(&source, flags));
+    fill(&source, "a", 0..2, "1");
+    import("--yes").ok();
+    target.kvctl_line("set own ours").ok();
+    import("--yes").ok();
+    import("--prune").expect_code(7);
+    let mut following = follow(&source, &target, "-ojson");
+    source.kvctl_line("set own theirs").ok();
+    assert_eq!(following.end(), Some(7));
+    import("--yes").expect_code(7);
+    assert_eq!(target.kvctl_line("get own").ok().trim(), "ours");
+}
+
+#[test]
+fn interrupted_import_tells_etcds_changes_from_deletions_in_the_cluster() {
+    let (source, target) = (source(1), target());
+    fill(&source, "a", 0..1_000, "128");
+    let line = import_line(&source, "--rate 30");
+    let mut import = Background::start(target.kvctl_command(&Vec::from_iter(line.split(' '))));
+    eventually("the first key", || target.kvctl_line("get a0000").code == 0);
+    import.send(Signal::TERM);
+    import.end();
+    source.kvctl_line("set a0000 later").ok();
+    source.kvctl_line("del a0001").ok();
+    let again = import_line(&source, "--prune --dry-run");
+    target.kvctl_line(&again).ok();
+    target.kvctl_line("del a0002").ok();
+    target.kvctl_line(&again).expect_code(7);
+}
