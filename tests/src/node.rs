@@ -214,7 +214,7 @@ impl NodeProcess {
                     .any(|state| it.contains(state))
             })
         };
-        crate::eventually("the node to pause", || !runs());
+        eventually("the node to pause", || !runs());
     }
 
     /// Sends SIGHUP, so that the node reloads its configuration and its certificates.

@@ -78,6 +78,8 @@ pub struct Import {
     pub revision: u64,
     /// The same at the first import of any of these keys.
     pub first_revision: u64,
+    /// The time of this record by the clock of the client, in seconds since 1970.
+    pub unix_s: u64,
     /// The import writes nothing after this record.
     pub is_finished: bool,
 }

@@ -21,7 +21,7 @@ pub(super) struct Change {
     pub(super) value: Option<Bytes>,
     /// 0 for none.
     pub(super) lease: i64,
-    /// An earlier import has copied the key, so the cluster lacks it only after a deletion.
+    /// The key was copied before, so the cluster lacks it only after a deletion.
     pub(super) must_exist: bool,
 }
 
@@ -118,6 +118,12 @@ impl Batch {
         full
     }
 
+    /// A later batch may have deleted its keys already.
+    pub(super) fn for_replay(mut self) -> Batch {
+        self.changes.iter_mut().for_each(|it| it.must_exist = false);
+        self
+    }
+
     fn take(&mut self) -> Batch {
         let next = Batch {
             checked: self.checked,
@@ -136,22 +142,28 @@ impl Batch {
     }
 
     /// One list of a transaction is too short for a batch, so the changes are nested in groups.
-    pub(super) fn txn(&self) -> NestedTxn {
+    pub(super) fn txn(&self, spares_deletions: bool) -> NestedTxn {
         let groups = self.changes.chunks(TXN_LIST_CEILING);
         let groups = groups.map(|group| NestedTxn::of(group.iter().map(Change::action).collect()));
         let mut when = Vec::new();
-        for (change, checked) in self
+        // Only a revision of etcd can be larger, and then leaves no room for comparisons.
+        for change in self
             .changes
             .iter()
-            .filter_map(|it| Some((it, self.checked?)))
+            .filter(|_| self.changes.len() <= TXN_LIST_CEILING)
         {
             let compare = |op, revision| Comparison {
                 span: Span::Key(change.key.clone()),
                 op,
                 field: Field::ModRevision(revision),
             };
-            when.push(compare(CmpOp::Less, checked.cast_signed() + 1));
-            when.extend(change.must_exist.then(|| compare(CmpOp::Greater, 0)));
+            when.extend(
+                self.checked
+                    .map(|it| compare(CmpOp::Less, it.cast_signed() + 1)),
+            );
+            when.extend(
+                (change.must_exist && spares_deletions).then(|| compare(CmpOp::Greater, 0)),
+            );
         }
         NestedTxn::new(when, groups.map(Action::Txn).collect(), Vec::new())
     }
@@ -177,7 +189,7 @@ mod tests {
         let deletes = (0..=CHANGES_MAX).map(|number| Change::delete(number.to_string().into()));
         let batches = Batch::split(deletes, usize::MAX, None);
         assert_eq!(batches.len(), 2);
-        let command = Command::decode(&Command::Nested(batches[0].txn()).encode()).unwrap();
+        let command = Command::decode(&Command::Nested(batches[0].txn(true)).encode()).unwrap();
         assert_eq!(check(&CommandLimits::default(), &command), Ok(()));
     }
 

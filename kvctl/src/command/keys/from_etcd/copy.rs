@@ -79,7 +79,7 @@ impl<'a> Copier<'a> {
             for keys in page.of_etcd.chunks(VALUES_PER_READ.max(self.batch_keys)) {
                 let items = self.source.values(keys, listing.revision).await?;
                 let put = |item| Change {
-                    must_exist: self.records.has_copied(&item) && item.lease == 0,
+                    must_exist: self.records.has_copied(&item) && !self.records.lacks_lease(&item),
                     ..Change::put(item)
                 };
                 self.write(items.into_iter().map(put).collect(), mirror)

@@ -17,7 +17,7 @@ use super::newer::{Newer, Records};
 use super::report::{Others, undone};
 use super::source::{Source, successor};
 use crate::cli::EtcdArgs;
-use crate::command::shown;
+use crate::command::{all_leases, shown};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 
@@ -41,14 +41,22 @@ pub(super) async fn inspect(
     let records = Records {
         imports: client.imports().await?,
         source: source.id(),
+        leases: all_leases(client).await?.iter().map(|it| it.id).collect(),
         source_revision: source.revision().await?,
     };
-    let mut newer = Newer::new(client, &records).await?;
-    let revision = client
-        .read(RangeQuery::key("\0"), Consistency::Linearizable)
-        .await?
-        .result
-        .revision;
+    let query = RangeQuery {
+        keys_only: true,
+        ..RangeQuery::new(KeyRange::Prefix(source.prefix().clone()))
+    };
+    let first = client.read(query, Consistency::Linearizable).await?.result;
+    if !args.overwrite && records.has_other_source(source.prefix(), !first.items.is_empty()) {
+        return Err(Fault::new(
+            ExitCode::Refused,
+            "these keys were imported from another etcd, or from a later state of this one",
+        )
+        .with_help("check --from-etcd; --prefix copies other keys; --overwrite replaces them"));
+    }
+    let (mut newer, revision) = (Newer::new(source, client, &records), first.revision);
     let mut listing = Listing::new(source, client, records.source_revision);
     let (mut others, mut growth, mut allowed) = (Others::new(args.prune), 0, nested::VALUE_BYTES);
     while let Some(page) = listing.next().await? {
@@ -68,7 +76,7 @@ pub(super) async fn inspect(
             for theirs in &items {
                 growth += memory(&theirs.key, &theirs.value);
                 let Some(ours) = present.get(&theirs.key) else {
-                    newer.create(theirs);
+                    newer.create(theirs).await?;
                     continue;
                 };
                 newer.overwrite(ours, theirs).await?;

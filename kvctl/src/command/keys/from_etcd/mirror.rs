@@ -13,6 +13,7 @@ use kvd_client::client::{Client, ClientError, PendingWrite};
 
 use super::batch::{Batch, Change};
 use super::leases::Leases;
+use super::newer::unix_s;
 use super::source::{Source, successor};
 use crate::command::shown;
 use crate::exit::ExitCode;
@@ -30,7 +31,7 @@ pub(super) struct Mirror<'a> {
     /// Changes that have certainly taken effect; `None` until the import begins.
     written: Option<u64>,
     overwrites: bool,
-    /// All members know imports, and so mark their values.
+    /// All members knew imports when this one began, and so mark its values.
     is_marked: bool,
     /// During the copy: its revision of etcd, and the first key that may not be written yet.
     copy: Option<(u64, Bytes)>,
@@ -51,7 +52,7 @@ impl<'a> Mirror<'a> {
             bytes_in_flight: 0,
             written: None,
             overwrites,
-            is_marked: false,
+            is_marked: true,
             copy: None,
         }
     }
@@ -89,7 +90,10 @@ impl<'a> Mirror<'a> {
 
     /// The copy compares revisions instead, because it may replace values that were not imported.
     fn command(&self, batch: &Batch) -> Command {
-        let (txn, spares_others) = (batch.txn(), !self.overwrites && batch.checked.is_none());
+        let (txn, spares_others) = (
+            batch.txn(!self.overwrites),
+            !self.overwrites && batch.checked.is_none(),
+        );
         if self.is_marked {
             Command::Imported { txn, spares_others }
         } else {
@@ -103,6 +107,9 @@ impl<'a> Mirror<'a> {
         next: Option<Bytes>,
         is_finished: bool,
     ) -> Result<(), Fault> {
+        if !self.is_marked {
+            return Ok(());
+        }
         let import = Import {
             prefix: self.source.prefix().clone(),
             next,
@@ -110,6 +117,7 @@ impl<'a> Mirror<'a> {
             source_revision,
             revision: 0,
             first_revision: 0,
+            unix_s: unix_s(),
             is_finished,
         };
         match self
@@ -118,11 +126,11 @@ impl<'a> Mirror<'a> {
             .await
         {
             // Without a record, the next import takes every difference for newer data.
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(()),
-            result => {
-                self.is_marked = true;
-                Ok(result.map(drop)?)
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
+                self.is_marked = false;
+                Ok(())
             }
+            result => Ok(result.map(drop)?),
         }
     }
 
@@ -207,7 +215,11 @@ impl<'a> Mirror<'a> {
         let mut batches = vec![first];
         // The batches of the copy share no key, and would take their own writes for newer ones.
         if batches[0].checked.is_none() {
-            batches.extend(self.in_flight.drain(..).map(|(batch, _)| batch));
+            batches.extend(
+                self.in_flight
+                    .drain(..)
+                    .map(|(batch, _)| batch.for_replay()),
+            );
             self.bytes_in_flight = 0;
         }
         for batch in batches {

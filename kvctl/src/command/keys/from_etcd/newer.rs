@@ -1,6 +1,7 @@
 //! Counts the keys whose newer state in the cluster an import would undo. See `docs/dev/design/029`.
 
 use std::collections::BTreeSet;
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use kvd_api::command::KeyValue;
@@ -9,7 +10,7 @@ use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError};
 use kvd_etcd_proto::KeyValue as EtcdItem;
 
-use crate::command::all_leases;
+use super::source::Source;
 use crate::fault::Fault;
 
 /// The earlier imports, and the etcd of this one.
@@ -18,12 +19,14 @@ pub(super) struct Records {
     pub(super) imports: Option<Vec<Import>>,
     pub(super) source: u64,
     pub(super) source_revision: u64,
+    /// The leases of the cluster.
+    pub(super) leases: BTreeSet<u64>,
 }
 
 pub(super) struct Newer<'a> {
     client: &'a Client,
     records: &'a Records,
-    leases: BTreeSet<u64>,
+    source: &'a Source,
     changed: Keys,
     /// Keys that only one side has, where no import of this etcd is recorded.
     one_sided: Keys,
@@ -43,6 +46,22 @@ impl Records {
         self.copy(&item.key).is_some_and(|it| {
             it.source == self.source && item.create_revision.cast_unsigned() <= it.source_revision
         })
+    }
+
+    pub(super) fn lacks_lease(&self, item: &EtcdItem) -> bool {
+        item.lease != 0 && !self.leases.contains(&item.lease.cast_unsigned())
+    }
+
+    /// Whether another etcd, or a later state of this one, has filled a part of a prefix. A new
+    /// record would hide that. `has_keys`: the cluster has keys there.
+    pub(super) fn has_other_source(&self, prefix: &[u8], has_keys: bool) -> bool {
+        let mut inner = self
+            .imports
+            .iter()
+            .flatten()
+            .filter(|it| it.prefix.starts_with(prefix));
+        inner.any(|it| !self.continues(&it.prefix))
+            || has_keys && self.last(prefix).is_some() && !self.continues(prefix)
     }
 
     /// The last import that was to copy a key.
@@ -67,15 +86,15 @@ impl Records {
 }
 
 impl<'a> Newer<'a> {
-    pub(super) async fn new(client: &'a Client, records: &'a Records) -> Result<Newer<'a>, Fault> {
-        Ok(Newer {
+    pub(super) fn new(source: &'a Source, client: &'a Client, records: &'a Records) -> Newer<'a> {
+        Newer {
             client,
             records,
-            leases: all_leases(client).await?.iter().map(|it| it.id).collect(),
+            source,
             changed: Keys::default(),
             one_sided: Keys::default(),
             has_unrecorded: false,
-        })
+        }
     }
 
     /// Judges a key that both sides have.
@@ -105,28 +124,46 @@ impl<'a> Newer<'a> {
     }
 
     /// Judges a key that only etcd has.
-    pub(super) fn create(&mut self, theirs: &EtcdItem) {
-        let lacks_lease = theirs.lease != 0 && !self.leases.contains(&theirs.lease.cast_unsigned());
-        // Copied leases expire while an import is interrupted.
-        if lacks_lease
-            && self
-                .records
-                .last(&theirs.key)
-                .is_some_and(|it| !it.is_finished)
-        {
-            return;
-        }
-        if self.records.has_copied(theirs) {
+    pub(super) async fn create(&mut self, theirs: &EtcdItem) -> Result<(), Fault> {
+        if self.records.has_copied(theirs) && !self.has_expired(theirs).await? {
             self.changed.add(&theirs.key);
         } else if !self.records.continues(&theirs.key) {
             self.one_sided.add(&theirs.key);
         }
+        Ok(())
+    }
+
+    /// Whether the copy of a key's lease has had the time to expire. Its owner renews it in etcd then.
+    async fn has_expired(&self, item: &EtcdItem) -> Result<bool, Fault> {
+        let Some(copy) = self
+            .records
+            .copy(&item.key)
+            .filter(|_| self.records.lacks_lease(item))
+        else {
+            return Ok(false);
+        };
+        let ttl_s = self
+            .source
+            .lease(item.lease, false)
+            .await?
+            .map_or(0, |it| it.granted_ttl.cast_unsigned());
+        // An interrupted import may have renewed it some time before its record.
+        Ok(copy.unix_s.saturating_add(ttl_s / 2) <= unix_s())
     }
 
     /// Judges a key that `--prune` deletes. The flag is for those from before the first import.
     pub(super) async fn prune(&mut self, ours: &KeyValue) -> Result<(), Fault> {
         let key = &ours.key;
         match self.records.last(key) {
+            None if self
+                .records
+                .imports
+                .iter()
+                .flatten()
+                .any(|it| it.first_revision < ours.mod_revision) =>
+            {
+                self.changed.add(key)
+            }
             None => self.one_sided.add(key),
             Some(last) if ours.mod_revision <= last.first_revision => {}
             Some(_) if self.records.continues(key) && self.is_imported(key).await? => {}
@@ -162,4 +199,8 @@ impl Keys {
         self.count += 1;
         self.first.get_or_insert_with(|| key.clone());
     }
+}
+
+pub(super) fn unix_s() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }

@@ -55,7 +55,11 @@ impl Revisions {
             if item.key.starts_with(&self.prefix) {
                 ready.extend(open.push(match EventType::of(event.kind) {
                     Some(EventType::Delete) => Change::delete(item.key),
-                    _ => Change::put(item),
+                    // The key of a lost lease is copied again.
+                    _ => Change {
+                        must_exist: item.version > 1 && item.lease == 0,
+                        ..Change::put(item)
+                    },
                 }));
             }
         }

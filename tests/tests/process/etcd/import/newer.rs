@@ -122,3 +122,42 @@ fn interrupted_import_tells_etcds_changes_from_deletions_in_the_cluster() {
     target.kvctl_line("del a0002").ok();
     target.kvctl_line(&again).expect_code(7);
 }
+
+#[test]
+fn neither_another_etcd_nor_following_brings_a_deleted_key_back() {
+    let (source, other, target) = (source(1), source(1), target());
+    fill(&source, "a", 0..1, "1");
+    let mut following = follow(&source, &target, "-ojson");
+    target.kvctl_line("del a0000").ok();
+    source.kvctl_line("set a0000 later").ok();
+    assert_eq!(following.end(), Some(7));
+    target
+        .kvctl_line(&import_line(&other, "--yes"))
+        .expect_code(7);
+    target.kvctl_line(&import_line(&other, "--prefix b")).ok();
+    assert_eq!(export(&target), "");
+}
+
+#[test]
+#[ignore = "slow"]
+fn expired_lease_is_copied_again_and_a_revoked_one_is_not() {
+    let (source, target) = (source(1), target());
+    let [short, long] = ["4s", "1h"].map(|ttl| {
+        let lease = source
+            .kvctl(&["lease", "grant", "--ttl", ttl])
+            .ok()
+            .trim()
+            .to_owned();
+        let owner = Background::start(source.kvctl_command(&["lease", "keep-alive", &lease]));
+        source.kvctl(&["set", ttl, "1", "--lease", &lease]).ok();
+        (lease, owner)
+    });
+    let import = || target.kvctl_line(&import_line(&source, "--yes"));
+    import().ok();
+    eventually("the copy to expire", || {
+        !target.kvctl_line("lease list").ok().contains(&short.0)
+    });
+    import().ok();
+    target.kvctl(&["lease", "revoke", &long.0]).ok();
+    import().expect_code(7);
+}
