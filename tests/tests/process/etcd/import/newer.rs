@@ -142,7 +142,7 @@ fn neither_another_etcd_nor_following_brings_a_deleted_key_back() {
 #[ignore = "slow"]
 fn expired_lease_is_copied_again_and_a_revoked_one_is_not() {
     let (source, target) = (source(1), target());
-    let [short, long] = ["4s", "1h"].map(|ttl| {
+    let [_short, long] = ["4s", "1h"].map(|ttl| {
         let lease = source
             .kvctl(&["lease", "grant", "--ttl", ttl])
             .ok()
@@ -155,7 +155,7 @@ fn expired_lease_is_copied_again_and_a_revoked_one_is_not() {
     let import = || target.kvctl_line(&import_line(&source, "--yes"));
     import().ok();
     eventually("the copy to expire", || {
-        !target.kvctl_line("lease list").ok().contains(&short.0)
+        target.kvctl_line("get 4s").code == 1
     });
     import().ok();
     target.kvctl(&["lease", "revoke", &long.0]).ok();
