@@ -144,6 +144,10 @@ impl Fault {
         self
     }
 
+    pub(crate) fn kind(&self) -> &ErrorKind {
+        &self.facts.kind
+    }
+
     /// Tells scripts which line of the input the error is about.
     pub(crate) fn with_line(mut self, line: u64) -> Fault {
         self.facts.circumstances.line = Some(line);

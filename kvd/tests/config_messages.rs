@@ -423,3 +423,9 @@ fn etcd_settings_that_cannot_work_are_refused() {
         assert!(report.contains(why), "{report}");
     }
 }
+
+#[test]
+fn a_port_alone_stands_for_all_addresses() {
+    let loaded = load(&format!("{MINIMAL}[http]\nlisten = \":7480\"\n"));
+    assert_eq!(loaded.config.http.listen, "0.0.0.0:7480".parse().ok());
+}

@@ -54,6 +54,9 @@ pub(crate) enum UserVerb {
         /// Name of the user.
         #[arg(value_name = "NAME")]
         new_user: String,
+        /// Succeed if the user exists, and leave it and its password as they are.
+        #[arg(long)]
+        if_not_exists: bool,
         /// Ask for a password on the terminal.
         #[arg(long, conflicts_with = "password_stdin")]
         password: bool,
@@ -66,6 +69,9 @@ pub(crate) enum UserVerb {
         /// Name of the user.
         #[arg(value_name = "NAME")]
         user: String,
+        /// Succeed if there is no such user.
+        #[arg(long)]
+        if_exists: bool,
         /// Remove nothing; print what would be removed.
         #[arg(long)]
         dry_run: bool,
@@ -121,11 +127,17 @@ pub(crate) enum RoleVerb {
         /// Name of the role.
         #[arg(value_name = "ROLE")]
         new_role: String,
+        /// Succeed if the role exists.
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Remove a role, and take it from its users.
     Remove {
         /// Name of the role.
         role: String,
+        /// Succeed if there is no such role.
+        #[arg(long)]
+        if_exists: bool,
         /// Remove nothing; print what would be removed.
         #[arg(long)]
         dry_run: bool,

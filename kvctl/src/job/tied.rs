@@ -36,6 +36,9 @@ pub(crate) fn become_command_if_asked() {
     if flag != BECOME || signal.is_none() {
         return;
     }
+    // The allocator has turned them off, and the command would inherit that. Where this call fails,
+    // that of the allocator has failed too.
+    let _ = rustix::thread::disable_transparent_huge_pages(false);
     let error = match set_parent_process_death_signal(signal) {
         Err(error) => error.into(),
         Ok(()) if *parent != *Pid::as_raw(getppid()).to_string() => {

@@ -10,7 +10,8 @@ use kvd_client::bundle::{Bundle, TOKEN_PREFIX};
 use crate::cli::args::JoinArgs;
 use crate::config::SOCKET_PATH_BYTES_MAX;
 use crate::exit::{ExitCode, Failure};
-use crate::offline::join::{Outcome, join_with, join_with_file};
+use crate::offline::join::{Outcome, has_joined, join_with, join_with_file};
+use crate::offline::restore::open_bundle;
 
 /// The systemd unit that `--start` enables.
 const UNIT: &str = "kvd.service";
@@ -29,6 +30,13 @@ pub fn run(args: &JoinArgs) -> Result<(), Failure> {
             "this is a token: put --token before it",
         ));
     }
+    // A pipe can be read only once.
+    if args.bundle.is_file()
+        && let Ok((bundle, ..)) = open_bundle(&args.bundle)
+        && has_joined(&bundle, args.dir.as_deref())
+    {
+        return repeat(&bundle, args);
+    }
     let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref().into())?;
     let file = args.bundle.display();
     let last = format!("{file} contains a private key and is no longer needed: remove it\n");
@@ -46,6 +54,9 @@ pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
         false => args.bundle.to_string_lossy().into_owned(),
     };
     let (bundle, terms) = Bundle::from_token(&token)?;
+    if has_joined(&bundle, args.dir.as_deref()) {
+        return repeat(&bundle, args);
+    }
     let outcome = join_with(&bundle, &terms, args.dir.as_deref().into(), None)?;
     finish(&report(&bundle, &outcome, args), args)
 }
@@ -71,15 +82,24 @@ fn read_token() -> std::io::Result<String> {
 }
 
 fn finish(report: &str, args: &JoinArgs) -> Result<(), Failure> {
-    // The node has joined, even if its report cannot be printed.
-    let printed = std::io::stdout().write_all(report.as_bytes());
-    if let Err(error) = printed {
+    print(report);
+    // A node that has lost its disk may still wait for it, with its old configuration.
+    start_unit("restart", args)
+}
+
+/// A playbook or an init container joins at every run. That must not restart the node.
+fn repeat(bundle: &Bundle, args: &JoinArgs) -> Result<(), Failure> {
+    print(&format!(
+        "{} has joined cluster {} already; nothing was changed\n",
+        bundle.node, bundle.cluster_name
+    ));
+    start_unit("start", args)
+}
+
+fn print(report: &str) {
+    if let Err(error) = std::io::stdout().write_all(report.as_bytes()) {
         tracing::warn!(%error, "the node has joined; its report could not be written");
     }
-    if args.start {
-        start_unit()?;
-    }
-    Ok(())
 }
 
 fn report(bundle: &Bundle, outcome: &Outcome, args: &JoinArgs) -> String {
@@ -132,9 +152,12 @@ fn next_step(args: &JoinArgs) -> String {
     }
 }
 
-/// A restart, because a node that has lost its disk may still wait for it, with its old configuration.
-fn start_unit() -> Result<(), Failure> {
-    ["enable", "restart"].into_iter().try_for_each(systemctl)
+fn start_unit(verb: &str, args: &JoinArgs) -> Result<(), Failure> {
+    if args.start {
+        systemctl("enable")?;
+        systemctl(verb)?;
+    }
+    Ok(())
 }
 
 fn systemctl(verb: &str) -> Result<(), Failure> {

@@ -188,6 +188,9 @@ impl Reader<'_> {
 
     fn listen(&mut self, path: &str) -> Option<SocketAddr> {
         self.parse(path, |text| {
+            if let Some(Ok(port)) = text.strip_prefix(':').map(str::parse) {
+                return Ok(SocketAddr::from(([0; 4], port)));
+            }
             text.parse().map_err(|_| match bracketed(text) {
                 Some(right) => format!("has an IPv6 address without brackets: write {right}"),
                 None => "is not an address to listen on, like \"0.0.0.0:7400\" or \"[::]:7400\""

@@ -13,6 +13,7 @@ mod tests {
         assert_eq!(parse_bytes("1536 KiB"), Ok(1536 << 10));
         assert_eq!(parse_bytes("1_000"), Ok(1000));
         assert_eq!(parse_bytes("5mb"), Ok(5_000_000));
+        assert_eq!(parse_bytes("512Mi"), Ok(512 << 20));
         assert_eq!(parse_bytes("7B"), Ok(7));
         assert!(parse_bytes("").is_err());
         assert!(parse_bytes("-1").is_err());

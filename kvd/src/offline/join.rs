@@ -211,6 +211,14 @@ pub(crate) fn join_with(
     })
 }
 
+/// Whether a finished join has made this very node there. The join itself reports what cannot be read.
+pub(crate) fn has_joined(bundle: &Bundle, dir: Option<&Path>) -> bool {
+    let data = dir.map_or_else(Places::system, Places::below).data;
+    let is_it =
+        |owner: identity::Owner| (owner.cluster, owner.node) == (bundle.cluster, bundle.node_id);
+    identity::look(&OsFs, &data).is_ok_and(is_it) && !lost_quorum::is_interrupted(&data)
+}
+
 /// Checks that the bundle and its certificate name the same node: only the certificate counts
 /// later.
 fn check_certificate(bundle: &Bundle) -> Result<(), JoinError> {

@@ -26,8 +26,23 @@ pub(crate) async fn run(
         permission::parse(args)?;
     }
     with_table(global, session, async |editor| match &verb {
-        RoleVerb::Add { new_role } => add(editor, new_role).await,
-        RoleVerb::Remove { role, dry_run } => remove(editor, role, *dry_run).await,
+        RoleVerb::Add {
+            new_role,
+            if_not_exists,
+        } => editor.tolerate(
+            *if_not_exists,
+            Subject::Role(new_role),
+            add(editor, new_role).await,
+        ),
+        RoleVerb::Remove {
+            role,
+            if_exists,
+            dry_run,
+        } => editor.tolerate(
+            *if_exists,
+            Subject::Role(role),
+            remove(editor, role, *dry_run).await,
+        ),
         RoleVerb::List => Ok(list(&editor.table)),
         RoleVerb::Show { role } => show(&editor.table, role),
         RoleVerb::Grant(args) => grant(editor, &args.role, permission::parse(args)?).await,

@@ -133,6 +133,30 @@ impl Editor<'_> {
         Answer::confirmed(self.sentence(text, subject, false), &self.printer)
     }
 
+    /// With a flag for playbooks, turns "exists" or "is missing" into success. The refusal decides,
+    /// because another machine may run the same step at the same time.
+    pub(super) fn tolerate(
+        &self,
+        is_wanted: bool,
+        subject: Subject<'_>,
+        done: Result<Answer, Fault>,
+    ) -> Result<Answer, Fault> {
+        match done {
+            Err(fault)
+                if is_wanted
+                    && matches!(
+                        fault.kind(),
+                        ErrorKind::NameTaken { .. }
+                            | ErrorKind::NoSuchUser { .. }
+                            | ErrorKind::NoSuchRole { .. }
+                    ) =>
+            {
+                Ok(self.changed(format!("{}; nothing was changed", fault.what), subject))
+            }
+            done => done,
+        }
+    }
+
     pub(super) fn would_change(&self, text: String, subject: Subject<'_>) -> Answer {
         Answer::done(self.sentence(text, subject, true))
     }

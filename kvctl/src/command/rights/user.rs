@@ -23,13 +23,26 @@ pub(crate) async fn run(
     with_table(global, session, async |editor| match &verb {
         UserVerb::Add {
             new_user,
+            if_not_exists,
             password,
             password_stdin,
         } => {
             let source = (*password || *password_stdin).then(|| Source::of(*password_stdin));
-            add(editor, new_user, source).await
+            editor.tolerate(
+                *if_not_exists,
+                Subject::User(new_user),
+                add(editor, new_user, source).await,
+            )
         }
-        UserVerb::Remove { user, dry_run } => remove(editor, user, *dry_run).await,
+        UserVerb::Remove {
+            user,
+            if_exists,
+            dry_run,
+        } => editor.tolerate(
+            *if_exists,
+            Subject::User(user),
+            remove(editor, user, *dry_run).await,
+        ),
         UserVerb::List => Ok(list(&editor.table)),
         UserVerb::Show { user } => show(editor, user).await,
         UserVerb::Grant(args) => grant(editor, args).await,

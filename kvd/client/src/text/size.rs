@@ -40,7 +40,8 @@ fn factor_of(suffix: &str) -> Option<u64> {
     }
     SUFFIXES
         .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(suffix))
+        // Kubernetes writes `Mi`.
+        .find(|(name, _)| name.eq_ignore_ascii_case(suffix) || name.replace("iB", "i") == suffix)
         .map(|(_, factor)| *factor)
 }
 

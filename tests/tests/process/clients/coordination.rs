@@ -269,3 +269,17 @@ fn compact_keeps_the_limit_that_is_not_given() {
     assert_eq!(limits("--max-bytes 1GiB"), (Some(7_200_000), Some(1 << 30)));
     assert_eq!(limits("--max-age 1s"), (Some(1_000), Some(1 << 30)));
 }
+
+#[test]
+fn command_under_a_lock_may_use_huge_pages() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let line = |status: String| {
+        status
+            .lines()
+            .find(|it| it.starts_with("THP_enabled"))
+            .map(str::to_owned)
+    };
+    let own = std::fs::read_to_string("/proc/self/status").unwrap();
+    let its = line(cluster.kvctl_line("lock job -- cat /proc/self/status").ok());
+    assert!(its >= line(own), "{its:?}");
+}

@@ -221,13 +221,14 @@ fn a_key_that_others_can_read_is_refused() {
     assert_last_line(&line, 77, &["node.key"]);
 }
 
-/// A bundle can be used only once, must be intact, and must be readable only by its owner.
+/// A bundle makes its node only once, must be intact, and must be readable only by its owner.
 #[test]
-fn a_second_join_a_damaged_and_an_open_bundle_are_refused() {
+fn a_second_join_changes_nothing_and_bad_bundles_are_refused() {
     let cluster = joined(1);
     let node = &cluster.nodes[0];
     let before = std::fs::read(node.config_file()).expect("joined");
-    assert_refused(cluster.join(node), 76, &["data"]);
+    assert!(cluster.join(node).ok().contains("already"));
+    assert_refused(joined(1).join(node), 76, &["data"]);
     assert_eq!(
         std::fs::read(node.config_file()).expect("joined"),
         before,

@@ -51,7 +51,9 @@ fn a_wrong_file_is_answered_with_the_right_one() {
     let (bundle, public) = (secret("n1.kvd"), secret("ca.pem"));
     let join = |file, dir| ["join", file, "--dir", dir];
     let start = format!("kvd run {dir}");
-    expect(&cluster, &join(&bundle, &dir), 76, "only once", &start);
+    let (other, _) = joined();
+    let foreign = other.secrets().join("n1.kvd").display().to_string();
+    expect(&cluster, &join(&foreign, &dir), 76, "only once", &start);
     expect(
         &cluster,
         &join(&public, "new"),

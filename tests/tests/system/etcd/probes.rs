@@ -86,7 +86,12 @@ fn hanging_disks_a_drain_and_a_lost_quorum_fail_every_probe_of_readiness() {
         hanging.push(hang_syncs(&cluster, disk));
         // A node finds its own disk out without a write.
         if disk != failing {
-            cluster.kvctl_at(leader, &["set", "a", "1", "--timeout", "2s"]);
+            assert_ne!(
+                cluster
+                    .kvctl_at(leader, &["set", "a", "1", "--timeout", "2s"])
+                    .code,
+                0
+            );
         }
         wait_for_all(&cluster, failing, false);
     }

@@ -183,3 +183,21 @@ fn shell_forgets_a_wrong_line_with_a_password() {
     terminal.press("\x1b[A\r");
     terminal.wait_for(&["there is a user \"ann\" already"]);
 }
+
+#[test]
+fn steps_of_a_playbook_can_be_repeated() {
+    let cluster = Cluster::builder().nodes(1).build();
+    for noun in ["user", "role"] {
+        for (verb, flag) in [("add", "--if-not-exists"), ("remove", "--if-exists")] {
+            cluster.kvctl(&[noun, verb, "app", flag]).ok();
+            assert!(
+                cluster
+                    .kvctl(&[noun, verb, "app", flag])
+                    .ok()
+                    .contains("nothing was changed")
+            );
+            cluster.kvctl(&[noun, verb, "app"]).expect_code(1);
+        }
+    }
+    assert_ne!(cluster.kvctl_line("user add uid-0 --if-not-exists").code, 0);
+}
