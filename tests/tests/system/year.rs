@@ -232,10 +232,13 @@ fn no_request_fails_until_the_majority_is_lost() {
             typed: Vec::new(),
         };
         operator.install_released(&old);
-        // Only the former name of the command is known to all releases.
+        // Releases know the command by its former name, and without this option.
         operator.type_in(
             commands_of_chapter(&guide("servers"), "Build a cluster"),
-            |line| line.replace("kvctl init", "kvctl cluster init"),
+            |line| {
+                line.replace("kvctl init", "kvctl cluster init")
+                    .replace(" --close-http", "")
+            },
         );
         site.run("admin", "kvctl set color red").ok();
         operator.load = Some(Load::with_options(operator.options(), 2, "year"));
