@@ -412,7 +412,11 @@ pub(crate) enum BackupVerb {
     /// Save a consistent backup of the cluster to a file, for kvd restore.
     Save {
         /// The file.
-        file: PathBuf,
+        #[arg(required_unless_present = "stdout")]
+        file: Option<PathBuf>,
+        /// Write the backup to standard output.
+        #[arg(long, conflicts_with_all = ["file", "force"])]
+        stdout: bool,
         /// Replace the file if it exists.
         #[arg(long)]
         force: bool,

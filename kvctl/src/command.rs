@@ -113,9 +113,12 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Import(args) if args.dry_run => keys::import::dry_run(&args),
         Verb::Import(args) => keys::import::run(args, &session()?).await,
         Verb::Export(args) => keys::export::run(args, &session()?).await,
-        Verb::Backup(BackupVerb::Save { file, force, node }) => {
-            admin::backup::save(file, node.as_deref(), force, &session()?).await
-        }
+        Verb::Backup(BackupVerb::Save {
+            file, force, node, ..
+        }) => match file {
+            Some(file) => admin::backup::save(file, node.as_deref(), force, &session()?).await,
+            None => admin::backup::print(node.as_deref(), &session()?).await,
+        },
         Verb::Backup(BackupVerb::Inspect { file }) => admin::backup::inspect(file),
         Verb::Status(args) => state::status::run(args, &session()?).await,
         Verb::Top(args) => state::live::run(args, &session()?).await,

@@ -36,11 +36,7 @@ pub(crate) struct Session {
 impl Session {
     /// Selects the cluster; nothing is sent yet.
     pub(crate) fn new(global: &Global, memory: &Memory) -> Result<Session, Fault> {
-        Session::to(
-            target(global, Some(Path::new(ADMIN_SOCKET)))?,
-            global,
-            memory,
-        )
+        Session::to(target(global, Some(&admin_socket()))?, global, memory)
     }
 
     /// As [`new`](Session::new), but ignores the admin socket: the node on this machine may belong
@@ -184,7 +180,15 @@ fn target(global: &Global, socket: Option<&Path>) -> Result<Target, Fault> {
             named.or(default),
         );
     }
-    let socket = socket.filter(|socket| named.is_none() && is_served(socket));
+    // A node that does not serve yet is waited for, if there is nothing else.
+    let awaited = socket_in_environment().filter(|_| default.is_none());
+    let socket = socket.filter(|_| named.is_none()).and_then(|it| {
+        if is_served(it) {
+            Some(it)
+        } else {
+            awaited.as_deref()
+        }
+    });
     if let Some(socket) = socket {
         let endpoints = vec![format!("unix:{}", socket.display())];
         return Ok(Target {
@@ -231,6 +235,28 @@ fn origin(global: &Global, (name, known): NamedContext<'_>, seeds: &Seeds) -> Op
         known: known.clone(),
         seeds: seeds.clone(),
     })
+}
+
+/// The socket of the node whose environment this process shares, as in a container.
+fn socket_in_environment() -> Option<PathBuf> {
+    let variable = |name| {
+        std::env::var_os(name)
+            .filter(|it| !it.is_empty())
+            .map(PathBuf::from)
+    };
+    variable("KVD_NODE_SOCKET").or_else(|| {
+        Some(
+            variable("KVD_CONFIG")
+                .filter(|it| it.is_dir())?
+                .join("kvd.sock"),
+        )
+    })
+}
+
+fn admin_socket() -> PathBuf {
+    socket_in_environment()
+        .filter(|it| is_served(it))
+        .unwrap_or_else(|| ADMIN_SOCKET.into())
 }
 
 fn no_cluster() -> Fault {

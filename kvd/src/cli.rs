@@ -13,6 +13,7 @@ pub(crate) mod recover;
 mod released;
 mod report;
 pub(crate) mod restore;
+mod secret;
 mod service;
 mod wal;
 
@@ -110,6 +111,7 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
         Command::Dev(args) => demo::run_dev(&args)?,
         Command::Join { args, token: true } => join::run_with_token(&args)?,
         Command::Join { args, token: false } => join::run(&args)?,
+        Command::Secret { file } => print(&secret::run(&file)?)?,
         Command::Config(command) => config(&command, logging)?,
         Command::Wal(command) => wal::run(command)?,
         Command::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,

@@ -10,6 +10,7 @@ mod layer;
 mod memory;
 mod problem;
 mod reload;
+mod self_start;
 mod show;
 pub mod unit;
 
@@ -27,6 +28,7 @@ pub use show::default_file;
 pub(crate) use check::SOCKET_PATH_BYTES_MAX;
 pub(crate) use kvd_core::budget::{Budget, TooSmall, mebibytes};
 pub(crate) use memory::FoundBudget;
+pub(crate) use self_start::{SelfStart, Trust};
 pub(crate) use show::quoted;
 
 use key::Key;
@@ -74,6 +76,8 @@ pub struct Config {
     pub backup: Option<BackupConfig>,
     /// `recorder.max_bytes`: size of all event files together; 0 turns them off.
     pub recorder_bytes: u64,
+    /// `None` for a node that has joined with a bundle.
+    pub(crate) self_start: Option<SelfStart>,
 }
 
 /// `[cluster]`
@@ -315,11 +319,15 @@ impl Sources {
             .filter(|(name, _)| name.starts_with("KVD_"))
             .map(|(name, value)| (name, value.to_string_lossy().into_owned()))
             .collect();
-        Sources {
+        let mut sources = Sources {
             file: Some(node_dir::config_file(file)),
             environment,
             flags,
+        };
+        if self_start::is_new_directory(&sources, file) {
+            sources.file = Some(Places::below(file).config);
         }
+        sources
     }
 }
 
@@ -379,6 +387,7 @@ impl Config {
     pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
         let text = match &sources.file {
             None => String::new(),
+            Some(file) if self_start::needs_no_file(sources, file) => String::new(),
             Some(file) => read_file(file)?,
         };
         Config::load_text(sources, text)
@@ -395,6 +404,7 @@ impl Config {
         layer::add_environment(&mut settings, &sources.environment, &mut problems);
         layer::add_flags(&mut settings, &sources.flags, &mut problems);
         let base = sources.file.as_deref().and_then(Path::parent);
+        self_start::add_defaults(&mut settings, sources.file.as_deref());
         let config = match is_toml {
             true => check::understand(&settings, base, &mut problems),
             false => None,

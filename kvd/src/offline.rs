@@ -1,6 +1,9 @@
 //! Work on data directories while no node runs on them: joining, restoring a backup, and going on
 //! after a majority is lost.
 
+#[cfg(feature = "server")]
+pub(crate) mod draft;
+pub(crate) mod issuer;
 pub(crate) mod join;
 pub(crate) mod kept_rights;
 pub(crate) mod local;

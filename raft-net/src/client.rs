@@ -119,10 +119,11 @@ async fn connect_any(
     let config = tls::quic_client(credentials, CLIENT_ALPN, tls::client_transport(options))
         .map_err(tls_error)?;
     let name = expect_node.map_or_else(|| ANY_NODE_NAME.to_owned(), node_dns_name);
-    let cluster = credentials.identity().cluster();
+
     let connected = first_success(found, speaks_for_all, |remote| {
         let (config, name, options) = (config.clone(), name.clone(), options.clone());
-        async move { connect_one(remote, config, &name, cluster, &options).await }
+        let credentials = credentials.clone();
+        async move { connect_one(remote, config, &name, &credentials, &options).await }
     });
     // A final error comes last, and otherwise any of them will do.
     connected
@@ -143,7 +144,7 @@ async fn connect_one(
     remote: SocketAddr,
     config: quinn::ClientConfig,
     name: &str,
-    cluster: ClusterId,
+    credentials: &Credentials,
     options: &ClientOptions,
 ) -> Result<ClientConnection, ConnectError> {
     let endpoint =
@@ -153,7 +154,12 @@ async fn connect_one(
         reason: error.to_string(),
     })?;
     let connection = connecting.await.map_err(connect_error)?;
-    let server = server_identity(&connection, cluster)?;
+    let server = server_identity(&connection, credentials, Credentials::shares_cluster)?;
+    // One certificate may be valid for the names of all nodes.
+    if name != ANY_NODE_NAME && !name.eq_ignore_ascii_case(&node_dns_name(server.name())) {
+        let reason = format!("{server} instead of {name}");
+        return Err(ConnectError::BadServer { reason });
+    }
     let (mut send, mut recv) = connection.open_bi().await.map_err(connect_error)?;
     send.write_all(&[CLIENT_TAG]).await.map_err(write_error)?;
     let mut tag = [0];
@@ -214,14 +220,24 @@ pub(crate) fn client_endpoint(
 /// name.
 pub(crate) fn server_identity(
     connection: &quinn::Connection,
-    cluster: ClusterId,
+    credentials: &Credentials,
+    rule: tls::ClusterRule,
 ) -> Result<Identity, ConnectError> {
+    let cluster = credentials.identity().cluster();
     let bad = |reason: String| {
         connection.close(close_code::DONE.into(), b"not the server that was expected");
         Err(ConnectError::BadServer { reason })
     };
     match tls::peer_identity(connection) {
-        Ok((identity @ Identity::Node { .. }, _)) if identity.cluster() == cluster => Ok(identity),
+        Ok((node @ Identity::Node { .. }, own)) if rule(credentials, &node, &own) => Ok(node),
+        Ok((
+            Identity::Node {
+                cluster: ClusterId::NONE,
+                name,
+                ..
+            },
+            _,
+        )) => Err(ConnectError::Newcomer { name }),
         Ok((other, _)) => bad(format!("{other} instead of a node of cluster {cluster}")),
         Err(error) => bad(error.to_string()),
     }

@@ -128,6 +128,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
 pub struct Credentials {
     inner: Arc<Inner>,
     deny: Arc<DenyList>,
+    pub(crate) knows_newcomers: bool,
 }
 
 struct Inner {
@@ -174,7 +175,7 @@ impl Credentials {
     ) -> Result<Credentials, CredentialError> {
         let roots = roots_of(&authorities)?;
         check_key(&chain, &key)?;
-        let identity = Identity::from_certificate(&chain[0])?;
+        let identity = crate::named::identity_of(&chain)?;
         let not_after = verify(&roots, &chain, &identity)?;
         let inner = Inner {
             authorities,
@@ -187,6 +188,7 @@ impl Credentials {
         Ok(Credentials {
             inner: Arc::new(inner),
             deny: Arc::default(),
+            knows_newcomers: false,
         })
     }
 
@@ -231,13 +233,29 @@ impl Credentials {
     /// Any [`CredentialError`].
     pub fn load_with(dir: &Path, access: Access) -> Result<Credentials, CredentialError> {
         let [ca, certificate, key, deny] = CREDENTIAL_FILES.map(|name| dir.join(name));
-        let credentials = Credentials::read_files(&ca, &certificate, &key, access)?;
-        match read(&deny) {
-            Ok(text) => {
-                Ok(credentials.with_deny_list(DenyList::parse(&String::from_utf8_lossy(&text))))
-            }
-            Err(CredentialError::Missing { .. }) => Ok(credentials),
+        Credentials::read_files(&ca, &certificate, &key, access)?.with_deny_file(&deny)
+    }
+
+    /// The same credentials with the deny list in a file, if that exists.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be read.
+    pub fn with_deny_file(self, file: &Path) -> Result<Credentials, CredentialError> {
+        match read(file) {
+            Ok(text) => Ok(self.with_deny_list(DenyList::parse(&String::from_utf8_lossy(&text)))),
+            Err(CredentialError::Missing { .. }) => Ok(self),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Lets questions pass between a cluster and nodes that have none yet, whose cluster is
+    /// [`ClusterId::NONE`](crate::ClusterId::NONE). Both sides need it. They get no link.
+    #[must_use]
+    pub fn with_newcomers(self) -> Credentials {
+        Credentials {
+            knows_newcomers: true,
+            ..self
         }
     }
 

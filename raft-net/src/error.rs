@@ -294,6 +294,12 @@ pub enum ConnectError {
     /// The connection was lost during the handshake.
     #[error("{0}")]
     Lost(CloseReason),
+    /// The node belongs to no cluster yet.
+    #[error("{name} has no data, and waits; its log says why")]
+    Newcomer {
+        /// Its name.
+        name: String,
+    },
 }
 
 /// Why a handshake between two nodes did not make a link. For logs and events.

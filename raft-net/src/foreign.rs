@@ -111,7 +111,7 @@ impl Foreign {
         };
         let (chain, key) = match &self.own {
             Some(own) => (own.chain.clone(), own.key.clone_key()),
-            None => (node.chain(), node.key()),
+            None => (node.issued_chain(), node.key()),
         };
         let config = rustls::ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])

@@ -34,6 +34,11 @@ pub(crate) fn is_node_dns_name(name: &str) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u32);
 
+impl ClusterId {
+    /// The id in a certificate that names its cluster, and that of a node which has no cluster yet.
+    pub const NONE: ClusterId = ClusterId(0);
+}
+
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}", self.0)
@@ -162,26 +167,48 @@ impl Identity {
     ///
     /// If the bytes are not a certificate, or if it does not name exactly one identity.
     pub fn from_certificate(certificate: &CertificateDer<'_>) -> Result<Identity, IdentityError> {
-        let parsed = webpki::EndEntityCert::try_from(certificate).map_err(|_| {
-            IdentityError::new("the certificate", "an X.509 end-entity certificate")
-        })?;
-        let mut ours = parsed
-            .valid_uri_names()
-            .filter(|uri| uri.starts_with("kvd://"));
-        let Some(uri) = ours.next() else {
-            return Err(IdentityError::new(
-                "the certificate",
-                "one with a URI name kvd://CLUSTER/ROLE/NAME",
-            ));
-        };
-        if ours.next().is_some() {
-            return Err(IdentityError::new(
-                uri,
-                "the only kvd URI name of its certificate",
-            ));
+        let uri = uri_of(certificate)?;
+        match split_named(&uri) {
+            Some((_, "node")) => Err(IdentityError::new(
+                &uri,
+                "usable without a claim of its node",
+            )),
+            Some((_, owner)) if !owner.starts_with("node/") => {
+                let identity = format!("kvd://{}/{owner}", ClusterId::NONE).parse();
+                identity.map_err(|error: IdentityError| IdentityError::new(&uri, error.expected))
+            }
+            _ => uri.parse(),
         }
-        uri.parse()
     }
+}
+
+/// The only URI name of a certificate that begins with `kvd://`.
+pub(crate) fn uri_of(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
+    let parsed = webpki::EndEntityCert::try_from(certificate)
+        .map_err(|_| IdentityError::new("the certificate", "an X.509 end-entity certificate"))?;
+    let mut ours = parsed
+        .valid_uri_names()
+        .filter(|uri| uri.starts_with("kvd://"));
+    let Some(uri) = ours.next() else {
+        return Err(IdentityError::new(
+            "the certificate",
+            "one with a URI name kvd://CLUSTER/ROLE/NAME",
+        ));
+    };
+    if ours.next().is_some() {
+        return Err(IdentityError::new(
+            uri,
+            "the only kvd URI name of its certificate",
+        ));
+    }
+    Ok(uri.to_owned())
+}
+
+/// The name of the cluster and the rest of a URI, if it has a name in place of an id.
+pub(crate) fn split_named(uri: &str) -> Option<(&str, &str)> {
+    let (cluster, owner) = uri.strip_prefix("kvd://")?.split_once('/')?;
+    let is_name = cluster.parse::<ClusterId>().is_err() && check_node_name(cluster).is_ok();
+    is_name.then_some((cluster, owner))
 }
 
 impl fmt::Display for Identity {

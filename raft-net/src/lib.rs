@@ -87,6 +87,7 @@ mod judge;
 mod lane;
 pub mod limits;
 mod link;
+mod named;
 mod options;
 mod peer;
 #[cfg(feature = "pki")]

@@ -1,6 +1,7 @@
 //! Makes the certificates of a cluster: an authority, and the certificates that it signs
 //! for the P-256 keys of nodes and clients.
 
+mod claim;
 mod credentials;
 mod facts;
 mod hosts;
@@ -8,6 +9,7 @@ mod key;
 mod pem;
 mod renew;
 mod replace;
+mod secret;
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -29,6 +31,7 @@ pub use hosts::host_name;
 pub use key::{NewKey, is_key_of, plain_key};
 pub use pem::{add_key, remove_key, replace_certificate, replace_key};
 pub use renew::{Changes, read_certificate};
+pub use secret::SharedSecret;
 
 /// Certificates are valid from this long before they are made, because clocks differ.
 const CLOCK_SKEW: Duration = Duration::from_secs(3600);

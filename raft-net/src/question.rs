@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use crate::Refusal;
 use crate::addresses::{can_send, canonical, first_success, has_route, resolve};
 use crate::client::{client_endpoint, connect_error, lost_or_rejected, server_identity};
 use crate::credentials::Credentials;
@@ -17,9 +18,8 @@ use crate::endpoint::Shared;
 use crate::error::{CloseReason, ConnectError, HandshakeError};
 use crate::event::NetEvent;
 use crate::handshake::close_code;
-use crate::identity::{ANY_NODE_NAME, ClusterId, Identity};
+use crate::identity::{ANY_NODE_NAME, Identity};
 use crate::limits::{LINGER, QUESTION_BYTES_MAX};
-use crate::link::peer_id;
 use crate::peer::close;
 use crate::tls::{self, QUESTION_ALPN, negotiated_alpn};
 
@@ -32,10 +32,17 @@ pub struct Question {
     pub remote: SocketAddr,
     /// The question.
     pub payload: Bytes,
+    asker: Identity,
     answer: oneshot::Sender<Bytes>,
 }
 
 impl Question {
+    /// The whole identity of the node that asks.
+    #[must_use]
+    pub fn asker(&self) -> &Identity {
+        &self.asker
+    }
+
     /// Sends the answer, of at most [`QUESTION_BYTES_MAX`] bytes.
     pub fn answer(self, payload: Bytes) {
         // The send fails if the asker has gone.
@@ -105,15 +112,16 @@ async fn ask_from(
         return Err(unusable("this machine has no route there".to_owned()));
     }
     let config = tls::quic_asker(credentials).map_err(|reason| ConnectError::Tls { reason })?;
-    let cluster = credentials.identity().cluster();
+
     let asked = first_success(
         found,
         |_| true,
         |remote| {
             let (endpoint, config, question) = (socket(remote), config.clone(), question.clone());
+            let credentials = credentials.clone();
             async move {
                 let endpoint = endpoint.map_err(ConnectError::Socket)?;
-                ask_one(&endpoint, config, remote, cluster, question).await
+                ask_one(&endpoint, config, remote, &credentials, question).await
             }
         },
     );
@@ -130,13 +138,14 @@ async fn ask_one(
     endpoint: &quinn::Endpoint,
     config: quinn::ClientConfig,
     remote: SocketAddr,
-    cluster: ClusterId,
+    credentials: &Credentials,
     question: Bytes,
 ) -> Result<Answer, ConnectError> {
     let connecting = endpoint.connect_with(config, remote, ANY_NODE_NAME);
     let connecting = connecting.map_err(|error| bad_server(&error))?;
     let connection = connecting.await.map_err(connect_error)?;
-    let Identity::Node { id, name, .. } = server_identity(&connection, cluster)? else {
+    let server = server_identity(&connection, credentials, Credentials::shares_questions)?;
+    let Identity::Node { id, name, .. } = server else {
         unreachable!("only a node is accepted as a server");
     };
     let payload = match negotiated_alpn(&connection).as_deref() == Some(QUESTION_ALPN) {
@@ -175,7 +184,15 @@ pub(crate) async fn answer(
     shared: &Arc<Shared>,
     connection: &quinn::Connection,
 ) -> Result<(), HandshakeError> {
-    let from = peer_id(shared, connection)?;
+    let chain = tls::peer_chain(connection);
+    let asker = shared
+        .tls
+        .load()
+        .owner_if(&chain, Credentials::shares_questions);
+    let asker = asker.map_err(|error| HandshakeError::Refused(error.refusal()))?;
+    let from = asker
+        .node_id()
+        .ok_or(HandshakeError::Refused(Refusal::WrongRole))?;
     let (mut send, mut recv) = connection.accept_bi().await?;
     let payload = match recv.read_to_end(QUESTION_BYTES_MAX).await {
         Ok(payload) => payload.into(),
@@ -188,6 +205,7 @@ pub(crate) async fn answer(
     let (answer, answered) = oneshot::channel();
     let question = Question {
         from,
+        asker,
         remote: canonical(connection.remote_address()),
         payload,
         answer,

@@ -19,6 +19,7 @@ use crate::credentials::{Credentials, provider, verify_at};
 use crate::handshake::{Refusal, close_code};
 use crate::identity::{Identity, IdentityError};
 use crate::limits::{DIAL_INITIAL_RTT, STREAMS_PER_PEER};
+use crate::named::identity_of;
 use crate::options::{ClientOptions, EndpointOptions};
 use crate::peer::close;
 
@@ -30,6 +31,9 @@ pub const CLIENT_ALPN: &[u8] = b"kvd-client/1";
 
 /// Protocol of questions between nodes.
 pub const QUESTION_ALPN: &[u8] = b"kvd-question/1";
+
+/// Decides whether the owner of a certificate belongs to the right cluster.
+pub(crate) type ClusterRule = fn(&Credentials, &Identity, &CertificateDer<'_>) -> bool;
 
 /// The configurations that change when credentials are reloaded.
 pub(crate) struct Tls {
@@ -91,13 +95,26 @@ impl Tls {
 
     /// The identity at the other end of a connection, after the TLS handshake.
     pub(crate) fn identify(&self, connection: &quinn::Connection) -> Result<Identity, PeerError> {
-        self.owner(&peer_certificate(connection)?)
+        self.owner_if(&peer_chain(connection), Credentials::shares_cluster)
     }
 
     /// The owner of a verified certificate, if it may use this cluster.
     pub(crate) fn owner(&self, certificate: &CertificateDer<'_>) -> Result<Identity, PeerError> {
-        let identity = Identity::from_certificate(certificate)?;
-        if identity.cluster() != self.credentials.identity().cluster() {
+        self.owner_if(
+            std::slice::from_ref(certificate),
+            Credentials::shares_cluster,
+        )
+    }
+
+    /// The owner of a verified chain, if it passes the rule and the deny list.
+    pub(crate) fn owner_if(
+        &self,
+        chain: &[CertificateDer<'_>],
+        rule: ClusterRule,
+    ) -> Result<Identity, PeerError> {
+        let identity = identity_of(chain)?;
+        let certificate = &chain[0];
+        if !rule(&self.credentials, &identity, certificate) {
             return Err(PeerError::Refused(identity, Refusal::WrongCluster));
         }
         if self.credentials.deny_list().denies(&identity, certificate) {
@@ -134,7 +151,7 @@ pub(crate) fn peer_identity(
     connection: &quinn::Connection,
 ) -> Result<(Identity, CertificateDer<'static>), IdentityError> {
     let certificate = peer_certificate(connection)?;
-    Ok((Identity::from_certificate(&certificate)?, certificate))
+    Ok((identity_of(&peer_chain(connection))?, certificate))
 }
 
 pub(crate) fn peer_certificate(
@@ -165,7 +182,11 @@ pub(crate) fn negotiated_alpn(connection: &quinn::Connection) -> Option<Vec<u8>>
 
 /// The rustls configuration of an endpoint: all protocols, and client certificates are required.
 pub(crate) fn rustls_server(credentials: &Credentials) -> Result<rustls::ServerConfig, String> {
-    server_with(credentials, client_verifier(credentials))
+    server_with(
+        credentials,
+        credentials.chain(),
+        client_verifier(credentials),
+    )
 }
 
 /// The same for clients that may show no certificate. One that they show must be valid.
@@ -174,6 +195,7 @@ pub(crate) fn rustls_server_for_anonymous(
 ) -> Result<rustls::ServerConfig, String> {
     server_with(
         credentials,
+        credentials.issued_chain(),
         client_verifier(credentials).allow_unauthenticated(),
     )
 }
@@ -184,6 +206,7 @@ fn client_verifier(credentials: &Credentials) -> ClientCertVerifierBuilder {
 
 fn server_with(
     credentials: &Credentials,
+    chain: Vec<CertificateDer<'static>>,
     verifier: ClientCertVerifierBuilder,
 ) -> Result<rustls::ServerConfig, String> {
     let verifier = verifier.build().map_err(|error| error.to_string())?;
@@ -191,7 +214,7 @@ fn server_with(
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(verifier)
-        .with_single_cert(credentials.chain(), credentials.key())
+        .with_single_cert(chain, credentials.key())
         .map_err(|error| error.to_string())?;
     // The first one that the other side offers is chosen, and an asker offers the first two.
     config.alpn_protocols = [QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]

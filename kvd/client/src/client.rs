@@ -681,7 +681,8 @@ impl PendingWrite {
 
 fn cluster_of(options: &ClientOptions) -> Option<u32> {
     let credentials = options.credentials.as_ref()?;
-    Some(credentials.identity().cluster().0)
+    let cluster = credentials.identity().cluster();
+    (cluster != raft_net::ClusterId::NONE).then_some(cluster.0)
 }
 
 /// The text of a refusal in a "no quorum" error.

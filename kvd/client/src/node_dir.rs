@@ -100,7 +100,16 @@ fn configured_data(file: &Path) -> Result<PathBuf, NodeDirError> {
     let settings = text.parse::<toml::Table>();
     let settings = settings.map_err(|error| unreadable(error.message()))?;
     let Some(data) = settings.get("node").and_then(|node| node.get("data")) else {
-        return Ok(PathBuf::from(DEFAULT_DATA));
+        // Only a node that needs no bundle may lack the id. Its data lies beside its file.
+        let has_id = settings
+            .get("cluster")
+            .is_some_and(|it| it.get("id").is_some());
+        let beside = file.with_file_name(DATA);
+        return Ok(if !has_id && beside.is_dir() {
+            beside
+        } else {
+            DEFAULT_DATA.into()
+        });
     };
     let data = data.as_str().filter(|data| !data.is_empty());
     let data = data.ok_or_else(|| unreadable("it is not a path in quotes"))?;

@@ -3,4 +3,5 @@
 pub mod addresses;
 pub mod admission;
 pub mod lineage;
+pub mod newcomer;
 pub mod wire;

@@ -13,7 +13,7 @@ use crate::config::unit::parse_duration;
 /// A command of `kvd`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a node that has joined, in the foreground.
+    /// Run a node in the foreground.
     Run {
         #[command(flatten)]
         node: NodeSettings,
@@ -37,6 +37,11 @@ pub(crate) enum Command {
         /// BUNDLE is a token from `kvctl member add --token`; `-` reads it from standard input.
         #[arg(long)]
         token: bool,
+    },
+    /// Make a shared secret for the nodes, unless its file exists.
+    Secret {
+        /// The file, for cluster.secret_file.
+        file: PathBuf,
     },
     /// Check or print the configuration.
     #[command(subcommand)]

@@ -3,24 +3,19 @@
 mod ports;
 
 use std::fmt::Write as _;
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kvd_api::limits::StoreLimits;
 use kvd_api::wording::counted;
-use kvd_client::backup::{BackupError, BackupHeader, Front};
 use kvd_client::bootstrap::{self, Extras, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
-use kvd_store::{SnapshotReader, Store};
 
 use crate::cli::args::RestoreArgs;
 use crate::config::unit::format_bytes;
 use crate::exit::{ExitCode, Failure};
 use crate::offline::kept_rights;
-use crate::offline::restore::{FirstState, Longest, PIECE_BYTES};
+use crate::offline::restore::{FirstState, Longest, backup};
 
 /// Carries out `kvd restore`, and returns a report.
 ///
@@ -43,7 +38,7 @@ pub(crate) fn run_with(args: &RestoreArgs, extras: Extras) -> Result<String, Fai
         true => None,
         false => Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?),
     };
-    let (header, old) = read(&args.file)?;
+    let (header, old) = backup::read(&args.file)?;
     let name = args.name.as_ref().unwrap_or(&header.cluster_name);
     let cluster = NewCluster::of(name, nodes, args.days)?;
     let cluster = cluster.with_extras(extras)?;
@@ -152,41 +147,6 @@ fn named<'a>(option: &str, text: &'a str) -> Result<(&'a str, &'a str), Failure>
             "{option} {text} is not NODE=ADDR, like n1=10.0.0.1:7400"
         ))
     })
-}
-
-/// Reads a backup into a store.
-fn read(file: &Path) -> Result<(BackupHeader, Store), Failure> {
-    let unreadable = |error: io::Error| match error.kind() == io::ErrorKind::NotFound {
-        true => usage(error).in_file(file),
-        false => Failure::storage(file, &error),
-    };
-    let damaged = |error: BackupError| {
-        let code = match error.is_newer() {
-            true => ExitCode::FormatNewer,
-            false => ExitCode::DataDamaged,
-        };
-        Failure::new(code, error).in_file(file)
-    };
-    let handle = File::open(file).map_err(unreadable)?;
-    let mut reader = BufReader::with_capacity(PIECE_BYTES, handle);
-    let mut front = Front::default();
-    let mut snapshot = SnapshotReader::new(StoreLimits::default());
-    loop {
-        let piece = reader.fill_buf().map_err(unreadable)?;
-        if piece.is_empty() {
-            break;
-        }
-        front
-            .feed(piece, |state| snapshot.push(state))
-            .map_err(damaged)?;
-        let bytes = piece.len();
-        reader.consume(bytes);
-    }
-    let (header, begins) = front.finish().map_err(damaged)?;
-    match snapshot.finish() {
-        Ok((_, store)) => Ok((header, store)),
-        Err(error) => Err(damaged(BackupError::Snapshot { begins, error })),
-    }
 }
 
 /// The context of the new cluster.

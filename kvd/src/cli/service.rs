@@ -1,6 +1,7 @@
 //! Runs a node as a service: handles signals, and notifies the service manager.
 
 mod control;
+mod newcomer;
 mod orphans;
 
 use std::io;
@@ -9,12 +10,17 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::config::key;
 use crate::config::{Config, Loaded, Sources};
 use crate::exit::{ExitCode, Failure};
 use crate::kv::auth::{Principal, Role};
 use crate::node::{Asker, Node};
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeRole;
+use kvd_core::peers::newcomer::DRAFT_PATIENCE;
+use kvd_core::storage::identity;
+use raft_log::fs::OsFs;
+use raft_net::ClusterId;
 use raft_net::{CredentialError, Credentials};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use sd_notify::NotifyState;
@@ -40,6 +46,9 @@ const PROGRESS_BYTES_MIN: u64 = 4096;
 
 /// Added to the number of a signal that ends the process at once, as shells do.
 const SIGNALLED: i32 = 128;
+
+/// The advice for a node without a bundle whose directory cannot take part.
+const START_EMPTY: &str = "if the other members serve, move the data directory away or delete the volume: an empty node replaces its former self";
 
 /// Why the node ended without a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,50 +78,141 @@ pub(crate) fn run(
         .block_on(async { orphans::reap_as_process_1() })
         .map_err(|error| Failure::start("the handler of SIGCHLD", &error))?;
     raise_descriptor_limit();
-    let may_start = runtime.block_on(async {
-        wait_for_mount(&config.node.data, wait_for_data, &mut signals).await
-            && has_valid_certificate(&config, &mut signals).await
-    });
-    if !may_start {
-        return Ok(Ended::Stopped);
-    }
-    let name = config.node.name.clone();
-    let recovery = report_recovery();
-    let started = runtime.block_on(start(config, &mut signals));
-    drop(recovery);
-    let Some(started) = started else {
-        tracing::info!(node = name, "stopped before it served");
-        // Not by a drop, which would wait for the start.
-        runtime.shutdown_background();
-        return Ok(Ended::Stopped);
+    let run = Run {
+        runtime: &runtime,
+        logging,
+        allocator,
     };
-    let mut node = started?;
-    node.own_allocator(allocator);
-    tracing::info!(node = name, address = %node.address(), http = ?node.http(), "serving");
-    notify(&[
-        NotifyState::Ready,
-        NotifyState::Status("serving, waiting for a quorum"),
-    ]);
-    let controller = Controller::new(sources, loaded, logging);
-    runtime.block_on(serve(&node, controller, &mut signals, logging));
-    notify(&[
-        NotifyState::Stopping,
-        NotifyState::Status("handing leadership over"),
-    ]);
-    if let Some(again) = runtime.block_on(stop(&mut node, &mut signals)) {
-        tracing::warn!("second signal: stopping at once");
-        // As after `kill -9`, everything that was acknowledged is on the disk.
-        std::process::exit(SIGNALLED + again.as_raw());
-    }
-    let removed = node.was_removed();
-    node.join()?;
-    let ended = if removed {
-        Ended::Removed
+    let ended = if !runtime.block_on(wait_for_mount(
+        &config.node.data,
+        wait_for_data,
+        &mut signals,
+    )) {
+        Ok(Ended::Stopped)
+    } else if config.self_start.is_some() {
+        run.without_bundle(&sources, &config, &mut signals)
+    } else if runtime.block_on(has_valid_certificate(
+        || Credentials::load_with(&config.tls.dir, config.access),
+        &mut signals,
+    )) {
+        run.node(sources, loaded, std::future::pending(), &mut signals)
     } else {
-        Ended::Stopped
+        Ok(Ended::Stopped)
     };
-    tracing::info!(node = name, ?ended, "stopped");
-    Ok(ended)
+    // Not by a drop, which would wait for an interrupted start.
+    runtime.shutdown_background();
+    ended
+}
+
+/// What all starts of a node in this process share.
+#[derive(Clone, Copy)]
+struct Run<'a> {
+    runtime: &'a tokio::runtime::Runtime,
+    logging: &'a Logging,
+    allocator: crate::node::Allocator,
+}
+
+impl Run<'_> {
+    /// Finds a place for the node and runs it, until a cluster has accepted its directory.
+    fn without_bundle(
+        self,
+        sources: &Sources,
+        config: &Config,
+        signals: &mut Signals,
+    ) -> Result<Ended, Failure> {
+        while let Some(cluster) = self
+            .runtime
+            .block_on(newcomer::find_place(config, signals))?
+        {
+            let mut sources = sources.clone();
+            if config.cluster.id == ClusterId::NONE {
+                sources
+                    .flags
+                    .extend(key::find("cluster", "id").map(|key| (key, cluster.to_string())));
+            }
+            let loaded = Config::load(&sources)?;
+            let draft = || {
+                identity::look(&OsFs, &config.node.data)
+                    .ok()
+                    .and_then(|it| it.draft())
+            };
+            let mut has_given_up = false;
+            let give_up = async {
+                tokio::time::sleep(DRAFT_PATIENCE).await;
+                has_given_up = draft().is_some();
+                if !has_given_up {
+                    std::future::pending().await
+                }
+            };
+            match self.node(sources, loaded, give_up, signals) {
+                Ok(_) if has_given_up => {}
+                Err(_) if draft().is_some_and(|it| it.is_refused) => {}
+                Err(failure) if failure.code == ExitCode::NoIdentity => {
+                    return Err(failure.with_help(START_EMPTY));
+                }
+                ended => return ended,
+            }
+            tracing::warn!("no cluster has accepted this node; it asks again");
+        }
+        Ok(Ended::Stopped)
+    }
+
+    /// Runs the node once, at most until `give_up` is ready.
+    fn node(
+        self,
+        sources: Sources,
+        loaded: Loaded,
+        give_up: impl Future<Output = ()>,
+        signals: &mut Signals,
+    ) -> Result<Ended, Failure> {
+        let Run {
+            runtime,
+            logging,
+            allocator,
+        } = self;
+        let config = loaded.config.clone();
+        let name = config.node.name.clone();
+        let recovery = report_recovery();
+        let started = runtime.block_on(start(config, signals));
+        drop(recovery);
+        let Some(started) = started else {
+            tracing::info!(node = name, "stopped before it served");
+
+            return Ok(Ended::Stopped);
+        };
+        let mut node = started?;
+        node.own_allocator(allocator);
+        tracing::info!(node = name, address = %node.address(), http = ?node.http(), "serving");
+        notify(&[
+            NotifyState::Ready,
+            NotifyState::Status("serving, waiting for a quorum"),
+        ]);
+        let controller = Controller::new(sources, loaded, logging);
+        runtime.block_on(async {
+            tokio::select! {
+                () = serve(&node, controller, signals, logging) => {}
+                () = give_up => {}
+            }
+        });
+        notify(&[
+            NotifyState::Stopping,
+            NotifyState::Status("handing leadership over"),
+        ]);
+        if let Some(again) = runtime.block_on(stop(&mut node, signals)) {
+            tracing::warn!("second signal: stopping at once");
+            // As after `kill -9`, everything that was acknowledged is on the disk.
+            std::process::exit(SIGNALLED + again.as_raw());
+        }
+        let removed = node.was_removed();
+        node.join()?;
+        let ended = if removed {
+            Ended::Removed
+        } else {
+            Ended::Stopped
+        };
+        tracing::info!(node = name, ?ended, "stopped");
+        Ok(ended)
+    }
 }
 
 /// Waits at most `patience` while the data directory is missing or empty, as it is before its disk
@@ -153,8 +253,10 @@ async fn delay_start(status: &str, signals: &mut Signals) -> bool {
 
 /// Waits until the certificate is valid: the clock of a machine may be slow after a boot. Returns
 /// false if a signal ended the wait. The start reports all other problems with certificates.
-async fn has_valid_certificate(config: &Config, signals: &mut Signals) -> bool {
-    let load = || Credentials::load_with(&config.tls.dir, config.access);
+async fn has_valid_certificate(
+    load: impl Fn() -> Result<Credentials, CredentialError>,
+    signals: &mut Signals,
+) -> bool {
     let mut begins = None;
     while let Err(CredentialError::NotYetValid { not_before, .. }) = load() {
         if begins.replace(not_before) != Some(not_before) {

@@ -1,6 +1,7 @@
 //! Turns the texts of all layers into a typed [`Config`], and checks values against each other.
 
 mod etcd;
+mod self_start;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -87,7 +88,9 @@ pub(crate) fn understand(
     let etcd = reader.etcd();
     let backup = reader.backup();
     let recorder_bytes = reader.bytes("recorder.max_bytes");
+    let self_start = reader.self_start(cluster.as_ref()?, node.as_ref()?);
     let mut config = Config {
+        self_start: self_start?,
         cluster: cluster?,
         node: node?,
         access: access?,
@@ -247,6 +250,11 @@ impl Reader<'_> {
                     homes
                         .insert(address.clone(), name.clone())
                         .map(|other| format!("`{address}` is also the address of {other}"))
+                })
+                .or_else(|| {
+                    members
+                        .contains_key(&name)
+                        .then(|| format!("has two members named {name}"))
                 });
             if let Some(label) = fault {
                 self.problems.push(Problem {
@@ -440,7 +448,10 @@ impl Reader<'_> {
             );
         }
         let members = &config.cluster.members;
-        if !members.is_empty() && !members.contains_key(&config.node.name) {
+        if config.self_start.is_none()
+            && !members.is_empty()
+            && !members.contains_key(&config.node.name)
+        {
             let names: Vec<&str> = members.keys().map(String::as_str).collect();
             self.wrong(
                 "node.name",

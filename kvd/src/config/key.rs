@@ -126,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 45] = [
+pub static KEYS: [Key; 51] = [
     required(
         "cluster",
         "id",
@@ -142,6 +142,34 @@ pub static KEYS: [Key; 45] = [
         "",
         "first start only; later the log decides, and a changed address is a hint",
     ),
+    key(
+        "cluster",
+        "secret_file",
+        Kind::Path,
+        "",
+        "shared secret, with which empty nodes found or join the cluster; reloaded when changed",
+    ),
+    key(
+        "cluster",
+        "certs_dir",
+        Kind::Path,
+        "",
+        "the same with ca.crt tls.crt tls.key of an own CA",
+    ),
+    key(
+        "cluster",
+        "service",
+        Kind::Text,
+        "",
+        "HOST:PORT whose name resolves to all nodes; empty nodes ask each of them",
+    ),
+    key(
+        "cluster",
+        "from_backup",
+        Kind::Path,
+        "",
+        "backup that empty nodes start from, only if they found the cluster",
+    ),
     required("node", "name", Kind::Text, "n1", "name of this node"),
     key(
         "node",
@@ -149,6 +177,13 @@ pub static KEYS: [Key; 45] = [
         Kind::Listen,
         "0.0.0.0:7400",
         "UDP, for peers and clients; 0.0.0.0 and [::] mean all IPv4 and IPv6 addresses",
+    ),
+    key(
+        "node",
+        "advertise",
+        Kind::Text,
+        "",
+        "HOST:PORT of an empty node that cluster.members does not list",
     ),
     key(
         "node",
@@ -177,6 +212,13 @@ pub static KEYS: [Key; 45] = [
         Kind::Path,
         "/etc/kvd/tls",
         "ca.pem node.pem node.key deny; reloaded when changed",
+    ),
+    key(
+        "tls",
+        "hosts",
+        Kind::Text,
+        "",
+        "further hosts in certificates from the shared secret, separated by commas",
     ),
     key(
         "raft",

@@ -246,6 +246,10 @@ fn add_text(
                 address.trim().to_owned(),
                 origin.clone(),
             ));
+        } else if let Some((host, _)) = part.split_once(':')
+            && part.parse::<std::net::SocketAddr>().is_err()
+        {
+            entries.push((name_of_host(host), part.to_owned(), origin.clone()));
         } else {
             problems.push(Problem {
                 title: format!("{} cannot be used", key.path()),
@@ -256,6 +260,11 @@ fn add_text(
         }
     }
     insert(settings, key, Value::Table(entries), origin);
+}
+
+/// The name of a node that has none but its host name.
+pub(super) fn name_of_host(host: &str) -> String {
+    host.split('.').next().unwrap_or(host).to_ascii_lowercase()
 }
 
 fn in_file(text: &str, span: Range<usize>) -> Origin {

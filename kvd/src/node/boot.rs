@@ -8,8 +8,7 @@ use raft_log::fs::{Fs, OsFs};
 use raft_log::{Binding, Options, Reader, WalError};
 use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 
-use super::tls::certificates;
-use super::tls::certificates::Stamp;
+use super::tls::source::{Source, Stamp};
 use crate::config::{Budget, Config, FoundBudget};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum;
@@ -39,6 +38,7 @@ pub(super) struct Booted {
     pub(super) credentials: Credentials,
     /// State of the certificate files when the credentials were read.
     pub(super) certificate_files: Stamp,
+    pub(super) source: Source,
     pub(super) endpoint_options: EndpointOptions,
     pub(super) hello: Hello,
     pub(super) peers: Vec<PeerAddress>,
@@ -54,15 +54,14 @@ pub(super) fn boot(
     found: FoundBudget,
     machines: Machines,
 ) -> Result<Booted, Failure> {
+    let source = Source::of(config)?;
     // Taken before the files are read: files that change in between are loaded once more.
-    let certificate_files = Stamp::of(&config.tls.dir);
-    let credentials = certificates::load(&config.tls.dir, config.access)?;
+    let certificate_files = source.stamp(std::time::SystemTime::now());
+    let credentials = source.load_at_start()?;
     let node = check_certificate(config, credentials.identity())?;
     let cluster = config.cluster.id.0;
     let fs = OsFs;
-    if let Some(kept) = lost_quorum::complete(&config.node.data)? {
-        tracing::warn!(before = %kept.display(), "an interrupted recovery was completed");
-    }
+    lost_quorum::complete_at_start(&config.node.data)?;
     let (mut identity, report) = NodeIdentity::open_with(
         &fs,
         &config.node.data,
@@ -133,6 +132,7 @@ pub(super) fn boot(
         peers: peers(&identity),
         snapshots: recovered.snapshots,
         certificate_files,
+        source,
         credentials,
         identity,
         worker,

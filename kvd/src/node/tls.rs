@@ -5,3 +5,4 @@ mod changes;
 pub(super) mod client_expiry;
 pub(crate) mod expiry;
 pub(crate) mod revocations;
+pub(super) mod source;

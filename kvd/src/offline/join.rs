@@ -6,7 +6,7 @@
 //! votes.
 
 mod failure;
-mod files;
+pub(super) mod files;
 mod settings;
 
 use std::path::{Path, PathBuf};
@@ -187,7 +187,11 @@ pub(crate) fn join_with(
     let kept_tls = files::keep_former_key(&places.tls, bundle)?;
     files::write_certificates(&places.tls, bundle, &terms.denied)?;
     let kept = files::write_config(&places.config, &text)?;
-    make_data(&fs, &places.data, bundle, &config)?;
+    let binding = Binding {
+        cluster: bundle.cluster.0,
+        node: bundle.node_id,
+    };
+    make_data(&fs, &places.data, binding, &config)?;
     files::write_revoked(&places.data, bundle, terms)?;
     if let Some(state) = state {
         state.install(&fs, bundle, &config)?;
@@ -254,15 +258,17 @@ fn places(home: Home<'_>) -> Result<Places, JoinError> {
 }
 
 /// Makes the data directory with an empty log.
-fn make_data(fs: &OsFs, data: &Path, bundle: &Bundle, config: &Config) -> Result<(), JoinError> {
+pub(super) fn make_data(
+    fs: &OsFs,
+    data: &Path,
+    binding: Binding,
+    config: &Config,
+) -> Result<(), JoinError> {
     files::make_private_dir(data)?;
     files::make_private_dir(&snapshot_dir(data))?;
     let log = log_dir(data);
     files::make_private_dir(&log)?;
-    let binding = Binding {
-        cluster: bundle.cluster.0,
-        node: bundle.node_id,
-    };
+
     let options = config.log.options();
     match Wal::create(fs, &log, binding, &options) {
         Ok(()) => Ok(()),

@@ -209,17 +209,17 @@ fn name_at(place: usize) -> String {
     format!("n{}", place + 1)
 }
 
-fn sync(dir: &Path) -> Result<(), Failure> {
+pub(super) fn sync(dir: &Path) -> Result<(), Failure> {
     OsFs.sync_dir(dir).map_err(in_file(dir))
 }
 
-fn ignore_absence(removed: io::Result<()>) -> io::Result<()> {
+pub(super) fn ignore_absence(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
     }
 }
 
-fn in_file(file: &Path) -> impl FnOnce(io::Error) -> Failure {
+pub(super) fn in_file(file: &Path) -> impl FnOnce(io::Error) -> Failure {
     move |error| Failure::storage(file, &error)
 }

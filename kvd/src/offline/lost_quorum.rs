@@ -260,3 +260,11 @@ pub fn recover(survivors: Survivors) -> Result<PathBuf, Failure> {
     }
     apply::apply(survivors.newest, Term(survivors.term.0 + 1))
 }
+
+/// Completes an interrupted recovery before a node opens the directory.
+pub(crate) fn complete_at_start(data: &Path) -> Result<(), Failure> {
+    if let Some(kept) = complete(data)? {
+        tracing::warn!(before = %kept.display(), "an interrupted recovery was completed");
+    }
+    Ok(())
+}

@@ -10,6 +10,8 @@
 //! snapshot from a leader. In version 2 the line goes on with the lengths of the longest key and
 //! value, from which `kvd join` sets the limits of the node.
 
+#[cfg(feature = "server")]
+pub(crate) mod backup;
 mod draft;
 mod sizes;
 
@@ -20,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_api::auth::{Credential, Principal, Role};
+use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::{ADMIN, BootstrapError, NewCluster};
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
@@ -28,6 +31,7 @@ use raft_log::OsFs;
 
 use crate::config::Config;
 use kvd_core::storage::data_dir::snapshot_dir;
+use kvd_core::storage::snapshots::Incoming;
 use kvd_core::storage::snapshots::{
     CLUSTER_VERSION, RECEIVED_BYTES_MAX, SnapshotDir, SnapshotDirError, SnapshotOptions,
 };
@@ -148,26 +152,31 @@ impl FirstState {
             false => writeln!(out, "{MAGIC} 2 {bytes} {index} {key_bytes} {value_bytes}")?,
         }
         out.write_all(text.as_bytes())?;
-        let meta = meta_of(bundle, index);
-        let context = SnapshotContext {
-            term: meta.id.term.0,
-            configuration: meta.configuration.encode().into(),
-            configuration_index: meta.configuration_index.0,
-            members: bundle.members.clone(),
-            cluster: bundle.cluster.0,
-            cluster_version: CLUSTER_VERSION,
-        };
-        for block in SnapshotWriter::new(self.0.clone(), context) {
+        for block in self.blocks(bundle.cluster.0, &bundle.members) {
             out.write_all(&block)?;
         }
         let handle = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         handle.sync_all()
     }
+
+    /// The state as a snapshot of the new cluster.
+    pub(super) fn blocks(&self, cluster: u32, members: &[MemberAddress]) -> SnapshotWriter {
+        let meta = meta_of(members, self.0.applied_index());
+        let context = SnapshotContext {
+            term: meta.id.term.0,
+            configuration: meta.configuration.encode().into(),
+            configuration_index: meta.configuration_index.0,
+            members: members.to_vec(),
+            cluster,
+            cluster_version: CLUSTER_VERSION,
+        };
+        SnapshotWriter::new(self.0.clone(), context)
+    }
 }
 
-/// What the consensus core needs to know of the first state: all members of the bundle vote.
-fn meta_of(bundle: &Bundle, index: u64) -> SnapshotMeta {
-    let voters = bundle.members.iter().map(|member| NodeId(member.id));
+/// What the consensus core needs to know of the first state: all founders vote.
+fn meta_of(members: &[MemberAddress], index: u64) -> SnapshotMeta {
+    let voters = members.iter().map(|member| NodeId(member.id));
     SnapshotMeta {
         id: EntryId {
             index: LogIndex(index),
@@ -176,6 +185,25 @@ fn meta_of(bundle: &Bundle, index: u64) -> SnapshotMeta {
         configuration: Configuration::new(voters),
         configuration_index: LogIndex(0),
     }
+}
+
+/// Begins to store the first state in a data directory.
+pub(super) fn receive(
+    fs: &OsFs,
+    config: &Config,
+    cluster: u32,
+    members: &[MemberAddress],
+    index: u64,
+) -> Result<Incoming<OsFs>, SnapshotDirError> {
+    let options = SnapshotOptions {
+        cluster,
+        members: members.to_vec(),
+        keep: config.snapshot.keep,
+        reserve_bytes: config.log.reserve_bytes,
+        received_bytes_max: RECEIVED_BYTES_MAX,
+    };
+    SnapshotDir::open(fs, &snapshot_dir(&config.node.data), options)?
+        .begin_receive(&meta_of(members, index))
 }
 
 /// The state in a bundle file, not yet read.
@@ -197,15 +225,7 @@ impl Carried {
         bundle: &Bundle,
         config: &Config,
     ) -> Result<(), SnapshotDirError> {
-        let options = SnapshotOptions {
-            cluster: bundle.cluster.0,
-            members: bundle.members.clone(),
-            keep: config.snapshot.keep,
-            reserve_bytes: config.log.reserve_bytes,
-            received_bytes_max: RECEIVED_BYTES_MAX,
-        };
-        let snapshots = SnapshotDir::open(fs, &snapshot_dir(&config.node.data), options)?;
-        let mut incoming = snapshots.begin_receive(&meta_of(bundle, self.index))?;
+        let mut incoming = receive(fs, config, bundle.cluster.0, &bundle.members, self.index)?;
         loop {
             let piece = self.snapshot.fill_buf();
             let piece = piece.map_err(|source| SnapshotDirError::read(&self.file, source))?;

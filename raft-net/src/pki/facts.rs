@@ -71,7 +71,7 @@ impl CertificateFacts {
     }
 }
 
-fn fingerprint(key: &[u8]) -> String {
+pub(super) fn fingerprint(key: &[u8]) -> String {
     let hash = ring::digest::digest(&ring::digest::SHA256, key);
     format!("{:0>64}", hex(hash.as_ref()))
 }

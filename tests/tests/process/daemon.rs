@@ -8,6 +8,7 @@ mod help;
 mod node_dirs;
 mod notify;
 mod reference;
+mod self_start;
 pub(crate) mod service;
 
 use kvd_tests::Cluster;

@@ -1,5 +1,6 @@
 //! `kvctl backup`: saves and verifies backups of the whole cluster.
 
+use std::io::Write as _;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -48,6 +49,36 @@ pub(crate) async fn save(
     let summary = saved?;
     let saved = Saved { file, summary };
     Ok(Answer::confirmed(saved, &session.printer))
+}
+
+/// Writes a backup to standard output, and checks it on the way.
+pub(crate) async fn print(node: Option<&str>, session: &Session) -> Result<Answer, Fault> {
+    let mut out = io::stdout();
+    if out.is_terminal() {
+        return Err(Fault::usage("a backup is not written to a terminal").with_help("redirect it to a file; kubectl exec must run without -t, and docker compose exec with -T"));
+    }
+    let failed = |source| SaveError::Io {
+        file: "standard output".into(),
+        source,
+    };
+    let damaged = |error| SaveError::Damaged {
+        file: "standard output".into(),
+        error,
+    };
+    let client = session.reader(node).await?;
+    let mut pieces = client
+        .backup(session.consistency)
+        .await
+        .map_err(SaveError::from)?;
+    let mut scan = backup::BackupScan::default();
+    while let Some(piece) = pieces.next().await? {
+        scan.push(&piece).map_err(damaged)?;
+        out.write_all(&piece).map_err(failed)?;
+    }
+    out.flush().map_err(failed)?;
+    scan.finish().map_err(damaged)?;
+    client.close().await;
+    Ok(Answer::printed())
 }
 
 pub(crate) fn inspect(file: PathBuf) -> Result<Answer, Fault> {

@@ -14,6 +14,7 @@
 //! table. So all state is in the log, and no change stays half done when a leader dies.
 
 mod addresses;
+mod applications;
 pub(super) mod peers;
 mod plan;
 mod reconcile;

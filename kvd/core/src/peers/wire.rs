@@ -6,6 +6,7 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod addresses;
+pub mod inquiry;
 pub mod lineage;
 pub mod memory;
 pub mod peer;

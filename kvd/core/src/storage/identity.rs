@@ -23,6 +23,7 @@ use raft_net::{Access, ClusterId};
 
 use self::record::{KnownMembers, Record, decode, encode};
 use crate::peers::lineage::{Incarnation, Lineage, objection};
+use crate::peers::newcomer::Draft;
 use crate::storage::data_dir::{IDENTITY, LOCK};
 
 pub use crate::storage::data_dir::{log_dir, snapshot_dir};
@@ -207,6 +208,20 @@ pub struct Owner {
     pub removed: BTreeSet<u64>,
     /// The starts of this directory, and what is known of the starts of other members.
     pub lineage: Lineage,
+}
+
+impl Owner {
+    /// The directory as a draft, unless a cluster has accepted it.
+    #[doc(hidden)]
+    pub fn draft(&self) -> Option<Draft> {
+        let is_refused = self.lineage.refused.is_some();
+        (!self.lineage.founded).then(|| Draft {
+            cluster: self.cluster.0,
+            id: self.node,
+            is_founding: !is_refused && self.founders.iter().any(|it| it.id == self.node),
+            is_refused,
+        })
+    }
 }
 
 /// Reads the identity of a data directory without using it: nothing is written and no lock is

@@ -11,7 +11,10 @@ const COLUMNS_MAX: usize = 80;
 /// All commands, in the order of the help.
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Try it", &["demo", "dev"]),
-    ("Run a node", &["join", "run", "config", "install"]),
+    (
+        "Run a node",
+        &["join", "secret", "run", "config", "install"],
+    ),
     ("Inspect and recover", &["wal", "restore", "recover"]),
     ("Other", &["help", "version", "completions", "man"]),
 ];
@@ -32,6 +35,7 @@ const EXAMPLES: &[&str] = &[
     "kvd dev --data-dir dev",
     "kvd join n1.kvd --start",
     "kvd join n1.kvd --dir n1",
+    "kvd secret prod.secret",
     "kvd run n1",
     "kvd run --config /etc/kvd/kvd.toml",
     "kvd config check",

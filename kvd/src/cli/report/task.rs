@@ -54,6 +54,7 @@ impl Task {
             Command::Recover(_) => Task::Recover,
             Command::Config(ConfigCommand::Default)
             | Command::Version
+            | Command::Secret { .. }
             | Command::Install
             | Command::Completions { .. }
             | Command::Man { .. }

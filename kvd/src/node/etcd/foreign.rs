@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::config::{EtcdCertificate, EtcdConfig};
 use crate::exit::Failure;
 use crate::node::known_problems::KnownProblems;
-use crate::node::tls::certificates::FileStamp;
+use crate::node::tls::source::FileStamp;
 
 /// How often the files are checked. Changed files are loaded once two checks in a row find the same
 /// state, because a certificate and its key are replaced one after the other.

@@ -180,7 +180,12 @@ impl EventLoop {
             snapshots,
         );
         let disk = disk.map_err(no_thread)?;
-        let certificates = Certificates::keep(config, booted.certificate_files, gate.clone());
+        let certificates = Certificates::keep(
+            config,
+            booted.source,
+            booted.certificate_files,
+            gate.clone(),
+        );
         let backups = Backups::start(config, inbox.clone(), connector).map_err(no_thread)?;
         let mut observer =
             Observer::start(config, boot_counter, metrics, recent).map_err(no_thread)?;

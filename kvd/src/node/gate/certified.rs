@@ -64,7 +64,12 @@ impl Gate {
 
     fn own_user(&self, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
         match Identity::from_certificate(certificate).map_err(|error| error.to_string())? {
-            other if other.cluster() != self.endpoint.credentials().identity().cluster() => {
+            other
+                if !self
+                    .endpoint
+                    .credentials()
+                    .shares_cluster(&other, certificate) =>
+            {
                 Err("it belongs to another cluster".to_owned())
             }
             Identity::Client { name, .. } => Ok(Principal::new(Role::Client, name)),

@@ -15,6 +15,7 @@ use crate::node::shared::Shared;
 use kvd_core::driver::Note;
 use kvd_core::peers::admission::meeting::{Meeting, Party, meet};
 use kvd_core::peers::lineage::Line;
+use kvd_core::peers::wire::inquiry;
 use kvd_core::peers::wire::standing;
 use kvd_core::peers::wire::standing::Standing;
 use kvd_core::tick::TICK_MS;
@@ -125,6 +126,9 @@ impl Questions {
     }
 
     pub(crate) fn handle_question(&mut self, shared: &mut Shared, question: Question) {
+        if question.asker().cluster() == raft_net::ClusterId::NONE {
+            return answer_newcomer(shared, question);
+        }
         let from = question.from;
         let asker = match standing::decode(&question.payload) {
             Ok(asker) => asker,
@@ -238,6 +242,18 @@ impl Questions {
             members: shared.driver.members(),
         }
     }
+}
+
+fn answer_newcomer(shared: &mut Shared, question: Question) {
+    let (name, id) = (question.asker().name(), question.from);
+    let asked = match inquiry::decode::<inquiry::Inquiry>(&question.payload) {
+        Ok(asked) => asked.filter(|it| it.member.name == name && it.member.id == id),
+        Err(error) => return tracing::warn!(name, %error, "question of an empty node dropped"),
+    };
+    let reply = shared
+        .driver
+        .answer_newcomer(asked, shared.admission.lineage().founded);
+    question.answer(inquiry::encode(&reply));
 }
 
 fn addresses_to_ask(shared: &Shared, known: &Addresses) -> BTreeSet<String> {

@@ -8,28 +8,26 @@ mod trust;
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use kvd_api::auth::Principal;
-use kvd_api::cause::Phrase;
 use kvd_api::control::{PreparedRenewal, SEEN_CLIENTS_MAX, SeenClient};
 use kvd_api::names::{check_client_or_serial, is_certificate_file_name, is_same_client};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::{durable_file, key_pair};
 use kvd_store::rights::Rights;
 use raft_net::pki::{NewKey, is_key_of, read_certificate};
-use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, Endpoint};
+use raft_net::{CREDENTIAL_FILES, Credentials, DenyList, Endpoint};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::client_expiry::ClientExpiry;
+use super::source::{Source, Stamp, file_of};
 use super::{changes, expiry};
 use crate::config::Config;
-use crate::exit::Failure;
 use crate::node::clients::Reply;
 use crate::node::gate::Gate;
 
@@ -41,38 +39,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CLIENTS_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the log repeats that a certificate ends soon.
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-
-/// Distinguishes changed or replaced files from earlier ones. `None`: the file does not exist.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stamp([Option<FileStamp>; CREDENTIAL_FILES.len()]);
-
-/// The same for one file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FileStamp {
-    device: u64,
-    inode: u64,
-    bytes: u64,
-    /// Seconds and nanoseconds. Changes with content, mode and owner.
-    changed: (i64, i64),
-}
-
-impl Stamp {
-    pub(crate) fn of(dir: &Path) -> Stamp {
-        Stamp(CREDENTIAL_FILES.map(|name| FileStamp::of(&dir.join(name))))
-    }
-}
-
-impl FileStamp {
-    pub(crate) fn of(file: &Path) -> Option<FileStamp> {
-        let found = std::fs::metadata(file).ok()?;
-        Some(FileStamp {
-            device: found.dev(),
-            inode: found.ino(),
-            bytes: found.size(),
-            changed: (found.ctime(), found.ctime_nsec()),
-        })
-    }
-}
 
 /// The successor of the node's certificate, as PEM.
 struct Renewal {
@@ -106,6 +72,8 @@ pub(crate) struct Certificates {
     /// When that was found, and by the rights of which log index.
     clients_found: Option<(Instant, u64)>,
     warned: Option<Instant>,
+    /// Whether `kvctl cert renew` does not apply.
+    has_issuer: bool,
     /// What the task was last told to follow.
     noted_trust: trust::Noted,
     unusable: watch::Receiver<Option<String>>,
@@ -113,14 +81,18 @@ pub(crate) struct Certificates {
 
 impl Certificates {
     /// Starts the task; `loaded` is the state of the files that are in use already.
-    pub(in crate::node) fn keep(config: &Config, loaded: Stamp, gate: Arc<Gate>) -> Certificates {
+    pub(in crate::node) fn keep(
+        config: &Config,
+        source: Source,
+        loaded: Stamp,
+        gate: Arc<Gate>,
+    ) -> Certificates {
         let (orders, inbox) = mpsc::unbounded_channel();
         let (tell_unusable, unusable) = watch::channel(None);
         let listeners = [config.http.listen, config.etcd.as_ref().map(|it| it.listen)];
         let keeper = Keeper {
             unusable: tell_unusable,
-            dir: config.tls.dir.clone(),
-            access: config.access,
+            source,
             listeners: listeners.iter().flatten().map(SocketAddr::ip).collect(),
             new_key: None,
             missed_trust: Vec::new(),
@@ -137,6 +109,7 @@ impl Certificates {
             clients: ClientExpiry::default(),
             clients_found: None,
             warned: None,
+            has_issuer: config.self_start.is_some(),
             noted_trust: Vec::new(),
             unusable,
         }
@@ -186,7 +159,12 @@ impl Certificates {
     /// Warnings about certificates that end soon, which the log repeats once a day, and about files
     /// that cannot be loaded.
     pub(crate) fn warnings(&mut self, foreign: Option<&raft_net::Foreign>) -> Vec<String> {
-        let mut warnings = expiry::warnings(&self.gate.endpoint.credentials(), SystemTime::now());
+        let find = if self.has_issuer {
+            expiry::mounted_warnings
+        } else {
+            expiry::warnings
+        };
+        let mut warnings = find(&self.gate.endpoint.credentials(), SystemTime::now());
         warnings.extend(self.clients.warning.clone());
         warnings.extend(foreign.and_then(|it| expiry::foreign_warning(it, SystemTime::now())));
         if warnings.is_empty() {
@@ -210,8 +188,7 @@ impl Certificates {
 
 /// The task.
 struct Keeper {
-    dir: PathBuf,
-    access: Access,
+    source: Source,
     /// The addresses on which the node serves HTTP and the etcd API.
     listeners: Vec<IpAddr>,
     /// The key that waits for its certificate. It is stored only together with that.
@@ -251,9 +228,10 @@ impl Keeper {
         match order {
             Order::Check => self.check().await,
             // The error is logged.
-            Order::Load => drop(self.load_from(self.dir.clone()).await),
+            Order::Load => drop(self.load_from(self.source.dir.clone()).await),
             // The caller may have stopped waiting.
             Order::LoadFrom(dir, done) => drop(done.send(self.load_from(dir).await)),
+            Order::FollowTrust(_) if self.source.issuer.is_some() => {}
             Order::FollowTrust(noted) => self.missed_trust = noted,
             Order::Answer { by, request, reply } => {
                 let answer = self.answer(&by, *request).await;
@@ -274,6 +252,17 @@ impl Keeper {
     async fn answer(&mut self, by: &str, request: Request) -> Result<Response, String> {
         let present = self.endpoint.credentials();
         match request {
+            Request::PrepareRenewal { .. }
+            | Request::RenewCertificate { .. }
+            | Request::Trust(_)
+            | Request::TrustOnly { .. }
+                if let Some(issuer) = &self.source.issuer =>
+            {
+                Err(format!(
+                    "its certificates follow {}",
+                    issuer.path().display()
+                ))
+            }
             Request::Certificate => {
                 let certificate = Bytes::copy_from_slice(present.certificate());
                 Ok(Response::Certificate { certificate })
@@ -308,7 +297,7 @@ impl Keeper {
             }
             Request::Allow { who } => {
                 tracing::info!(by, ?who, "a client is taken from the deny file");
-                in_background(&self.dir, move |dir| remove_denied(dir, &who)).await?;
+                in_background(&self.source.dir, move |dir| remove_denied(dir, &who)).await?;
                 self.load_stored().await
             }
             Request::SeenClients => Ok(seen_clients(&self.endpoint)),
@@ -324,7 +313,7 @@ impl Keeper {
     /// Loads changed files once they stay the same. Unusable files are tried again at each check: a
     /// certificate may become valid later.
     async fn check(&mut self) {
-        let found = in_background(&self.dir, Stamp::of).await;
+        let found = in_background(&self.source, |it| it.stamp(SystemTime::now())).await;
         let is_settled = found == self.seen;
         self.seen = found;
         let has_failed = self.unusable.borrow().is_some();
@@ -337,20 +326,19 @@ impl Keeper {
     /// Loads files on request. A failure is logged even if it was logged before.
     async fn load_from(&mut self, dir: PathBuf) -> Result<(), String> {
         self.refused = None;
-        let before = std::mem::replace(&mut self.dir, dir);
+        let before = std::mem::replace(&mut self.source.dir, dir);
         let unusable_before = self.unusable.borrow().clone();
         let loaded = self.load().await;
-        if loaded.is_err() && self.dir != before {
-            self.dir = before;
+        if loaded.is_err() && self.source.dir != before {
+            self.source.dir = before;
             self.unusable.send_replace(unusable_before);
         }
         loaded
     }
 
     async fn load(&mut self) -> Result<(), String> {
-        let access = self.access;
-        let load = move |dir: &Path| (Stamp::of(dir), Credentials::load_with(dir, access));
-        let (stamp, loaded) = in_background(&self.dir, load).await;
+        let load = |it: &Source| (it.stamp(SystemTime::now()), it.load());
+        let (stamp, loaded) = in_background(&self.source, load).await;
         let loaded = loaded.map_err(|error| (file_of(&error), error.to_string()));
         let used = loaded.and_then(|new| {
             let reloaded = self.endpoint.reload_and_retire(new);
@@ -365,7 +353,7 @@ impl Keeper {
                 Ok(())
             }
             Err((file, reason)) => {
-                let file = self.dir.join(file);
+                let file = self.source.path_of(file);
                 if self.refused.as_ref() != Some(&stamp) {
                     tracing::error!(file = %file.display(), reason, "the certificates in use stay");
                     self.refused = Some(stamp);
@@ -406,7 +394,7 @@ impl Keeper {
         };
         renewed.map_err(|error| error.to_string())?;
         let has_new_key = renewal.key.is_some();
-        in_background(&self.dir, move |dir| store(dir, &renewal)).await?;
+        in_background(&self.source.dir, move |dir| store(dir, &renewal)).await?;
         self.new_key.take_if(|_| has_new_key);
         self.load_stored().await
     }
@@ -414,7 +402,7 @@ impl Keeper {
     /// Adds a client to the deny list and uses the list.
     async fn deny(&mut self, who: String) -> Result<Response, String> {
         self.check_client(&who)?;
-        in_background(&self.dir, move |dir| add_denied(dir, &who)).await?;
+        in_background(&self.source.dir, move |dir| add_denied(dir, &who)).await?;
         self.load_stored().await
     }
 
@@ -481,6 +469,7 @@ fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
     }
     text.push_str(who);
     text.push('\n');
+    std::fs::create_dir_all(dir).map_err(|error| failed(dir, &error))?;
     durable_file::update(&file, text.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
 }
 
@@ -545,41 +534,12 @@ fn store(dir: &Path, renewal: &Renewal) -> Result<(), String> {
     stored.map_err(|error| failed(&error.file, &error.source))
 }
 
-/// Loads the certificates of a node that starts.
-pub(crate) fn load(dir: &Path, access: Access) -> Result<Credentials, Failure> {
-    let loaded = Credentials::load_with(dir, access);
-    loaded.map_err(|error| {
-        let file = dir.join(file_of(&error));
-        Failure::from(error).in_file(file)
-    })
-}
-
-/// The file that an error refers to.
-fn file_of(error: &CredentialError) -> &'static str {
-    let has_name = |path: &Path, name: &str| path.file_name().is_some_and(|it| it == name);
-    if let CredentialError::Missing { path }
-    | CredentialError::Unreadable { path, .. }
-    | CredentialError::WidePermissions { path, .. } = error
-    {
-        let mut names = CREDENTIAL_FILES.into_iter();
-        return names
-            .find(|name| has_name(path, name))
-            .unwrap_or("node.pem");
-    }
-    match error {
-        CredentialError::Malformed { what, .. } if Phrase::MalformedCa.matches(what) => "ca.pem",
-        CredentialError::Malformed { what, .. } if Phrase::MalformedKey.matches(what) => "node.key",
-        CredentialError::KeyMismatch => "node.key",
-        _ => "node.pem",
-    }
-}
-
 /// Runs file operations on a thread that may wait for the disk.
-async fn in_background<T: Send + 'static>(
-    dir: &Path,
-    work: impl FnOnce(&Path) -> T + Send + 'static,
+async fn in_background<P: Clone + Send + 'static, T: Send + 'static>(
+    place: &P,
+    work: impl FnOnce(&P) -> T + Send + 'static,
 ) -> T {
-    let dir = dir.to_owned();
-    let done = tokio::task::spawn_blocking(move || work(&dir)).await;
+    let place = place.clone();
+    let done = tokio::task::spawn_blocking(move || work(&place)).await;
     done.expect("looking at certificates does not panic")
 }

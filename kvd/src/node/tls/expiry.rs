@@ -36,6 +36,28 @@ pub(crate) fn warnings(credentials: &Credentials, now: SystemTime) -> Vec<String
     own.chain(authorities).filter_map(warning).collect()
 }
 
+/// The same for certificates that another program renews, usually when a third of their time is
+/// left.
+pub(crate) fn mounted_warnings(credentials: &Credentials, now: SystemTime) -> Vec<String> {
+    let chain = credentials.issued_chain();
+    let warning = |certificate| {
+        let validity = Validity::of(certificate).ok()?;
+        let total = validity
+            .not_after
+            .duration_since(validity.not_before)
+            .ok()?;
+        let when = end(validity, now).filter(|_| validity.not_after <= now + total / 4)?;
+        Some(format!(
+            "a certificate in cluster.certs_dir {when}: renew it with its CA"
+        ))
+    };
+    chain
+        .iter()
+        .chain(credentials.authorities())
+        .filter_map(warning)
+        .collect()
+}
+
 /// The warning about the certificate of `etcd.cert`, which kvd cannot renew.
 pub(crate) fn foreign_warning(foreign: &Foreign, now: SystemTime) -> Option<String> {
     let when = end(Validity::of(foreign.certificate()?).ok()?, now)?;

@@ -23,7 +23,7 @@ fn io_error(file: &Path) -> impl FnOnce(io::Error) -> JoinError {
 
 /// Makes a directory of mode 0700, and missing directories above it, durably. An existing one gets
 /// that mode too, unless it is a volume that another user owns and only a group may access.
-pub(super) fn make_private_dir(dir: &Path) -> Result<(), JoinError> {
+pub(in crate::offline) fn make_private_dir(dir: &Path) -> Result<(), JoinError> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)

@@ -13,8 +13,9 @@ use tokio::task::JoinSet;
 
 use super::answers::{Answers, Reply};
 use super::directory::Directory;
-use crate::config::{Config, Places, Sources};
+use crate::config::{Config, Places, SelfStart, Sources};
 use crate::exit::Failure;
+use crate::offline::issuer::Issuer;
 use kvd_core::peers::addresses::AddressBook;
 use kvd_core::peers::wire::standing;
 use kvd_core::storage::data_dir::ADDRESSES;
@@ -173,6 +174,8 @@ fn reply_of(answer: &Answer) -> Reply {
 /// What a configuration says about asking.
 struct Setup {
     tls: PathBuf,
+    /// Takes the place of `tls` for a node without a bundle.
+    self_start: Option<(String, SelfStart)>,
     /// Names and addresses.
     members: Vec<(String, String)>,
 }
@@ -181,6 +184,10 @@ impl Setup {
     fn of(config: &Config) -> Setup {
         Setup {
             tls: config.tls.dir.clone(),
+            self_start: config
+                .self_start
+                .clone()
+                .map(|it| (config.node.name.clone(), it)),
             members: config.cluster.members.clone().into_iter().collect(),
         }
     }
@@ -197,10 +204,12 @@ fn usual_setups(cluster: ClusterId, dirs: &[Directory]) -> Vec<Setup> {
     let mut setups = Vec::new();
     for places in beside.map(Places::below).chain([Places::system()]) {
         let config = read_config(&places.config).ok();
-        let config = config.filter(|config| config.cluster.id == cluster);
+        let config =
+            config.filter(|config| [cluster, ClusterId::NONE].contains(&config.cluster.id));
         setups.extend(config.as_ref().map(Setup::of));
         setups.push(Setup {
             tls: places.tls,
+            self_start: None,
             members: Vec::new(),
         });
     }
@@ -209,6 +218,16 @@ fn usual_setups(cluster: ClusterId, dirs: &[Directory]) -> Vec<Setup> {
 
 /// The first credentials of a node of the cluster, or the first reason why some cannot be used.
 fn find_key(cluster: ClusterId, setups: &[Setup]) -> Result<Credentials, String> {
+    if let Some((name, start)) = setups.iter().find_map(|it| it.self_start.clone()) {
+        // A question without a standing is answered alike for every id.
+        let node = Identity::Node {
+            cluster,
+            name,
+            id: u64::MAX,
+        };
+        let issuer = Issuer::new(&start, node, Access::Group).map_err(|failure| failure.what)?;
+        return issuer.issue().map_err(|error| error.to_string());
+    }
     let is_of_a_node =
         |it: &Identity| matches!(it, Identity::Node { .. }) && it.cluster() == cluster;
     let mut why = None;
@@ -221,7 +240,8 @@ fn find_key(cluster: ClusterId, setups: &[Setup]) -> Result<Credentials, String>
         };
         why.get_or_insert(fault);
     }
-    let missing = "no key of a node was found; name its kvd.toml with --config";
+    let missing =
+        "no key of a node was found; name its kvd.toml with --config, or set its variables";
     Err(why.unwrap_or_else(|| missing.to_owned()))
 }
 

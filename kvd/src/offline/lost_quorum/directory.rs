@@ -52,6 +52,11 @@ impl Directory {
         match own {
             Some(own) if is_this(&own.node.data) && file != service.config => run,
             _ if is_this(&service_data) => "systemctl start kvd".to_owned(),
+            None if !file.exists()
+                && Config::load(&Sources::from_process(&self.home, Vec::new())).is_ok() =>
+            {
+                format!("kvd run {}", for_shell(&self.home))
+            }
             Some(own) => format!(
                 "{run} {}  # or correct these paths in the file",
                 self.corrections(&own)

@@ -6,5 +6,6 @@ mod campaigns;
 mod cases;
 mod check;
 mod machines;
+mod newcomers;
 mod seeds;
 mod why;

@@ -40,8 +40,8 @@ impl Keeper {
     }
 
     async fn edit_trust(&mut self, edit: impl Edit) -> Result<Response, String> {
-        let access = self.access;
-        in_background(&self.dir, move |dir| store(dir, access, edit)).await?;
+        let access = self.source.access;
+        in_background(&self.source.dir, move |dir| store(dir, access, edit)).await?;
         self.load_stored().await
     }
 
@@ -68,12 +68,12 @@ impl Keeper {
         let ordered: Vec<_> = with(false).chain(with(true)).chain(with(false)).collect();
         for (change, stamp) in ordered {
             let before = self.endpoint.credentials();
-            let (access, change) = (self.access, change.clone());
+            let (access, change) = (self.source.access, change.clone());
             // A change that this node refuses is void: its signer may have been retired.
             let edit = move |stored: &Credentials, present: &str| {
                 changed(stored, present, &change).or_else(|_| Ok(present.to_owned()))
             };
-            if in_background(&self.dir, move |dir| store(dir, access, edit)).await? {
+            if in_background(&self.source.dir, move |dir| store(dir, access, edit)).await? {
                 self.load_stored().await?;
                 changes::log(&stamp.by, &before, &self.endpoint.credentials());
             }

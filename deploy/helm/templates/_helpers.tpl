@@ -1,0 +1,3 @@
+{{- define "kvd.labels" -}}
+{app.kubernetes.io/name: kvd, app.kubernetes.io/instance: {{ .Release.Name | quote }}}
+{{- end }}

@@ -1,0 +1,140 @@
+---
+# Source: kvd/templates/disruption-budget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kvd
+  namespace: "default"
+  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+
+---
+# Source: kvd/templates/members.yaml
+# The list is not part of the pods, so that scaling restarts none of them.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kvd
+  namespace: "default"
+  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+data:
+  KVD_CLUSTER_MEMBERS: "kvd-0.kvd-nodes.default.svc.cluster.local:7400,kvd-1.kvd-nodes.default.svc.cluster.local:7400,kvd-2.kvd-nodes.default.svc.cluster.local:7400"
+
+---
+# Source: kvd/templates/services.yaml
+# For the nodes, which must find each other before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kvd-nodes
+  namespace: "default"
+  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  ports:
+    - {name: quic, port: 7400, protocol: UDP}
+---
+# Source: kvd/templates/services.yaml
+# For clients.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kvd
+  namespace: "default"
+  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+spec:
+  selector: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  ports:
+    - {name: https, port: 7480}
+    - {name: etcd, port: 2379}
+
+---
+# Source: kvd/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kvd
+  namespace: "default"
+  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+spec:
+  serviceName: kvd-nodes
+  replicas: 3
+  # No node is ready without the others.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+      containers:
+        - name: kvd
+          image: "kvd:0.1.2"
+          envFrom:
+            - configMapRef: {name: kvd}
+          env:
+            - {name: KVD_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: KVD_NODE_ADVERTISE, value: "$(KVD_NODE_NAME).kvd-nodes.default.svc.cluster.local:7400"}
+            - {name: KVD_CLUSTER_NAME, value: "kvd"}
+            - {name: KVD_CLUSTER_SERVICE, value: "kvd-nodes.default.svc.cluster.local:7400"}
+            - {name: KVD_CLUSTER_SECRET_FILE, value: /secret/secret}
+            - {name: KVD_TLS_HOSTS, value: "kvd,kvd.default,kvd.default.svc,kvd.default.svc.cluster.local"}
+          ports:
+            - {name: quic, containerPort: 7400, protocol: UDP}
+            - {name: https, containerPort: 7480}
+            - {name: etcd, containerPort: 2379}
+          # An empty node waits without HTTP for as long as it must, and a restart would not help it.
+          startupProbe:
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 1000000
+          livenessProbe:
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          resources:
+            requests: {cpu: 100m, memory: 1Gi}
+            limits: {memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /secret, readOnly: true}
+      volumes:
+        - name: secret
+          secret:
+            secretName: kvd
+            defaultMode: 288 # 0440
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}

@@ -1,0 +1,216 @@
+//! Decides what a node without data does: found a cluster, join one, replace a member, or wait.
+//!
+//! The caller asks at [`Newcomer::addresses`] in rounds, and carries out the [`Step`] of each. The
+//! node and the simulator run the same code. `docs/dev/design/030` gives the reasons.
+
+mod founding;
+mod joining;
+#[cfg(test)]
+mod tests;
+mod wait;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kvd_api::protocol::MemberAddress;
+
+pub use self::wait::Wait;
+use crate::peers::wire::inquiry::{Inquiry, Membership, Plan, Reply, Stage};
+
+/// How long a node runs on a draft that nobody accepts, before it is a newcomer again.
+pub const DRAFT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// What a newcomer is told.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The name of the cluster.
+    pub cluster_name: String,
+    /// The id of the cluster, if it must exist already.
+    pub cluster: Option<u32>,
+    /// The newcomer. Its id is random, and drawn for this value alone.
+    pub own: MemberAddress,
+    /// The names and addresses of the founders.
+    pub listed: BTreeMap<String, String>,
+    /// An address whose name resolves to all nodes.
+    pub service: Option<String>,
+}
+
+/// A data directory that no cluster has accepted. It has neither votes nor entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Draft {
+    /// The cluster that it was made for.
+    pub cluster: u32,
+    /// The id of its node.
+    pub id: u64,
+    /// Whether it was made for a founding, and has not met an existing cluster.
+    pub is_founding: bool,
+    /// Whether a member has refused it.
+    pub is_refused: bool,
+}
+
+/// What one round of questions has found.
+#[derive(Clone, Debug, Default)]
+pub struct Round {
+    /// For each address, the outcome at each IP address behind it.
+    pub found: BTreeMap<String, Vec<Result<Reply, String>>>,
+    /// The time by a monotonic clock.
+    pub uptime: Duration,
+    /// The time of day.
+    pub unix_us: u64,
+    /// A random number.
+    pub random: u32,
+}
+
+/// What the caller does after a round, before it answers another question.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Make the draft of a founder, in place of any other, and ask again.
+    Found(Plan),
+    /// Make the draft of a later member, in place of any other, and start the node.
+    Join(Membership),
+    /// Start the node on its draft.
+    Run,
+}
+
+/// A node without data.
+#[derive(Debug)]
+pub struct Newcomer {
+    settings: Settings,
+    /// Describes the backup for a founding, or why it cannot be read. The caller keeps it current.
+    pub backup: Option<Result<String, String>>,
+    draft: Option<Draft>,
+    plan: Option<Plan>,
+    /// Since when its address leads to it, so that members can ask it.
+    reachable_since: Option<Duration>,
+    /// Once set, this newcomer never founds.
+    knows_cluster: bool,
+    /// Addresses of members that it has heard of.
+    learned: BTreeSet<String>,
+    inquiry: Inquiry,
+}
+
+impl Round {
+    fn replies(&self) -> impl Iterator<Item = &Reply> {
+        self.found.values().flatten().flatten()
+    }
+
+    /// The one node that answers at an address.
+    fn node_at(&self, address: &str) -> Result<&Reply, String> {
+        let outcomes = self.found.get(address).map_or(&[][..], Vec::as_slice);
+        let mut replies = outcomes.iter().flatten();
+        match (replies.next(), outcomes) {
+            (Some(one), _) if replies.all(|it| it.id == one.id) => Ok(one),
+            (Some(_), _) => Err("several nodes answer".into()),
+            (None, [Err(why), ..]) => Err(why.clone()),
+            (None, _) => Err("not asked yet".into()),
+        }
+    }
+}
+
+impl Newcomer {
+    /// A newcomer that has not asked yet.
+    pub fn new(settings: Settings, draft: Option<Draft>) -> Newcomer {
+        Newcomer {
+            knows_cluster: settings.cluster.is_some() || draft.is_some_and(|it| !it.is_founding),
+            draft: draft.filter(|it| !it.is_refused),
+            settings,
+            backup: None,
+            plan: None,
+            reachable_since: None,
+            learned: BTreeSet::new(),
+            inquiry: None,
+        }
+    }
+
+    /// The newcomer as a member.
+    pub fn own(&self) -> &MemberAddress {
+        &self.settings.own
+    }
+
+    /// Where to ask in the next round.
+    pub fn addresses(&self) -> BTreeSet<String> {
+        let Settings {
+            own,
+            listed,
+            service,
+            ..
+        } = &self.settings;
+        listed
+            .values()
+            .chain(service)
+            .chain([&own.address])
+            .chain(&self.learned)
+            .cloned()
+            .collect()
+    }
+
+    /// What to ask in the next round.
+    pub fn inquiry(&self) -> &Inquiry {
+        &self.inquiry
+    }
+
+    /// The reply to other newcomers.
+    pub fn reply(&self) -> Reply {
+        let stage = if self.knows_cluster {
+            Stage::Waiting
+        } else {
+            Stage::Empty {
+                listed: self.settings.listed.clone(),
+                backup: self.backup.clone(),
+                draft: self.draft.map(|it| it.cluster),
+                plan: self.plan.clone(),
+            }
+        };
+        Reply {
+            cluster_name: self.settings.cluster_name.clone(),
+            name: self.own().name.clone(),
+            id: self.own().id,
+            stage,
+        }
+    }
+
+    /// Reports that a node with data has spoken, which has these members.
+    pub fn hear_of(&mut self, members: &[MemberAddress]) {
+        self.knows_cluster = true;
+        self.learned
+            .extend(members.iter().map(|it| it.address.clone()));
+    }
+
+    /// Takes the outcome of a round.
+    ///
+    /// # Errors
+    /// Why nothing can be done yet.
+    pub fn decide(&mut self, round: &Round) -> Result<Step, Wait> {
+        self.inquiry = None;
+        let mut views = Vec::new();
+        for reply in round.replies() {
+            if reply.cluster_name != self.settings.cluster_name {
+                return Err(Wait::OtherName {
+                    node: reply.name.clone(),
+                    cluster: reply.cluster_name.clone(),
+                });
+            }
+            if let Stage::Member(view) = &reply.stage {
+                self.hear_of(&view.members);
+                views.push(view);
+            }
+        }
+        let address = self.own().address.clone();
+        self.check_holds(&address, round)
+            .map_err(|why| Wait::OwnAddress { address, why })?;
+        let since = *self.reachable_since.get_or_insert(round.uptime);
+        if self.knows_cluster {
+            self.join(&views, round)
+        } else {
+            self.found(round, round.uptime.saturating_sub(since))
+        }
+    }
+
+    /// Checks that an address leads to this process, and to no other.
+    fn check_holds(&self, address: &str, round: &Round) -> Result<(), String> {
+        match round.node_at(address)? {
+            own if own.id == self.own().id => Ok(()),
+            other => Err(format!("another process answers as {}", other.name)),
+        }
+    }
+}

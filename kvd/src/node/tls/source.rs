@@ -1,0 +1,148 @@
+//! Where the credentials of a node come from, and when they must be loaded again.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use kvd_api::cause::Phrase;
+use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials};
+
+use crate::config::Config;
+use crate::exit::Failure;
+use crate::offline::issuer::Issuer;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    /// Has only the deny list if there is an issuer.
+    pub(super) dir: PathBuf,
+    pub(super) access: Access,
+    pub(super) issuer: Option<Issuer>,
+}
+
+/// Distinguishes changed or replaced files from earlier ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    /// `None`: the file does not exist.
+    files: Vec<Option<FileStamp>>,
+    period: Option<u64>,
+}
+
+/// The same for one file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FileStamp {
+    device: u64,
+    inode: u64,
+    bytes: u64,
+    /// Seconds and nanoseconds. Changes with content, mode and owner.
+    changed: (i64, i64),
+}
+
+impl Source {
+    pub(crate) fn of(config: &Config) -> Result<Source, Failure> {
+        Ok(Source {
+            dir: config.tls.dir.clone(),
+            access: config.access,
+            issuer: Issuer::of_member(config)?,
+        })
+    }
+
+    pub(crate) fn stamp(&self, now: SystemTime) -> Stamp {
+        let own = CREDENTIAL_FILES.map(|name| self.dir.join(name));
+        let files = self.issuer.iter().flat_map(Issuer::files).chain(own);
+        Stamp {
+            files: files.map(|file| FileStamp::of(&file)).collect(),
+            period: self.issuer.as_ref().and_then(|it| it.period(now)),
+        }
+    }
+
+    pub(super) fn load(&self) -> Result<Credentials, CredentialError> {
+        match &self.issuer {
+            Some(issuer) => issuer.issue()?.with_deny_file(&self.dir.join("deny")),
+            None => Credentials::load_with(&self.dir, self.access),
+        }
+    }
+
+    pub(crate) fn load_at_start(&self) -> Result<Credentials, Failure> {
+        self.load().map_err(|error| match &self.issuer {
+            Some(issuer) => issuer.failure(error),
+            None => Failure::from(error.clone()).in_file(self.path_of(file_of(&error))),
+        })
+    }
+
+    /// What to name in a message about one of the [`CREDENTIAL_FILES`].
+    pub(super) fn path_of(&self, name: &str) -> PathBuf {
+        self.issuer
+            .as_ref()
+            .map_or_else(|| self.dir.join(name), |it| it.path().to_owned())
+    }
+}
+
+impl FileStamp {
+    pub(crate) fn of(file: &Path) -> Option<FileStamp> {
+        let found = std::fs::metadata(file).ok()?;
+        Some(FileStamp {
+            device: found.dev(),
+            inode: found.ino(),
+            bytes: found.size(),
+            changed: (found.ctime(), found.ctime_nsec()),
+        })
+    }
+}
+
+/// The file that an error refers to.
+pub(super) fn file_of(error: &CredentialError) -> &'static str {
+    let has_name = |path: &Path, name: &str| path.file_name().is_some_and(|it| it == name);
+    if let CredentialError::Missing { path }
+    | CredentialError::Unreadable { path, .. }
+    | CredentialError::WidePermissions { path, .. } = error
+    {
+        let mut names = CREDENTIAL_FILES.into_iter();
+        return names
+            .find(|name| has_name(path, name))
+            .unwrap_or("node.pem");
+    }
+    match error {
+        CredentialError::Malformed { what, .. } if Phrase::MalformedCa.matches(what) => "ca.pem",
+        CredentialError::Malformed { what, .. } if Phrase::MalformedKey.matches(what) => "node.key",
+        CredentialError::KeyMismatch => "node.key",
+        _ => "node.pem",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::config::{SelfStart, Trust};
+
+    #[test]
+    fn certificate_from_a_secret_is_signed_again_each_day() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, raft_net::pki::SharedSecret::generate()).unwrap();
+        let start = SelfStart {
+            trust: Trust::Secret(file.path().into()),
+            address: "n1:7400".into(),
+            service: None,
+            from_backup: None,
+            hosts: Vec::new(),
+        };
+        let (node, access) = (
+            "kvd://00000001/node/n1/0000000000000001".parse().unwrap(),
+            Access::Owner,
+        );
+        let source = Source {
+            dir: file.path().with_extension("tls"),
+            access,
+            issuer: Some(Issuer::new(&start, node, access).unwrap()),
+        };
+        let at =
+            |hours: u64| source.stamp(SystemTime::UNIX_EPOCH + Duration::from_secs(hours * 3600));
+        assert_eq!(at(1), at(2));
+        assert_ne!(at(1), at(25));
+        assert_ne!(
+            source.load().unwrap().certificate(),
+            source.load().unwrap().certificate()
+        );
+    }
+}

@@ -1,0 +1,122 @@
+//! Gives a node without a bundle its credentials: from the shared secret, or from mounted files.
+
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use kvd_client::bootstrap::node_hosts;
+use kvd_core::storage::identity;
+use raft_log::fs::OsFs;
+use raft_net::pki::{CERTIFICATE_DAYS, NewKey, SharedSecret, Validity};
+use raft_net::{Access, CredentialError, Credentials, Identity};
+
+use crate::config::{Config, SelfStart, Trust};
+use crate::exit::{ExitCode, Failure};
+
+/// The names that Kubernetes gives to CA, certificate and key.
+const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
+const RENEWAL_SECONDS: u64 = 24 * 3600;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Issuer {
+    trust: Trust,
+    node: Identity,
+    access: Access,
+    hosts: Vec<String>,
+    /// For certificates from the secret. It outlasts a change of the secret, and so do the links.
+    key: NewKey,
+}
+
+impl Issuer {
+    pub(crate) fn new(
+        start: &SelfStart,
+        node: Identity,
+        access: Access,
+    ) -> Result<Issuer, Failure> {
+        Ok(Issuer {
+            trust: start.trust.clone(),
+            node,
+            access,
+            hosts: node_hosts(&start.address, start.hosts.clone(), &[]),
+            key: NewKey::generate().map_err(|error| Failure::start("a key", &error))?,
+        })
+    }
+
+    /// The issuer for the owner of the data directory; `None` for a node with a bundle.
+    pub(crate) fn of_member(config: &Config) -> Result<Option<Issuer>, Failure> {
+        let Some(start) = &config.self_start else {
+            return Ok(None);
+        };
+        let identity::Owner {
+            cluster,
+            name,
+            node: id,
+            ..
+        } = identity::look(&OsFs, &config.node.data)?;
+        if (cluster, &name) != (config.cluster.id, &config.node.name) {
+            let what = format!(
+                "the data belongs to {name} of cluster {cluster}, not to {} of cluster {}",
+                config.node.name, config.cluster.id
+            );
+            let failure = Failure::new(ExitCode::Configuration, what).in_file(&config.node.data);
+            return Err(
+                failure.with_help("mount the right volume, or correct node.name or cluster.id")
+            );
+        }
+        Issuer::new(start, Identity::Node { cluster, name, id }, config.access).map(Some)
+    }
+
+    /// The file or directory that the user has named.
+    pub(crate) fn path(&self) -> &Path {
+        let (Trust::Secret(path) | Trust::Mounted(path)) = &self.trust;
+        path
+    }
+
+    /// The files that [`Issuer::issue`] reads.
+    pub(crate) fn files(&self) -> Vec<PathBuf> {
+        match &self.trust {
+            Trust::Secret(file) => vec![file.clone()],
+            Trust::Mounted(dir) => MOUNTED.map(|name| dir.join(name)).into(),
+        }
+    }
+
+    /// Changes whenever a new certificate is due, also if the clock is set back.
+    pub(crate) fn period(&self, now: SystemTime) -> Option<u64> {
+        let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        matches!(self.trust, Trust::Secret(_)).then_some(seconds / RENEWAL_SECONDS)
+    }
+
+    pub(crate) fn issue(&self) -> Result<Credentials, CredentialError> {
+        let issued = match &self.trust {
+            Trust::Secret(file) => SharedSecret::load(file, self.access, self.node.cluster())?
+                .credentials(
+                    &self.node,
+                    &self.key,
+                    Validity::days(CERTIFICATE_DAYS),
+                    &self.hosts,
+                )
+                .map_err(|error| CredentialError::Unreadable {
+                    path: file.clone(),
+                    reason: error.to_string(),
+                }),
+            Trust::Mounted(dir) => {
+                let [ca, certificate, key] = MOUNTED.map(|name| dir.join(name));
+                Credentials::load_as(&self.node, [&ca, &certificate, &key], self.access)
+            }
+        };
+        issued.map(Credentials::with_newcomers)
+    }
+
+    /// The failure of a start.
+    pub(crate) fn failure(&self, error: CredentialError) -> Failure {
+        let help = match (&error, &self.trust) {
+            (CredentialError::WidePermissions { .. }, _) => {
+                "give it mode 0600, or mode 0440 with node.access = \"group\""
+            }
+            (_, Trust::Secret(_)) => {
+                "`kvd secret FILE` makes a secret; all nodes need the same one"
+            }
+            (_, Trust::Mounted(_)) => "the guide to an own CA says what the certificates need",
+        };
+        Failure::from(error).in_file(self.path()).with_help(help)
+    }
+}

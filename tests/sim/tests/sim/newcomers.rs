@@ -1,0 +1,31 @@
+//! Nodes without bundles start in any order, while disks are wiped, copied and slow, and links cut.
+//!
+//! The usual world has one cluster and one id for each machine. Here the nodes draw both.
+
+mod faults;
+mod node;
+mod world;
+
+use self::world::World;
+
+#[test]
+fn there_is_one_cluster_and_it_keeps_every_write() {
+    let seeds = match std::env::var("KVD_SIM_SEED") {
+        Ok(seed) => vec![seed.parse().unwrap()],
+        Err(_) => Vec::from_iter(0..if test_tier::long() { 2_000 } else { 12 }),
+    };
+    let mut counts = std::collections::BTreeMap::<_, usize>::new();
+    for &seed in &seeds {
+        let run = std::panic::catch_unwind(|| World::new(seed).run());
+        for (what, count) in run.unwrap_or_else(|_| panic!("KVD_SIM_SEED={seed} repeats this")) {
+            *counts.entry(what).or_default() += count;
+        }
+    }
+    println!("{} seeds: {counts:?}", seeds.len());
+    for what in ["writes", "replaced", "wiped", "restored", "healed"] {
+        assert!(
+            seeds.len() == 1 || counts.get(what) > Some(&0),
+            "nothing was {what}"
+        );
+    }
+}

@@ -1,0 +1,182 @@
+//! Nodes without bundles found, join, replace and wait.
+
+use kvd_tests::{Load, SelfStarted, dump_with, eventually, free_port, http_request};
+
+const ALL: &[usize] = &[1, 2, 3];
+
+fn founded() -> SelfStarted {
+    let mut cluster = SelfStarted::with_secret();
+    cluster.start(ALL);
+    cluster.wait_whole();
+    cluster.run(1, "kvctl set color red").ok();
+    cluster
+}
+
+#[test]
+#[ignore = "slow"]
+fn lost_disk_heals_and_a_twin_replaces_nobody() {
+    let mut cluster = founded();
+    cluster.wipe(&[1]);
+    cluster.start(&[1, 4]);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(1, "kvctl get color").ok().trim(), "red");
+
+    cluster.settings.insert("KVD_NODE_NAME", "n2".into());
+    cluster.start(&[5]);
+    cluster.nodes[&5].wait_for_note("a member named n2 is running");
+    cluster.nodes.remove(&2);
+    cluster.nodes[&5].wait_for_note("kvctl member remove n2");
+    cluster.run(1, "kvctl member remove n2 --yes").ok();
+    cluster.wait_whole();
+    cluster.run(2, "kvd run").expect_code(67);
+}
+
+#[test]
+#[ignore = "slow"]
+fn member_that_missed_a_replacement_follows_the_new_node() {
+    let mut cluster = founded();
+    cluster.start(&[4, 5]);
+    cluster.wait_whole();
+    cluster.nodes.remove(&2);
+    cluster.wipe(&[3]);
+    cluster.start(&[3]);
+    eventually("the new n3 to lead", || {
+        cluster
+            .run(3, "kvctl get color; kvctl leader transfer n3")
+            .code
+            == 0
+    });
+    cluster.start(&[2]);
+    cluster.wait_whole();
+}
+
+#[test]
+#[ignore = "slow"]
+fn empty_majority_waits_until_the_survivor_is_recovered() {
+    let mut cluster = founded();
+    cluster.nodes.clear();
+    cluster.wipe(&[2, 3]);
+    cluster.start(&[2, 3]);
+    cluster.nodes[&2].wait_for_note("no cluster is founded while a node may have data: n1");
+    cluster.start(&[1]);
+    cluster.nodes[&2].wait_for_note("the cluster exists, but no leader answers");
+    cluster.nodes.remove(&1);
+    cluster.run(1, "kvd recover apply n1 --confirm kvd").ok();
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(3, "kvctl get color").ok().trim(), "red");
+}
+
+#[test]
+#[ignore = "slow"]
+fn backup_is_used_for_a_founding_and_never_again() {
+    let mut cluster = founded();
+    cluster.run(2, "kvctl backup save --stdout >old").ok();
+    cluster.wipe(ALL);
+    cluster
+        .settings
+        .insert("KVD_CLUSTER_FROM_BACKUP", "old".into());
+    cluster.start(ALL);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(3, "kvctl get color").ok().trim(), "red");
+    cluster.run(3, "kvctl set color blue").ok();
+    cluster.nodes.clear();
+    cluster.wipe(&[1]);
+    cluster.start(ALL);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(1, "kvctl get color").ok().trim(), "blue");
+}
+
+#[test]
+#[ignore = "slow"]
+fn secret_is_replaced_without_a_failed_write_and_then_opens_nothing() {
+    let cluster = founded();
+    let issue = |file: &str| {
+        cluster
+            .run(2, &format!("kvctl cert issue app --stdout >{file}"))
+            .ok();
+        cluster.options([file; 3])
+    };
+    cluster
+        .run(
+            1,
+            "cp secret old; kvd secret new; kvd secret old; cmp old secret",
+        )
+        .ok();
+    let load = Load::with_options(issue("first.pem"), 2, "k");
+    for (lines, file) in [
+        ("old new", "old.pem"),
+        ("new old", "both.pem"),
+        ("new", "new.pem"),
+    ] {
+        cluster
+            .run(1, &format!("cat {lines} >next; mv next secret"))
+            .ok();
+        cluster
+            .nodes
+            .values()
+            .for_each(|it| it.wait_for_note("certificates reloaded"));
+        load.use_credentials(&issue(file).credentials.unwrap());
+        load.wait_for_each(10);
+    }
+    let outcomes = load.finish();
+    assert_eq!(outcomes.failures(), [""; 0]);
+    outcomes.check(&dump_with(cluster.options(["new.pem"; 3])));
+    let line = format!(
+        "kvctl -e {} --ca old.pem --cert old.pem --key old.pem get color",
+        cluster.address(1)
+    );
+    cluster.run(1, &line).expect_code(6);
+}
+
+#[test]
+fn plain_http_is_closed_and_data_is_never_taken_for_an_empty_directory() {
+    let mut cluster = SelfStarted::with_secret();
+    let http = format!("127.0.0.1:{}", free_port());
+    cluster.settings.extend([
+        ("KVD_CLUSTER_MEMBERS", format!("n1={}", cluster.address(1))),
+        ("KVD_HTTP_LISTEN", http.clone()),
+    ]);
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    cluster
+        .run(1, "kvctl set color red; kvctl node reload")
+        .ok();
+    let answer = http_request(http.parse().unwrap(), "GET", "/v1/kv/color", &[], b"").unwrap();
+    assert_eq!(answer.code, 403);
+    cluster.nodes.clear();
+    cluster.run(1, "kvd run --node-name other").expect_code(78);
+    cluster
+        .run(1, "mv n1/data/identity .; kvd run")
+        .expect_code(76);
+    cluster.run(1, "mv identity n1/data").ok();
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(1, "kvctl get color").ok().trim(), "red");
+}
+
+#[test]
+fn wrong_settings_are_named_before_anything_is_written() {
+    let cluster = SelfStarted::with_secret();
+    for (line, cause) in [
+        ("kvd run --cluster-members ''", "is empty"),
+        (
+            "kvd run --cluster-members a.x:1,a.y:1",
+            "two members named a",
+        ),
+        (
+            "kvd run --node-name n9 --node-advertise ''",
+            "does not list n9",
+        ),
+        (
+            "kvd run --cluster-certs-dir certs",
+            "excludes cluster.secret_file",
+        ),
+        ("echo short >secret; kvd run", "32 random characters"),
+        ("chmod 644 secret; kvd run", "mode 0644"),
+    ] {
+        let ran = cluster.run(1, line);
+        assert!(ran.code >= 77 && ran.stderr.contains(cause), "{ran:?}");
+        assert!(!cluster.file("n1").exists());
+    }
+}
