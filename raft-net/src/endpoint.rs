@@ -384,7 +384,7 @@ impl Endpoint {
 
     /// As [`reload`](Endpoint::reload), but also closes the connections that were made under an
     /// authority which the new credentials lack. Their other sides may dial again. A link stays if
-    /// the peer has a certificate of a trusted authority for the same key.
+    /// its other end has a certificate of a trusted authority by then.
     ///
     /// # Errors
     ///

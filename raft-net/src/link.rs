@@ -23,6 +23,9 @@ use crate::snapshot_stream::{IncomingSnapshot, SNAPSHOT_TAG};
 use crate::tls;
 use crate::wire::{FrameReceiver, FrameSender, StreamReader, StreamWriter};
 
+/// Stands in the place of a hello, and asks for the fingerprint of the present link.
+const WHICH_LINK: &[u8] = b"kvdl";
+
 /// The stream of the hello frames.
 struct HelloStream {
     sender: FrameSender,
@@ -49,16 +52,25 @@ impl HelloStream {
         }
     }
 
-    async fn send(&mut self, hello: &Hello) -> Result<(), HandshakeError> {
-        let frame = Bytes::copy_from_slice(&hello.encode());
+    async fn send(&mut self, frame: &[u8]) -> Result<(), HandshakeError> {
+        let frame = Bytes::copy_from_slice(frame);
         self.sender.send_all(&[frame]).await?;
         Ok(self.sender.finish().await?)
     }
 
-    async fn recv(&mut self) -> Result<Hello, HandshakeError> {
-        let frame = self.receiver.recv().await?.unwrap_or_default();
-        Ok(Hello::decode(&frame)?)
+    async fn recv(&mut self) -> Result<Bytes, HandshakeError> {
+        Ok(self.receiver.recv().await?.unwrap_or_default())
     }
+}
+
+/// Asks a node for the [fingerprint](retirement::fingerprint) of its link to this one. The answer
+/// is empty if it has none.
+pub(crate) async fn ask_fingerprint(
+    connection: &quinn::Connection,
+) -> Result<Bytes, HandshakeError> {
+    let mut stream = HelloStream::new(connection.open_bi().await?);
+    stream.send(WHICH_LINK).await?;
+    stream.recv().await
 }
 
 /// The handshake at the side that dialled.
@@ -73,8 +85,8 @@ pub(crate) async fn greet(
         return Err(HandshakeError::Refused(Refusal::WrongIdentity));
     }
     let mut stream = HelloStream::new(connection.open_bi().await?);
-    stream.send(&shared.hello).await?;
-    let hello = stream.recv().await?;
+    stream.send(&shared.hello.encode()).await?;
+    let hello = Hello::decode(&stream.recv().await?)?;
     check_hello(shared, peer, &hello)?;
     admit(shared, connection, &hello).await?;
     Ok(new_link(shared, connection, hello, sequence))
@@ -94,7 +106,15 @@ pub(crate) async fn answer_greeting(
     let stranger = || HandshakeError::Refused(shared.admission.refuse_stranger(id));
     let peer = shared.peer(id).ok_or_else(stranger)?;
     let mut stream = HelloStream::new(connection.accept_bi().await?);
-    let hello = stream.recv().await?;
+    let frame = stream.recv().await?;
+    if frame == WHICH_LINK {
+        let fingerprint = peer.link().and_then(|link| retirement::fingerprint(&link));
+        stream.send(&fingerprint.unwrap_or_default()).await?;
+        // The asker closes when it has the answer.
+        connection.closed().await;
+        return Err(HandshakeError::Surplus);
+    }
+    let hello = Hello::decode(&frame)?;
     check_hello(shared, &peer, &hello)?;
     // Before the link is reserved: the admission may wait for another connection of this peer.
     admit(shared, connection, &hello).await?;
@@ -102,7 +122,7 @@ pub(crate) async fn answer_greeting(
     let opening = shared.decides(id).then(|| peer.open(is_obsolete));
     let opening = opening.transpose()?;
     widen(shared, connection);
-    stream.send(&shared.hello).await?;
+    stream.send(&shared.hello.encode()).await?;
     let link = new_link(shared, connection, hello, sequence);
     Ok((peer, link, opening))
 }

@@ -1,17 +1,19 @@
 //! Keeps a link through the retirement of the authority under which it was made.
 //!
 //! A link knows only the certificate of its handshake. Closing it would lose the requests in
-//! flight. So the peer may prove in a second handshake that a trusted authority vouches for the same
-//! key. If it does not, the link is closed.
+//! flight. So the peer may show a trusted certificate in a second handshake. The link stays if that
+//! is for the same key, or if its owner confirms that it is the other end of this very link.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rustls_pki_types::CertificateDer;
 
 use crate::dial;
 use crate::endpoint::Shared;
 use crate::handshake::close_code;
 use crate::identity::{Identity, node_dns_name};
+use crate::link::ask_fingerprint;
 use crate::peer::{Link, close};
 use crate::tls::peer_chain;
 
@@ -34,8 +36,8 @@ pub(crate) async fn follow(shared: Arc<Shared>, link: Arc<Link>) {
     }
 }
 
-/// The chain that the other end of a link shows at this moment, if it is trusted and has the owner
-/// and the key of the old one.
+/// The chain that is shown at the address of a link at this moment, if it is trusted and belongs to
+/// the other end of the link.
 async fn successor(shared: &Shared, link: &Link, old: &Chain) -> Option<Chain> {
     let old = old.first()?;
     let owner = Identity::from_certificate(old).ok()?;
@@ -46,12 +48,24 @@ async fn successor(shared: &Shared, link: &Link, old: &Chain) -> Option<Chain> {
     let patience = shared.options.handshake_timeout;
     let dialled = dial::connect(shared, &shared.quinn, remote, &name, patience);
     let connection = dialled.await.ok()?;
-    close(&connection, close_code::DONE, "");
     let chain = peer_chain(&connection);
     let new = chain.first()?;
+    let is_other_end = key_of(new)? == key_of(old)? || {
+        let told = tokio::time::timeout(patience, ask_fingerprint(&connection)).await;
+        told.ok()?.ok()? == fingerprint(link)?
+    };
+    close(&connection, close_code::DONE, "");
     let tls = shared.tls.load();
-    let is_same = tls.owner(new).ok()? == owner && key_of(new)? == key_of(old)?;
-    (is_same && !tls.is_retired(&chain)).then_some(chain)
+    (is_other_end && tls.owner(new).ok()? == owner && !tls.is_retired(&chain)).then_some(chain)
+}
+
+/// Bytes that the two ends of a link share with no other TLS session (RFC 8446, section 7.5).
+pub(crate) fn fingerprint(link: &Link) -> Option<Bytes> {
+    let mut bytes = vec![0; 32];
+    let exported = link
+        .connection
+        .export_keying_material(&mut bytes, b"EXPORTER-kvd-link", &[]);
+    exported.is_ok().then(|| bytes.into())
 }
 
 fn key_of(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {

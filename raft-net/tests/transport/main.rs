@@ -13,6 +13,7 @@ mod open;
 mod questions;
 mod reconnect;
 mod renewal;
+mod retirement;
 mod security;
 #[path = "../common/stranger.rs"]
 mod stranger;

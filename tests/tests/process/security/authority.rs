@@ -12,7 +12,7 @@ use kvd::client::Client;
 use kvd::durable_file;
 use kvd_tests::{Background, Cluster, NodeProcess, PATIENCE, Ran, client_options, open_runtime};
 use raft_net::pki::{Authority, CertificateFacts, Validity, read_certificate};
-use raft_net::{Credentials, Identity, pem_blocks};
+use raft_net::{Credentials, pem_blocks};
 
 /// Why a link was closed, in the log of its other side.
 const RETIRED: &str = "the authority of the certificate was retired";
@@ -163,51 +163,55 @@ fn replace_authority(cluster: &Cluster) {
     cluster.kvctl_line("cert retire").ok();
 }
 
-/// A link that closes loses the writes that a follower has forwarded. It can stay only if the keys do.
+/// A link that closes loses the writes that a follower has forwarded.
 #[test]
 fn links_outlast_the_authority_under_which_they_were_made() {
     let cluster = Cluster::start();
-    for _ in 0..2 {
-        cluster.kvctl_line("cert renew --authority").ok();
-        cluster.kvctl_line("cert retire --keep-keys").ok();
-    }
-    cluster.kvctl_line("health --wait 60s --require-all").ok();
+    std::thread::scope(|scope| {
+        let admin = scope.spawn(|| {
+            for line in ["cert retire", "cert retire --keep-keys", "cert retire"] {
+                cluster.kvctl_line("cert renew --authority").ok();
+                cluster.kvctl_line(line).ok();
+            }
+            cluster.kvctl_line("health --wait 60s --require-all").ok();
+        });
+        for node in cluster
+            .nodes
+            .iter()
+            .cycle()
+            .take_while(|_| !admin.is_finished())
+        {
+            let answer = kvd_tests::http_request(node.http, "PUT", "/set/color", &[], b"red");
+            assert_eq!(answer.expect("an answer").code, 200);
+        }
+    });
     for node in &cluster.nodes {
         assert!(!node.log().contains(RETIRED), "{}", node.log_tail());
     }
 }
 
 #[test]
-fn link_ends_if_the_peer_has_no_new_certificate_for_the_same_key() {
-    for has_other_key in [false, true] {
-        let cluster = Cluster::builder().nodes(2).build();
-        let id = cluster.authority().cluster();
-        cluster.kvctl_line("cert renew --authority").ok();
-        let all = Authority::all_from_pem(id, &cluster.secret("ca.pem"), &cluster.secret("ca.key"));
-        let new = all.expect("both authorities").remove(1);
-        let file = |node: usize, name| cluster.nodes[node].dir.join("tls").join(name);
-        let write = |node, name, text: &str| {
-            durable_file::replace(&file(node, name), text.as_bytes(), 0o600).expect("our file");
-        };
-        let present = |node| {
-            let text = fs::read_to_string(file(node, "node.pem")).expect("joined");
-            read_certificate(&text).expect("a certificate")
-        };
-        if has_other_key {
-            let owner = Identity::from_certificate(&present(1)).expect("a node");
-            let other = new.issue(&owner, Validity::days(9), &[]).expect("issued");
-            write(1, "node.key", &other.key_pem);
-            write(1, "node.pem", &other.cert_pem);
-            cluster.kvctl_line("node reload n2").ok();
-        }
-        write(
-            0,
-            "node.pem",
-            &new.renew(&present(0), Validity::days(9)).expect("renewed"),
-        );
-        write(0, "ca.pem", &new.own_pem());
-        cluster.nodes[1].wait_logged(RETIRED);
-    }
+fn link_ends_if_the_peer_has_no_new_certificate() {
+    let cluster = Cluster::builder().nodes(2).build();
+    let id = cluster.authority().cluster();
+    cluster.kvctl_line("cert renew --authority").ok();
+    let all = Authority::all_from_pem(id, &cluster.secret("ca.pem"), &cluster.secret("ca.key"));
+    let new = all.expect("both authorities").remove(1);
+    let file = |node: usize, name| cluster.nodes[node].dir.join("tls").join(name);
+    let write = |node, name, text: &str| {
+        durable_file::replace(&file(node, name), text.as_bytes(), 0o600).expect("our file");
+    };
+    let present = |node| {
+        let text = fs::read_to_string(file(node, "node.pem")).expect("joined");
+        read_certificate(&text).expect("a certificate")
+    };
+    write(
+        0,
+        "node.pem",
+        &new.renew(&present(0), Validity::days(9)).expect("renewed"),
+    );
+    write(0, "ca.pem", &new.own_pem());
+    cluster.nodes[1].wait_logged(RETIRED);
 }
 
 #[test]
