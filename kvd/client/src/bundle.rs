@@ -17,7 +17,7 @@ use std::time::SystemTime;
 use kvd_api::names::{check_address, check_name};
 use kvd_api::protocol::MemberAddress;
 use kvd_api::rights::Denials;
-use raft_net::ClusterId;
+use raft_net::{Access, ClusterId};
 use serde::{Deserialize, Serialize};
 
 use crate::durable_file;
@@ -442,6 +442,17 @@ impl Bundle {
     /// # Errors
     /// Any [`BundleError`].
     pub fn read_file_with_terms(file: &Path) -> Result<(Bundle, JoinTerms), BundleError> {
+        Bundle::read_file_with_access(file, Access::Owner)
+    }
+
+    /// As [`Bundle::read_file_with_terms`], with another rule for the permissions of the file.
+    ///
+    /// # Errors
+    /// Any [`BundleError`].
+    pub fn read_file_with_access(
+        file: &Path,
+        access: Access,
+    ) -> Result<(Bundle, JoinTerms), BundleError> {
         let io_error = |source| BundleError::Io {
             file: file.to_owned(),
             source,
@@ -458,7 +469,7 @@ impl Bundle {
         let decoded = Bundle::decode_with_terms(&text);
         // Another kind of file may well be public.
         let is_bundle = !matches!(decoded, Err(BundleError::NotABundle));
-        if is_bundle && metadata.is_file() && mode & 0o077 != 0 {
+        if is_bundle && metadata.is_file() && !access.allows(mode) {
             return Err(BundleError::Permissions {
                 file: file.to_owned(),
                 mode,

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use kvd_client::bundle::{Bundle, TOKEN_PREFIX};
+use raft_net::Access;
 
 use crate::cli::args::JoinArgs;
 use crate::config::SOCKET_PATH_BYTES_MAX;
@@ -30,17 +31,33 @@ pub fn run(args: &JoinArgs) -> Result<(), Failure> {
             "this is a token: put --token before it",
         ));
     }
+    let access = access()?;
     // A pipe can be read only once.
     if args.bundle.is_file()
-        && let Ok((bundle, ..)) = open_bundle(&args.bundle)
+        && let Ok((bundle, ..)) = open_bundle(&args.bundle, access)
         && has_joined(&bundle, args.dir.as_deref())
     {
         return repeat(&bundle, args);
     }
-    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref().into())?;
+    let (bundle, outcome) = join_with_file(&args.bundle, args.dir.as_deref().into(), access)?;
     let file = args.bundle.display();
     let last = format!("{file} contains a private key and is no longer needed: remove it\n");
     finish(&(report(&bundle, &outcome, args) + &last), args)
+}
+
+/// Who may read the bundle. There is no configuration yet, so only the variable counts.
+fn access() -> Result<Access, Failure> {
+    match std::env::var_os("KVD_NODE_ACCESS")
+        .unwrap_or_default()
+        .to_str()
+    {
+        Some("" | "owner") => Ok(Access::Owner),
+        Some("group") => Ok(Access::Group),
+        _ => Err(Failure::new(
+            ExitCode::Configuration,
+            "KVD_NODE_ACCESS must be owner or group",
+        )),
+    }
 }
 
 /// Carries out `kvd join --token` and prints the result. `args.bundle` is the token, or `-`.

@@ -160,6 +160,9 @@ impl From<BootstrapError> for Failure {
 impl From<BundleError> for Failure {
     fn from(error: BundleError) -> Self {
         let code = match &error {
+            BundleError::Permissions { mode, .. } if raft_net::Access::Group.allows(*mode) => {
+                return Failure::new(ExitCode::Permissions, &error).with_help("kvd join takes it with KVD_NODE_ACCESS=group, if its group is meant to have access");
+            }
             BundleError::Permissions { .. } => ExitCode::Permissions,
             BundleError::Newer { .. } => ExitCode::FormatNewer,
             _ => ExitCode::Configuration,

@@ -14,7 +14,7 @@ use std::time::SystemTime;
 
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use raft_log::{Binding, CreateError, OpenError, OsFs, Wal};
-use raft_net::{CredentialError, Credentials};
+use raft_net::{Access, CredentialError, Credentials};
 
 use self::settings::Settings;
 use crate::config::{Config, ConfigError, Places};
@@ -122,10 +122,15 @@ impl<'a> From<Option<&'a Path>> for Home<'a> {
 /// # Errors
 /// As for [`join`].
 pub fn join_file(file: &Path, dir: Option<&Path>) -> Result<(Bundle, Joined), Failure> {
-    join_with_file(file, dir.into()).map(|(bundle, outcome)| (bundle, outcome.joined))
+    join_with_file(file, dir.into(), Access::Owner)
+        .map(|(bundle, outcome)| (bundle, outcome.joined))
 }
 
-pub(crate) fn join_with_file(file: &Path, home: Home<'_>) -> Result<(Bundle, Outcome), Failure> {
+pub(crate) fn join_with_file(
+    file: &Path,
+    home: Home<'_>,
+    access: Access,
+) -> Result<(Bundle, Outcome), Failure> {
     let in_bundle = |error: JoinError| {
         let is_state = matches!(error, JoinError::State(SnapshotDirError::Refused { .. }));
         if is_state {
@@ -141,7 +146,7 @@ pub(crate) fn join_with_file(file: &Path, home: Home<'_>) -> Result<(Bundle, Out
         }
     };
     let (bundle, terms, state) =
-        restore::open_bundle(file).map_err(|error| in_bundle(error.into()))?;
+        restore::open_bundle(file, access).map_err(|error| in_bundle(error.into()))?;
     let outcome = join_with(&bundle, &terms, home, state).map_err(in_bundle)?;
     Ok((bundle, outcome))
 }

@@ -18,6 +18,7 @@ use kvd_client::bootstrap::{self, NewCluster, NewNode};
 use kvd_client::bundle::Bundle;
 use kvd_client::node_dir;
 use raft_log::{Fs as _, OsFs};
+use raft_net::Access;
 use raft_net::pki::AUTHORITY_DAYS;
 
 use super::join::{Home, join_with_file};
@@ -63,7 +64,10 @@ pub(crate) fn cluster(dir: &Path, count: usize) -> Result<Vec<Config>, Failure> 
 pub(crate) fn member(bundle: &Path, dir: &Path) -> Result<Config, Failure> {
     let _lock = lock(dir)?;
     if !has_node(dir)? {
-        return Ok(join_with_file(bundle, Home::Movable(dir))?.1.joined.config);
+        return Ok(join_with_file(bundle, Home::Movable(dir), Access::Owner)?
+            .1
+            .joined
+            .config);
     }
     if bundle.exists() {
         check_owner(bundle, dir)?;
@@ -162,7 +166,7 @@ fn join_founder(file: &Path, home: &Path, count: usize) -> Result<(), Failure> {
         let failure = Failure::new(ExitCode::Usage, what).in_file(file);
         return Err(failure.with_help("no node has run yet: empty the directory"));
     }
-    join_with_file(file, Home::Movable(home))?;
+    join_with_file(file, Home::Movable(home), Access::Owner)?;
     Ok(())
 }
 
@@ -191,7 +195,7 @@ fn check_count(dir: &Path, configs: &[Config]) -> Result<(), Failure> {
 }
 
 fn check_owner(file: &Path, dir: &Path) -> Result<(), Failure> {
-    let (bundle, ..) = restore::open_bundle(file)?;
+    let (bundle, ..) = restore::open_bundle(file, Access::Owner)?;
     let owner = identity::look(&OsFs, &load(dir)?.node.data)?;
     if (owner.cluster, owner.node) == (bundle.cluster, bundle.node_id) {
         return Ok(());

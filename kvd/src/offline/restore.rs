@@ -25,6 +25,7 @@ use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_store::{SnapshotContext, SnapshotWriter, Store};
 use raft_core::{Configuration, EntryId, LogIndex, NodeId, SnapshotMeta, Term};
 use raft_log::OsFs;
+use raft_net::Access;
 
 use crate::config::Config;
 use kvd_core::storage::data_dir::snapshot_dir;
@@ -222,6 +223,7 @@ impl Carried {
 /// Opens a bundle file, with its state if it has one.
 pub(crate) fn open_bundle(
     file: &Path,
+    access: Access,
 ) -> Result<(Bundle, JoinTerms, Option<Carried>), BundleError> {
     let io_error = |source| BundleError::Io {
         file: file.to_owned(),
@@ -235,10 +237,10 @@ pub(crate) fn open_bundle(
     first.read_until(b'\n', &mut line).map_err(io_error)?;
     let line = String::from_utf8_lossy(&line);
     let Some(numbers) = line.strip_prefix(MAGIC) else {
-        let (bundle, terms) = Bundle::read_file_with_terms(file)?;
+        let (bundle, terms) = Bundle::read_file_with_access(file, access)?;
         return Ok((bundle, terms, None));
     };
-    if mode & 0o077 != 0 {
+    if !access.allows(mode) {
         let file = file.to_owned();
         return Err(BundleError::Permissions { file, mode });
     }
