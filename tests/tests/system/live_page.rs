@@ -41,6 +41,30 @@ fn dead_follower_is_not_shown_as_healthy() {
     assert_ne!(tab.value("document.title"), "test: healthy");
     tab.wait_for_text("#state", "the next failure stops the cluster");
     tab.wait_for_text("#state", &format!("{}: ", cluster.nodes[dead].name));
+    check_words(&mut tab);
+}
+
+/// A short pause leaves a crash its label, and a long address breaks no word beside it.
+fn check_words(tab: &mut Tab) {
+    let labels = tab.value(
+        "(() => {
+            const axis = axisOf(chart.view, 700);
+            const mark = (trouble, from, to) =>
+                ({ node: 'n1', trouble, from_us: axis.timeAt(from), to_us: axis.timeAt(to) });
+            const marks = [mark('crash', 200, 230), mark('pause', 230, 231)];
+            const lane = drawLane({ ...chart.view, marks }, axis, 'n1', 0);
+            return lane.filter((it) => it.tagName == 'text').map((it) => it.textContent).join();
+        })()",
+    );
+    assert_eq!(labels, "n1,crashed");
+    let are_whole = tab.value(
+        "(() => {
+            const address = 'kvd-0.kvd-peers.production.svc.cluster.local:7400';
+            showNodes({ ...chart.view, nodes: chart.view.nodes.map((it) => ({ ...it, address })) });
+            return [...document.querySelectorAll('#members b')].every((it) => it.offsetHeight < 30);
+        })()",
+    );
+    assert_eq!(are_whole, true);
 }
 
 #[test]

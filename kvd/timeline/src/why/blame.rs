@@ -45,7 +45,7 @@ impl Signs<'_> {
     fn blame_log(&self) -> String {
         let leader = self.leader;
         if self.slow_disks.contains(&leader) {
-            format!("the disk of {leader} is slow")
+            format!("the disk of {leader} was slow")
         } else if self.is_load() {
             "there are more writes than the cluster can take".to_owned()
         } else {
@@ -79,9 +79,9 @@ impl Signs<'_> {
             (None, []) => "the followers answer late: the network between the nodes is slow, \
                            or their disks or processors are"
                 .to_owned(),
-            (None, [one]) => format!("the disk of {one} is slow, and a majority needs it"),
+            (None, [one]) => format!("the disk of {one} was slow, and a majority needed it"),
             (None, _) => format!(
-                "the disks of {} are slow, and a majority needs one of them",
+                "the disks of {} were slow, and a majority needed one of them",
                 list(&disks, "and")
             ),
         }

@@ -216,7 +216,7 @@ impl Facts<'_> {
         let ms = |us: u64| us.div_ceil(1_000);
         let text = format!(
             "{}. In {} with slow writes, a write took {} ms on average: {} ms waiting to be proposed, \
-             {} ms in the leader's log, {} ms for a majority, {} ms to be applied. The slowest took {}",
+             {} ms in the leader's log, {} ms for a majority, {} ms to be applied. The slowest took {}, at {}",
             signs.blame(),
             counted(slow.len(), "second"),
             ms(stages.total()),
@@ -225,6 +225,7 @@ impl Facts<'_> {
             ms(stages.quorum),
             ms(stages.apply),
             length(worst.slowest_us),
+            moment(worst.at_us, self.index.to_us),
         );
         let evidence = syncs
             .into_iter()

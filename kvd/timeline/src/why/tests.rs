@@ -314,7 +314,7 @@ fn causes_of_slow_writes() {
         (
             writes(1, 300, 2),
             "n1",
-            "the disk of n1 is slow. In 1 second with",
+            "the disk of n1 was slow. In 1 second with",
         ),
         (
             equal_writes(5_000, [1, 300, 2]),
@@ -339,7 +339,7 @@ fn causes_of_slow_writes() {
         (
             writes(1, 1, 300),
             "n2",
-            "the disk of n2 is slow, and a majority needs it",
+            "the disk of n2 was slow, and a majority needed it",
         ),
         (writes(1, 1, 300), "", "the followers answer late"),
         (writes(1, 1, 1), "n1", "writes were not slow"),

@@ -273,7 +273,7 @@ fn why_names_a_slow_disk() {
             let told = cluster.kvctl_line("why slow --since 5s").text();
             println!("{told}");
             slow.is_some_and(|it| {
-                told.contains(&format!("the disk of {} is slow{words}", name(it)))
+                told.contains(&format!("the disk of {} was slow{words}", name(it)))
             })
         });
     }

@@ -65,6 +65,10 @@ function spread(axis, y, wishes) {
   });
 }
 
+function longestFirst(stretches) {
+  return [...stretches].sort((a, b) => (b.to_us - b.from_us) - (a.to_us - a.from_us));
+}
+
 // A deposed leader may not know it yet. In the band its reign ends with the next outage or term.
 function withoutOverlap(reigns, outages) {
   return reigns.map((reign) => {
@@ -100,13 +104,12 @@ function drawBand(view, axis, y) {
     const { classes, tone, word } = OUTAGES[outage.kind];
     return bar(`${classes} ${tone}`, axis, outage, y - 4, BAND_HEIGHT + 8, word);
   };
-  const longestFirst = [...outages].sort((a, b) => (b.to_us - b.from_us) - (a.to_us - a.from_us));
   return [
     label("faint end", axis.left - 8, y + BAND_HEIGHT / 2, "leader"),
     svg("rect", "track", { x: axis.left, y, width: axis.right - axis.left, height: BAND_HEIGHT }),
     ...reigns.flatMap((reign) => drawReign(view, axis, reign, y)),
     ...outages.map(drawOutage),
-    ...spread(axis, y - 14, longestFirst.map(caption)),
+    ...spread(axis, y - 14, longestFirst(outages).map(caption)),
   ];
 }
 
@@ -145,6 +148,6 @@ function drawLane(view, axis, name, y) {
     svg("rect", "track", { x: axis.left, y, width: axis.right - axis.left, height: LANE_HEIGHT }),
     ...marks.map(drawMark),
     ...view.reigns.filter(own).map(drawLead),
-    ...spread(axis, middle, marks.reverse().flatMap((mark) => markCaption(axis, mark))),
+    ...spread(axis, middle, longestFirst(marks).flatMap((mark) => markCaption(axis, mark))),
   ];
 }

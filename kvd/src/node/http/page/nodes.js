@@ -84,13 +84,18 @@ function factsOf(node, commit) {
   ];
 }
 
+// A long DNS name breaks before its dots.
+function breakable(address) {
+  return address.split(/(?=\.)/).flatMap((part) => [part, html("wbr", "")]);
+}
+
 function showNodes(view) {
   const commit = Math.max(...view.nodes.map((node) => node.commit_index));
   const member = (node) => html("li", "",
     html("p", "",
       html("span", `name ${toneOf(view, node.name)}`, node.name),
       html("b", node.silent ? "trouble" : "", roleOf(node)),
-      html("span", "address faint", node.address)),
+      html("span", "address faint", ...breakable(node.address))),
     ...factsOf(node, commit));
   const warning = (text) => html("li", "warning", text);
   drawMap(view);
