@@ -115,3 +115,13 @@ fn only_the_fields_of_kvctl_are_ignored_without_a_warning() {
     let content = r#"{"key":"k","value":"v","v":"2","port":"80"}"#;
     assert_refused("a.json", content, &[], &["--format json-object"]);
 }
+
+#[test]
+fn export_of_consul_is_decoded_unless_the_column_is_named() {
+    let export = |value| json!([{ "key": "a", "flags": 0, "value": value }]).to_string();
+    assert_read("a.json", export("cmVk"), &[], &[("a", "red")], "base64");
+    assert_read("a.json", export(""), &[], &[("a", "")], "base64");
+    assert_refused("a.json", export("red!"), &[], &["--value-column"]);
+    let named = ["--value-column", "value"];
+    assert_read("a.json", export("cmVk"), &named, &[("a", "cmVk")], "");
+}

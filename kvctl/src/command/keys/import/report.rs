@@ -34,6 +34,7 @@ pub(super) enum Change {
     TsvEscapes,
     Comments,
     Literals,
+    Base64,
 }
 
 impl Change {
@@ -58,6 +59,7 @@ impl Change {
             Change::SpacesKept => "with the spaces around keys and values",
             Change::Apostrophes => "without the ' that marks a formula as text",
             Change::Comments => "without the comments after values",
+            Change::Base64 => "with values decoded from base64, as consul kv export writes them",
             Change::Literals => "with numbers, true and false as they are written",
         };
         format!("{what} (first in line {line})")

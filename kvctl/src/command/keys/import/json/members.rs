@@ -1,12 +1,13 @@
 //! Turns the members of a JSON object into pairs: one for a record, one each for a flat object.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::super::error::{InputError, shown};
 use super::super::options::{ReadOptions, is_named};
 use super::super::pairs::Pair;
 use super::super::report::{Change, FileReport};
 use super::scanner::Text;
+use crate::cli::ImportFormat;
 use crate::escape::escape;
 use crate::json::value_bytes;
 
@@ -64,11 +65,27 @@ pub(super) fn record(
         bytes.map_err(|why| InputError::new(format!("{told}: {why}")).at(text.line))
     };
     let key = field(options.key_name(), &format!("\"{}\"", options.key_name()))?;
-    let value = field(
+    let mut value = field(
         options.value_name(),
         &format!("the value of {}", escape(&key)),
     )?;
+    if report.format == ImportFormat::Json && !options.names_columns() && is_of_consul(members) {
+        report.note(Change::Base64, line);
+        value = value_bytes(&json!({ "b64": String::from_utf8_lossy(&value) })).map_err(|why| {
+            InputError::new(format!("looks like an export of Consul: {why}"))
+                .with_help("--value-column value takes the values as they are")
+                .at(line)
+        })?;
+    }
     Ok(Pair { line, key, value })
+}
+
+/// Whether a record has the fields of `consul kv export`, and no others.
+fn is_of_consul(members: &[Member]) -> bool {
+    const FIELDS: [&str; 5] = ["key", "flags", "value", "namespace", "partition"];
+    let is_flags =
+        |it: &Member| it.name == "flags" && it.value.bytes.iter().all(u8::is_ascii_digit);
+    members.iter().any(is_flags) && members.iter().all(|it| FIELDS.contains(&it.name.as_str()))
 }
 
 fn field<'a>(members: &'a [Member], name: &str) -> Result<&'a Text, InputError> {
