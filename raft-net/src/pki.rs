@@ -1,6 +1,7 @@
 //! Makes the certificates of a cluster: an authority, and the certificates that it signs
 //! for the P-256 keys of nodes and clients.
 
+mod chain;
 mod credentials;
 mod facts;
 mod hosts;
@@ -71,6 +72,9 @@ pub enum PkiError {
     /// The authority's own certificate was made by another program, which must renew it.
     #[error("the certificate of the CA was made by another program, which must renew it")]
     OtherAuthority,
+    /// The certificates and the key do not make an authority.
+    #[error("the CA cannot sign: {0}")]
+    Unfit(&'static str),
 }
 
 /// The time in which a certificate is valid.
@@ -124,6 +128,7 @@ pub struct Authority {
     cluster: ClusterId,
     ca_pem: String,
     key_pem: String,
+    chain_pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -159,7 +164,8 @@ impl Authority {
         Authority::from_pem(cluster, &ca_pem, &key_pem)
     }
 
-    /// Loads an existing authority.
+    /// Loads an existing authority. The key of an intermediate CA is followed by its
+    /// [chain](Authority::chain_pem).
     ///
     /// # Errors
     ///
@@ -170,11 +176,15 @@ impl Authority {
         ca_pem: &str,
         key_pem: &str,
     ) -> Result<Authority, PkiError> {
-        let issuer = Issuer::from_ca_cert_pem(ca_pem, KeyPair::from_pem(key_pem)?)?;
+        let (certificates, keys) = chain::split(key_pem)?;
+        let (chain_pem, key_pem) = (chain::without_roots(&certificates), keys.concat());
+        let signer_first = [&chain_pem, ca_pem].concat();
+        let issuer = Issuer::from_ca_cert_pem(&signer_first, KeyPair::from_pem(&key_pem)?)?;
         Ok(Authority {
             cluster,
             ca_pem: ca_pem.to_owned(),
-            key_pem: key_pem.to_owned(),
+            key_pem,
+            chain_pem,
             issuer,
         })
     }
@@ -259,11 +269,11 @@ impl Authority {
         let names = extra_names.iter().map(|name| hosts::host_entry(name));
         let mut names = names.collect::<Result<Vec<_>, _>>()?;
         names.extend(own_names(identity)?);
-        let params = certificate_params(identity, names, validity);
+        let params = certificate_params(identity, names, self.limit(validity)?);
         let key = key::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?;
         let issued = IssuedCertificate {
-            cert_pem: certificate.pem(),
+            cert_pem: certificate.pem() + &self.chain_pem,
             key_pem: key.serialize_pem(),
         };
         self.check(&issued)?;

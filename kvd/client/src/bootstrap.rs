@@ -299,6 +299,15 @@ impl NewCluster {
         })
     }
 
+    /// Lets an existing CA sign all certificates; see [`Authority::below`].
+    ///
+    /// # Errors
+    /// That CA cannot sign.
+    pub fn below(self, chain_pem: &str, key_pem: &str) -> Result<NewCluster, PkiError> {
+        let authority = Authority::below(self.cluster(), chain_pem, key_pem)?;
+        Ok(NewCluster { authority, ..self })
+    }
+
     /// Gives the nodes addresses for the etcd API, and further hosts for their certificates.
     ///
     /// # Errors
@@ -411,7 +420,8 @@ impl NewCluster {
         write(&dir.join("ca.pem"), self.authority.ca_pem(), 0o644)?;
         write(&dir.join("admin.pem"), &admin.cert_pem, 0o644)?;
         write(&dir.join("admin.key"), &admin.key_pem, 0o600)?;
-        write(&dir.join("ca.key"), self.authority.key_pem(), 0o600)
+        let key = [self.authority.key_pem(), self.authority.chain_pem()].concat();
+        write(&dir.join("ca.key"), &key, 0o600)
     }
 }
 

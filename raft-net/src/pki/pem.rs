@@ -2,10 +2,17 @@
 
 use std::ops::Range;
 
+use crate::trust::pem_blocks;
+
 /// The text with `certificate` in the place of its first certificate. `None` if it has none.
+/// Intermediate CAs that follow `certificate` are added unless the text has them.
 #[must_use]
 pub fn replace_certificate(text: &str, certificate: &str) -> Option<String> {
-    replace(text, "CERTIFICATE", certificate)
+    let present = pem_blocks(text).concat();
+    let mut blocks = pem_blocks(certificate).into_iter();
+    let mut new = blocks.next()?;
+    new.extend(blocks.filter(|block| !present.contains(block)));
+    replace(text, "CERTIFICATE", &new)
 }
 
 /// The text with `key` in the place of its first key in PKCS#8. `None` if it has none.

@@ -96,7 +96,7 @@ impl Authority {
                 names.push(host_entry(host)?);
             }
         }
-        let mut params = super::certificate_params(&identity, names, validity);
+        let mut params = super::certificate_params(&identity, names, self.limit(validity)?);
         // Otherwise the library would derive the number from the public key, and both certificates
         // would have the same.
         params.serial_number = Some(random_serial());
@@ -104,7 +104,7 @@ impl Authority {
         let key = SubjectPublicKeyInfo::from_der(key)?;
         let renewed = params.signed_by(&key, &self.issuer)?;
         self.check_signed(&identity, renewed.der())?;
-        Ok(renewed.pem())
+        Ok(renewed.pem() + &self.chain_pem)
     }
 
     /// Makes a new certificate for the authority, with the same name and key, valid for `days`.
@@ -125,7 +125,7 @@ impl Authority {
             return Err(PkiError::Authority(crate::CredentialError::KeyMismatch));
         }
         let new = params.self_signed(&key)?;
-        if parse(new.der())?.subject().as_raw() != parsed.subject().as_raw() {
+        if parse(new.der())?.subject().as_raw() != parsed.issuer().as_raw() {
             return Err(PkiError::OtherAuthority);
         }
         // Other authorities in the bundle, which are trusted during a replacement, stay.
@@ -137,9 +137,10 @@ impl Authority {
         Authority::from_pem(self.cluster, &ca_pem, &self.key_pem)
     }
 
-    /// Its own certificate, and after it those of other authorities that are trusted as well.
-    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, PkiError> {
-        parse_certificates("CA", self.ca_pem.as_bytes()).map_err(PkiError::Authority)
+    /// Its own certificate, and after it those of the CAs above it and of other trusted ones.
+    pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, PkiError> {
+        let all = [self.chain_pem(), self.ca_pem()].concat();
+        parse_certificates("CA", all.as_bytes()).map_err(PkiError::Authority)
     }
 
     /// Checks that the authority signed this certificate, whether it has expired or not.
