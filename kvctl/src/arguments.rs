@@ -6,6 +6,7 @@
 //! look like it: a number, `-----BEGIN ...`, a text with spaces.
 
 mod export_format;
+mod ignored;
 pub(crate) mod spellings;
 #[cfg(test)]
 mod tests;
@@ -51,14 +52,17 @@ const OF_KVD: [&str; 8] = [
 /// not do what it seems to.
 pub(crate) fn parse(
     words: impl IntoIterator<Item = OsString>,
-    warn: impl FnOnce(&str),
+    mut warn: impl FnMut(&str),
 ) -> Result<Cli, clap::Error> {
     let mut root = help::command();
-    let matches = matches(&mut root, words.into_iter().collect(), warn)?;
+    let matches = matches(&mut root, words.into_iter().collect(), &mut warn)?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?;
     cli.global.has_timeout = matches.value_source("timeout") != Some(ValueSource::DefaultValue);
     if matches.value_source("output") == Some(ValueSource::EnvVariable) {
         export_format::override_variable(&mut cli);
+    }
+    if let Some(warning) = ignored::warning(&root, &matches, &cli) {
+        warn(&warning);
     }
     Ok(cli)
 }

@@ -416,6 +416,9 @@ pub(crate) enum BackupVerb {
         /// Replace the file if it exists.
         #[arg(long)]
         force: bool,
+        /// Succeed if the file is a backup already, and leave it as it is.
+        #[arg(long, conflicts_with = "force")]
+        if_not_exists: bool,
         /// Take the backup from this node; with --consistency local, save the node's own state,
         /// which also works without a quorum.
         #[arg(long, value_name = "NAME")]
@@ -504,11 +507,17 @@ pub(crate) enum MemberVerb {
         /// Repeat the node's name instead of answering a prompt; once for each node.
         #[arg(long, value_name = "NODE")]
         confirm: Vec<String>,
+        /// Pass over names that no member has.
+        #[arg(long)]
+        if_exists: bool,
         /// Change nothing; print what would change.
         #[arg(long)]
         dry_run: bool,
     },
     /// Replace a member by a new node once the new node has caught up.
+    #[command(
+        after_help = "After a lost disk, the new node may have the name or the address of the member. The member is removed first then, and must not run."
+    )]
     Replace {
         /// The member that is removed for good.
         #[arg(value_name = "NODE")]
@@ -555,6 +564,9 @@ pub(crate) struct IdentityArgs {
     /// Time in which the node must reach the cluster; otherwise it is removed.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1h", requires = "token", conflicts_with_all = ["bundle", "id"])]
     pub(crate) ttl: Duration,
+    /// Succeed if a new node is a member at its address already, and give it no bundle.
+    #[arg(long)]
+    pub(crate) if_not_exists: bool,
 }
 
 /// Options for nodes that are added.
@@ -582,10 +594,10 @@ pub(crate) struct NewNodeArgs {
 pub(crate) struct ExtraArgs {
     /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; by default it does not.
     #[arg(long, value_name = "NODE=ADDR")]
-    etcd: Vec<EtcdAddress>,
+    pub(crate) etcd: Vec<EtcdAddress>,
     /// A further DNS name or IP address for the certificate of a node, or of every node.
     #[arg(long, value_name = "[NODE=]HOST")]
-    host: Vec<FurtherHost>,
+    pub(crate) host: Vec<FurtherHost>,
 }
 
 impl ExtraArgs {
@@ -621,6 +633,13 @@ pub(crate) struct InitArgs {
     /// Do not add a context.
     #[arg(long)]
     pub(crate) no_context: bool,
+    /// Sign with this private key of an existing CA. --ca has its certificate, and may have those
+    /// above it; the nodes trust the highest one.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ca_key: Option<PathBuf>,
+    /// Succeed if the directory has this cluster already.
+    #[arg(long)]
+    pub(crate) if_not_exists: bool,
 }
 
 /// The subcommands of `context`.
@@ -642,6 +661,9 @@ pub(crate) enum ContextVerb {
     Remove {
         /// Its name.
         name: String,
+        /// Succeed if there is no such context.
+        #[arg(long)]
+        if_exists: bool,
         /// Remove nothing; print what would be removed.
         #[arg(long)]
         dry_run: bool,
@@ -650,6 +672,9 @@ pub(crate) enum ContextVerb {
     Add {
         /// Name of the new context.
         name: String,
+        /// Succeed if the context exists with these addresses and files.
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Write a context with its certificates and private key to one file, for another machine.
     Export {
@@ -658,6 +683,9 @@ pub(crate) enum ContextVerb {
         /// A new file, by default NAME.kvctl; `-` writes to standard output.
         #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
         file: Option<PathBuf>,
+        /// Succeed if the file has this context already.
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Add a cluster from a file that `context export` wrote.
     Import {
@@ -667,6 +695,9 @@ pub(crate) enum ContextVerb {
         /// Name of the context, instead of the one in the file.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
+        /// Succeed if the context exists for the same user and cluster.
+        #[arg(long)]
+        if_not_exists: bool,
     },
 }
 

@@ -31,7 +31,7 @@ use crate::connect::Session;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::memory::Memory;
-use crate::output::{Printer, View};
+use crate::output::{Printer, Sentence, View};
 
 /// The output and exit code of a command.
 pub(crate) struct Answer {
@@ -63,6 +63,24 @@ impl Answer {
             true => Answer::printed(),
             false => Answer::done(view),
         }
+    }
+
+    /// The success of a repeated step. Only JSON has output, because a script may take any other
+    /// for what the step makes, such as a token.
+    fn unchanged(why: String, view: impl View + 'static, printer: &Printer) -> Answer {
+        printer.note(why + "; nothing was changed");
+        match printer.format {
+            Format::Json | Format::Jsonl | Format::Fields => Answer::done(view),
+            _ => Answer::printed(),
+        }
+    }
+
+    /// As [`Answer::unchanged`], for facts without a view of their own.
+    fn already<T>(text: String, facts: T, printer: &Printer) -> Answer
+    where
+        Sentence<T>: View + 'static,
+    {
+        Answer::unchanged(text.clone(), Sentence { text, facts }, printer)
     }
 
     fn printed() -> Answer {
@@ -113,9 +131,14 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Import(args) if args.dry_run => keys::import::dry_run(&args),
         Verb::Import(args) => keys::import::run(args, &session()?).await,
         Verb::Export(args) => keys::export::run(args, &session()?).await,
-        Verb::Backup(BackupVerb::Save { file, force, node }) => {
-            admin::backup::save(file, node.as_deref(), force, &session()?).await
-        }
+        Verb::Backup(BackupVerb::Save {
+            file,
+            if_not_exists: true,
+            ..
+        }) if file.exists() => admin::backup::keep(file, &Printer::new(global)),
+        Verb::Backup(BackupVerb::Save {
+            file, force, node, ..
+        }) => admin::backup::save(file, node.as_deref(), force, &session()?).await,
         Verb::Backup(BackupVerb::Inspect { file }) => admin::backup::inspect(file),
         Verb::Status(args) => state::status::run(args, &session()?).await,
         Verb::Top(args) => state::live::run(args, &session()?).await,
@@ -136,7 +159,7 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Token(verb) => admin::member::token::run(verb, global, memory).await,
         Verb::Node(verb) => admin::node::run(verb, global, &session()?).await,
         Verb::Shell => shell::run(&Printer::new(global)),
-        Verb::Init(args) => admin::init::init(&args).map(Answer::done),
+        Verb::Init(args) => admin::init::init(&args, global),
         Verb::Cert(verb) => admin::cert::run(verb, global, memory).await,
         Verb::Whoami => rights::whoami::run(&session()?).await,
         Verb::Auth(verb) => rights::auth::run(verb, global, &session()?).await,

@@ -60,6 +60,9 @@ pub(crate) struct IssueArgs {
     /// Directory for the files; by default the current one.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
+    /// Succeed if the files have such a certificate, and leave it and its rights as they are.
+    #[arg(long)]
+    pub(crate) if_not_exists: bool,
 }
 
 /// `cert revoke`
@@ -139,6 +142,9 @@ pub(crate) struct RetireArgs {
     /// Leave the nodes their keys. Whoever has the bundle of a node keeps its key then.
     #[arg(long)]
     pub(crate) keep_keys: bool,
+    /// Succeed if there is no CA to retire.
+    #[arg(long)]
+    pub(crate) if_exists: bool,
     /// Change nothing; print which CA would be retired on which nodes.
     #[arg(long)]
     pub(crate) dry_run: bool,

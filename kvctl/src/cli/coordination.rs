@@ -94,6 +94,9 @@ pub(crate) enum LeaseVerb {
         /// Revoke all leases that have no keys, also those that a client still renews.
         #[arg(long, conflicts_with = "id")]
         without_keys: bool,
+        /// Succeed if there is no such lease.
+        #[arg(long, conflicts_with = "without_keys")]
+        if_exists: bool,
         /// Change nothing; print how many keys would be deleted, or leases revoked.
         #[arg(long)]
         dry_run: bool,

@@ -87,7 +87,13 @@ pub(crate) enum UserVerb {
     /// Give a user a role; the role root makes it an administrator.
     Grant(MembershipArgs),
     /// Take a role from a user.
-    Revoke(MembershipArgs),
+    Revoke {
+        #[command(flatten)]
+        args: MembershipArgs,
+        /// Succeed if the user does not have the role.
+        #[arg(long)]
+        if_exists: bool,
+    },
     /// Set the password of a user, and invalidate its tokens.
     Password(PasswordArgs),
 }
@@ -152,7 +158,13 @@ pub(crate) enum RoleVerb {
     /// Let a role read or write keys, in addition to what it may do.
     Grant(PermissionArgs),
     /// Take back a right; name the keys as they were granted.
-    Revoke(PermissionArgs),
+    Revoke {
+        #[command(flatten)]
+        args: PermissionArgs,
+        /// Succeed if the role was not granted this right.
+        #[arg(long)]
+        if_exists: bool,
+    },
 }
 
 /// `role grant` and `role revoke`

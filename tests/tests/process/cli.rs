@@ -8,6 +8,7 @@ mod first_steps;
 mod formats;
 mod memory;
 mod pages;
+mod playbooks;
 mod prompt;
 mod resume;
 mod signals;

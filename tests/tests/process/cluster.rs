@@ -3,6 +3,7 @@
 mod catch_up;
 mod kill;
 mod learner_bundles;
+mod lost_disk;
 mod member;
 mod moves;
 mod quorum;

@@ -16,6 +16,7 @@ mod expiry;
 mod from_etcd;
 mod full_disk;
 mod install;
+mod intermediate;
 mod keys;
 mod live_page;
 mod locks;

@@ -26,11 +26,13 @@ pub(crate) struct Authorities {
 }
 
 impl Authorities {
-    /// Without `key_file`, the keys are in `ca.key` beside the certificates.
+    /// Without `key_file`, the keys are in `ca.key` beside the certificates. The certificate of an
+    /// intermediate CA follows its key, or the certificate of the user in `own_file`.
     pub(crate) fn load(
         cluster: ClusterId,
         ca_file: &Path,
         key_file: Option<&Path>,
+        own_file: Option<&Path>,
     ) -> Result<Authorities, Fault> {
         let key_file = key_file.map_or_else(|| ca_file.with_file_name("ca.key"), Path::to_owned);
         let wrong = |file: &Path, why: &dyn std::fmt::Display| {
@@ -40,7 +42,10 @@ impl Authorities {
         };
         let read = |file: &Path| fs::read_to_string(file).map_err(|error| wrong(file, &error));
         let ca_pem = read(ca_file)?;
-        let mut all = Authority::all_from_pem(cluster, &ca_pem, &read(&key_file)?)
+        let mut own = pem_blocks(&own_file.map(read).transpose()?.unwrap_or_default());
+        own.retain(|block| block.contains("BEGIN CERTIFICATE"));
+        let keys = [pem_blocks(&read(&key_file)?), own].concat().concat();
+        let mut all = Authority::all_from_pem(cluster, &ca_pem, &keys)
             .map_err(|error| wrong(&key_file, &error))?;
         // An authority that is in the file twice must not count as its own successor.
         let mut keys = BTreeSet::new();
@@ -115,6 +120,13 @@ impl Authorities {
     /// Creates the next authority, or loads the one of an interrupted replacement. It stays in a
     /// file of its own until all nodes trust it, so that it signs nothing before.
     pub(crate) fn successor(&self, cluster_name: &str) -> Result<Authority, Fault> {
+        let chain = self.newest().chain_pem();
+        if !chain.is_empty() && !chain.starts_with(&self.newest().own_pem()) {
+            return Err(Fault::usage(
+                "the key of an intermediate CA cannot replace the CA above it",
+            )
+            .with_help("kvctl cert renew, without --authority, renews the certificates"));
+        }
         let (file, cluster) = (self.successor_file(), self.newest().cluster());
         match &pem_blocks(&read_or_empty(&file)?)[..] {
             [] => {}
@@ -159,7 +171,12 @@ impl Authorities {
     fn store_certificates(&mut self, pem: &str) -> Result<(), Fault> {
         let stored = durable_file::update(&self.ca_file, pem.as_bytes(), 0o644);
         stored.map_err(|error| failed(&self.ca_file, &error))?;
-        *self = Authorities::load(self.newest().cluster(), &self.ca_file, Some(&self.key_file))?;
+        *self = Authorities::load(
+            self.newest().cluster(),
+            &self.ca_file,
+            Some(&self.key_file),
+            None,
+        )?;
         Ok(())
     }
 

@@ -19,7 +19,7 @@ use crate::document::failure::ErrorKind;
 use crate::document::files::Backup;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
-use crate::output::{View, record};
+use crate::output::{Printer, View, record};
 use crate::signals::Signals;
 
 pub(crate) async fn save(
@@ -48,6 +48,13 @@ pub(crate) async fn save(
     let summary = saved?;
     let saved = Saved { file, summary };
     Ok(Answer::confirmed(saved, &session.printer))
+}
+
+/// Verifies the backup that an earlier run has saved.
+pub(crate) fn keep(file: PathBuf, printer: &Printer) -> Result<Answer, Fault> {
+    let summary = backup::inspect(&file)?;
+    let why = format!("{} is a backup already", file.display());
+    Ok(Answer::unchanged(why, Saved { file, summary }, printer))
 }
 
 pub(crate) fn inspect(file: PathBuf) -> Result<Answer, Fault> {

@@ -56,7 +56,7 @@ fn load_authorities(files: &CertificateFiles, key: Option<&Path>) -> Result<Auth
     let own = fs::read_to_string(&files.cert).map_err(|error| wrong(&error))?;
     let own = read_certificate(&own).map_err(|error| wrong(&error))?;
     let owner = Identity::from_certificate(&own).map_err(|error| wrong(&error))?;
-    Authorities::load(owner.cluster(), &files.ca, key)
+    Authorities::load(owner.cluster(), &files.ca, key, Some(&files.cert))
 }
 
 fn shown(time: SystemTime) -> String {

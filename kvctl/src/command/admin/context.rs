@@ -32,8 +32,21 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
             Ok(done(format!("{name} is now the default"), &name, global))
         }
         ContextVerb::Show { name } => show(&contexts::read_known(&file)?, name),
-        ContextVerb::Remove { name, dry_run } => {
-            find(&contexts::read(&file)?.contexts, &name)?;
+        ContextVerb::Remove {
+            name,
+            if_exists,
+            dry_run,
+        } => {
+            match find(&contexts::read(&file)?.contexts, &name) {
+                Err(fault) if if_exists => {
+                    let facts = ContextChanged {
+                        ok: true,
+                        context: name,
+                    };
+                    return Ok(Answer::already(fault.what, facts, &Printer::new(global)));
+                }
+                found => found?,
+            };
             if dry_run {
                 let text = format!("would remove the context {name}; nothing was removed");
                 let facts = WouldRemoveContext {
@@ -54,12 +67,29 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
                 global,
             ))
         }
-        ContextVerb::Add { name } => share::add(&file, &name, global),
-        ContextVerb::Export { name, file: to } => {
+        ContextVerb::Add {
+            name,
+            if_not_exists,
+        } => share::add(&file, &name, if_not_exists, global),
+        ContextVerb::Export {
+            name,
+            file: to,
+            if_not_exists,
+        } => {
             let contexts = contexts::read_known(&file)?;
-            share::export(&name, find(&contexts.contexts, &name)?, to, global)
+            share::export(
+                &name,
+                find(&contexts.contexts, &name)?,
+                to,
+                if_not_exists,
+                global,
+            )
         }
-        ContextVerb::Import { file: from, name } => share::import(&file, &from, name, global),
+        ContextVerb::Import {
+            file: from,
+            name,
+            if_not_exists,
+        } => share::import(&file, &from, name, if_not_exists, global),
     }
 }
 

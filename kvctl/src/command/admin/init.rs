@@ -1,6 +1,9 @@
 //! `kvctl init`: creates the CA, one bundle with a certificate per node, and the
 //! administrator's certificate.
 
+mod existing;
+
+use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -13,16 +16,17 @@ use raft_net::ClusterId;
 use raft_net::pki::PkiError;
 use serde_json::Value;
 
-use crate::cli::InitArgs;
+use crate::cli::{Global, InitArgs};
+use crate::command::Answer;
 use crate::command::rights::http::open_door;
 use crate::connect::contexts_file;
 use crate::document::Document as _;
 use crate::document::cluster::{ClusterCreated, ClusterName, FoundingNode};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::View;
+use crate::output::{Printer, Sentence, View};
 
-pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
+pub(crate) fn init(args: &InitArgs, global: &Global) -> Result<Answer, Fault> {
     check_name(&args.name).map_err(|why| Fault::usage(format!("the cluster's name {why}")))?;
     let nodes = plan(&args.nodes, &args.http)?;
     let context_file = if args.no_context {
@@ -34,7 +38,19 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         .dir
         .clone()
         .unwrap_or_else(|| PathBuf::from(&args.name));
-    let founding = NewCluster::of(&args.name, nodes, args.days)?;
+    if args.if_not_exists && dir.join("admin.key").exists() {
+        let made = existing::read(args, &nodes, dir, context_file.as_deref())?;
+        let why = format!("cluster {} exists in {}", made.name, made.shown_dir());
+        if made.context.is_some() {
+            let (text, facts) = (format!("{why}; its context was added"), made.document());
+            return Ok(Answer::done(Sentence { text, facts }));
+        }
+        return Ok(Answer::unchanged(why, made, &Printer::new(global)));
+    }
+    let mut founding = NewCluster::of(&args.name, nodes, args.days)?;
+    if let Some(key) = &args.ca_key {
+        founding = below(founding, key, global)?;
+    }
     let extras = args.extras.to_extras();
     let closes_http = args.close_http || extras.opens_etcd() && args.http.is_empty();
     let founding = founding.with_extras(if closes_http {
@@ -47,7 +63,13 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         Some(file) => Some(add_context(file, &args.name, &dir, founding.nodes())?),
         None => None,
     };
-    Ok(Made {
+    if let Some(key) = &args.ca_key {
+        Printer::new(global).note(format_args!(
+            "note: ca.key is a copy of {}; without it, commands that sign need --ca-key",
+            key.display()
+        ));
+    }
+    Ok(Answer::done(Made {
         name: args.name.clone(),
         cluster: founding.cluster(),
         nodes: founding.nodes().to_vec(),
@@ -55,6 +77,20 @@ pub(crate) fn init(args: &InitArgs) -> Result<Made, Fault> {
         closes_http,
         dir,
         context,
+    }))
+}
+
+/// Lets the CA of `--ca` and `--ca-key` sign for the cluster.
+fn below(founding: NewCluster, key: &Path, global: &Global) -> Result<NewCluster, Fault> {
+    let chain = global.ca.as_deref();
+    let chain = chain.ok_or_else(|| Fault::usage("--ca-key needs the CA's certificate as --ca"))?;
+    let read = |file: &Path| {
+        fs::read_to_string(file)
+            .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
+    };
+    founding.below(&read(chain)?, &read(key)?).map_err(|error| {
+        Fault::usage(format!("{} with {}: {error}", chain.display(), key.display()))
+            .with_help("--ca needs the certificate of the key; the key must be PKCS#8 without a password, as openssl pkey writes it")
     })
 }
 
@@ -78,10 +114,11 @@ impl From<BootstrapError> for Fault {
 
 impl From<PkiError> for Fault {
     fn from(error: PkiError) -> Self {
-        Fault::new(
-            ExitCode::Internal,
-            format!("the certificates cannot be made: {error}"),
-        )
+        let code = match error {
+            PkiError::Unfit(_) => ExitCode::Usage,
+            _ => ExitCode::Internal,
+        };
+        Fault::new(code, format!("the certificates cannot be made: {error}"))
     }
 }
 
@@ -154,7 +191,7 @@ fn add_context(file: &Path, name: &str, dir: &Path, nodes: &[NewNode]) -> Result
 }
 
 /// The cluster that was created.
-pub(crate) struct Made {
+struct Made {
     name: String,
     cluster: ClusterId,
     dir: PathBuf,
@@ -213,6 +250,32 @@ impl Made {
         let warning = open_door(&Vec::from_iter(plain.map(|it| it.name.clone())))
             .filter(|_| is_on_servers)?;
         Some(format!("Warning: {warning}."))
+    }
+
+    fn document(&self) -> ClusterCreated {
+        let node = |node: &NewNode| FoundingNode {
+            name: node.name.clone(),
+            id: format!("{:016x}", node.id),
+            address: node.address.clone(),
+            listen: node.listen.to_string(),
+            http: node.http.map(|listen| listen.to_string()),
+            etcd: self
+                .extras
+                .etcd_of(&node.name)
+                .map(|listen| listen.to_string()),
+            bundle: bootstrap::bundle_file(&self.dir, &node.name)
+                .display()
+                .to_string(),
+        };
+        ClusterCreated {
+            cluster: ClusterName {
+                id: self.cluster.to_string(),
+                name: self.name.clone(),
+            },
+            dir: self.dir.display().to_string(),
+            nodes: self.nodes.iter().map(node).collect(),
+            context: self.context.as_ref().map(|_| self.name.clone()),
+        }
     }
 
     fn shown_dir(&self) -> String {
@@ -287,30 +350,7 @@ impl View for Made {
     }
 
     fn json(&self) -> Value {
-        let node = |node: &NewNode| FoundingNode {
-            name: node.name.clone(),
-            id: format!("{:016x}", node.id),
-            address: node.address.clone(),
-            listen: node.listen.to_string(),
-            http: node.http.map(|listen| listen.to_string()),
-            etcd: self
-                .extras
-                .etcd_of(&node.name)
-                .map(|listen| listen.to_string()),
-            bundle: bootstrap::bundle_file(&self.dir, &node.name)
-                .display()
-                .to_string(),
-        };
-        ClusterCreated {
-            cluster: ClusterName {
-                id: self.cluster.to_string(),
-                name: self.name.clone(),
-            },
-            dir: self.dir.display().to_string(),
-            nodes: self.nodes.iter().map(node).collect(),
-            context: self.context.as_ref().map(|_| self.name.clone()),
-        }
-        .to_json()
+        self.document().to_json()
     }
 }
 

@@ -1,10 +1,13 @@
 //! `kvctl member`: lists and changes the members of the cluster.
 
 mod awaited;
+mod entry;
 mod expiry;
+mod hosts;
 mod http_ports;
 mod new_node;
 mod remaining;
+mod repeated;
 pub(crate) mod token;
 
 use std::collections::BTreeSet;
@@ -16,6 +19,7 @@ use kvd_client::client::{Client, MemberList};
 use raft_net::ClusterId;
 use serde_json::Value;
 
+use self::entry::Entry;
 use self::remaining::check_remaining;
 use crate::cli::{Global, IdentityArgs, MemberVerb, NewNodeArgs};
 use crate::command::Answer;
@@ -70,8 +74,14 @@ pub(crate) async fn run(
         MemberVerb::Remove {
             nodes,
             confirm,
+            if_exists,
             dry_run,
-        } => remove(&client, global, session, &nodes, &confirm, dry_run).await,
+        } => {
+            remove(
+                &client, global, session, &nodes, &confirm, if_exists, dry_run,
+            )
+            .await
+        }
         MemberVerb::Update {
             nodes, local: true, ..
         } => update_local(&client, session, &nodes).await,
@@ -125,9 +135,19 @@ async fn remove(
     session: &Session,
     nodes: &[String],
     confirmed: &[String],
+    if_exists: bool,
     dry_run: bool,
 ) -> Result<Answer, Fault> {
     let names: BTreeSet<&String> = nodes.iter().collect();
+    let mut nodes = nodes.to_vec();
+    if if_exists {
+        let table = repeated::newest_table(client).await?;
+        let why = format!("no member is called {}", nodes.join(" or "));
+        nodes.retain(|name| repeated::has_name(&table, name));
+        if nodes.is_empty() {
+            return Ok(repeated::answer(why, &table, dry_run, session));
+        }
+    }
     let changes = || {
         let names = nodes.iter().cloned();
         names.map(|name| MemberRequest::Remove { name }).collect()
@@ -135,7 +155,7 @@ async fn remove(
     let done = format!("{} left for good", nodes.join(", "));
     if dry_run {
         let planned = change(client, changes(), true, done).await?;
-        check_remaining(nodes, session).await?;
+        check_remaining(&nodes, session).await?;
         return Ok(planned);
     }
     let cluster = client.connect().await?.cluster_name;
@@ -154,7 +174,7 @@ async fn remove(
                 .with_known("nothing was changed"),
         );
     }
-    check_remaining(nodes, session).await?;
+    check_remaining(&nodes, session).await?;
     let removing = format!("removing {}", nodes.join(", "));
     name_cluster(client, &session.printer, &removing).await?;
     change(client, changes(), false, done).await
@@ -205,6 +225,16 @@ async fn join(
     identity: &IdentityArgs,
     args: &NewNodeArgs,
 ) -> Result<Answer, Fault> {
+    let table = match replaces.is_some() || identity.if_not_exists {
+        true => repeated::newest_table(client).await?,
+        false => client.member_list().await?,
+    };
+    if identity.if_not_exists
+        && repeated::have_joined(nodes, replaces.as_ref(), &table, client, session).await?
+    {
+        let why = format!("the cluster has {}", nodes.join(", "));
+        return Ok(repeated::answer(why, &table, args.dry_run, session));
+    }
     if identity.token {
         let wanted = token::Wanted {
             nodes,
@@ -214,18 +244,19 @@ async fn join(
         };
         return token::create(&wanted, global, session, client).await;
     }
-    let table = client.member_list().await?;
     let mut new = new_node::plan(nodes, args, global, &table).await?;
     new_node::identify(&mut new, identity)?;
+    if identity.if_not_exists && replaces.is_none() {
+        new.retain(|it| repeated::find(&table, &it.node.name, &it.node.address).is_none());
+    }
     new_node::resume(&mut new, ClusterId(client.connect().await?.cluster), &table);
     if identity.id.is_empty() {
-        awaited::adopt(&mut new, &table, session).await?;
+        awaited::adopt(&mut new, replaces.as_ref(), &table, session).await?;
     }
-    let changes = || new.iter().map(|it| it.request(replaces.as_ref())).collect();
     // A dry run first: if the change is refused, no bundle with a private key is written.
-    let planned = client.change_members(changes(), true).await;
-    let planned = planned.map_err(|error| new_node::name_resumed(&new, error.into()));
-    let (before, after) = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
+    let planned = Entry::plan(&new, replaces.as_ref(), &table, client, session).await;
+    let planned = planned.map_err(|fault| new_node::name_resumed(&new, fault));
+    let entry = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
     new_node::check_files(&new)?;
     let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
     let is_adopted = new
@@ -237,32 +268,26 @@ async fn join(
             names.join(", "),
             match &replaces {
                 None if is_adopted => "unless it waits for member promote, it votes".to_owned(),
-                None => "votes".to_owned(),
-                Some(old) => format!("takes the place of {old}"),
+                Some(old) if !names.contains(&old.as_str()) => format!("takes the place of {old}"),
+                _ => "votes".to_owned(),
             }
         ),
         dry_run: args.dry_run,
-        before,
-        after,
+        before: entry.before,
+        after: entry.after,
         bundles: Vec::new(),
     };
     if args.dry_run {
         return Ok(Answer::done(changed));
     }
     if identity.id.is_empty() {
-        let trust = new_node::trust(session).await;
-        let bundles = new_node::bundles(&new, args, global, client, &table, &trust).await?;
+        let bundles = new_node::bundles(&new, args, global, client, &table, session).await?;
         expiry::lift(client, &new).await?;
         let terms = new_node::terms(session, &new).await?;
         new_node::write_bundles(&new, &bundles, &terms, &args.extras.to_extras())?;
     }
-    match client.change_members(changes(), false).await {
-        Ok((_, after)) => changed.after = after,
-        Err(error) => {
-            let fault = Fault::from(error);
-            return Err(new_node::remove_bundles(&new, fault));
-        }
-    }
+    let entered = entry.carry_out(client).await;
+    changed.after = entered.map_err(|fault| new_node::remove_bundles(&new, fault))?;
     changed.bundles = new.into_iter().filter_map(|node| node.bundle).collect();
     Ok(Answer::done(changed))
 }

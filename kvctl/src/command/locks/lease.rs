@@ -44,12 +44,30 @@ pub(crate) async fn run(
             let failed = signals.interrupt(keep_alive(&client, id, session)).await;
             failed.map_or(Ok(Answer::printed()), Err)
         }
-        LeaseVerb::Revoke { id, dry_run, .. } => match (id, dry_run) {
-            (Some(id), true) => preview_revoke(&client, id).await,
-            (Some(id), false) => revoke(&client, id, session).await,
-            (None, true) => keyless::preview(&client).await,
-            (None, false) => keyless::revoke(&client, global, &session.printer).await,
-        },
+        LeaseVerb::Revoke {
+            id: Some(id),
+            dry_run,
+            if_exists,
+            ..
+        } => {
+            let revoked = match dry_run {
+                true => preview_revoke(&client, id).await,
+                false => revoke(&client, id, session).await,
+            };
+            revoked.or_else(|fault| match fault.kind() {
+                ErrorKind::NoSuchLease { .. } if if_exists => {
+                    let facts = LeaseRevoked {
+                        id,
+                        deleted: 0,
+                        dry_run: dry_run.then_some(true),
+                    };
+                    Ok(Answer::already(fault.what, facts, &session.printer))
+                }
+                _ => Err(fault),
+            })
+        }
+        LeaseVerb::Revoke { dry_run: true, .. } => keyless::preview(&client).await,
+        LeaseVerb::Revoke { .. } => keyless::revoke(&client, global, &session.printer).await,
         LeaseVerb::List => list(&client).await,
         LeaseVerb::Show { id } => find(&client, id)
             .await

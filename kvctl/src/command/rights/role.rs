@@ -21,7 +21,7 @@ pub(crate) async fn run(
     global: &Global,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    if let RoleVerb::Grant(args) | RoleVerb::Revoke(args) = &verb {
+    if let RoleVerb::Grant(args) | RoleVerb::Revoke { args, .. } = &verb {
         // A wrong command line is reported without waiting for a cluster.
         permission::parse(args)?;
     }
@@ -46,7 +46,9 @@ pub(crate) async fn run(
         RoleVerb::List => Ok(list(&editor.table)),
         RoleVerb::Show { role } => show(&editor.table, role),
         RoleVerb::Grant(args) => grant(editor, &args.role, permission::parse(args)?).await,
-        RoleVerb::Revoke(args) => revoke(editor, &args.role, permission::parse(args)?).await,
+        RoleVerb::Revoke { args, if_exists } => {
+            revoke(editor, &args.role, permission::parse(args)?, *if_exists).await
+        }
     })
     .await
 }
@@ -93,7 +95,12 @@ async fn grant(
     Ok(editor.changed(text, Subject::Role(name)))
 }
 
-async fn revoke(editor: &Editor<'_>, name: &str, mut taken: Permission) -> Result<Answer, Fault> {
+async fn revoke(
+    editor: &Editor<'_>,
+    name: &str,
+    mut taken: Permission,
+    if_exists: bool,
+) -> Result<Answer, Fault> {
     let before = permissions_of(&editor.table, name)?;
     spell_as_stored(&mut taken, &editor.table, name);
     let (role, right) = (format!("role {}", named(name)), in_words(&taken));
@@ -104,6 +111,11 @@ async fn revoke(editor: &Editor<'_>, name: &str, mut taken: Permission) -> Resul
     if same.is_empty() {
         let fault = Fault::no(format!("{role} was not granted the right to {right}"));
         let known = others.iter().map(|it| format!("it may {it}"));
+        if if_exists {
+            known.for_each(|it| editor.printer.note(format!("note: {it}")));
+            let text = format!("{}; nothing was changed", fault.what);
+            return Ok(editor.changed(text, Subject::Role(name)));
+        }
         return Err(known
             .fold(fault, Fault::with_known)
             .with_help("name the keys as they were granted; kvctl role show lists them"));

@@ -46,7 +46,7 @@ pub(crate) async fn run(
         UserVerb::List => Ok(list(&editor.table)),
         UserVerb::Show { user } => show(editor, user).await,
         UserVerb::Grant(args) => grant(editor, args).await,
-        UserVerb::Revoke(args) => revoke(editor, args).await,
+        UserVerb::Revoke { args, if_exists } => revoke(editor, args, *if_exists).await,
         UserVerb::Password(args) => set_password(editor, args).await,
     })
     .await
@@ -121,13 +121,24 @@ async fn grant(editor: &Editor<'_>, args: &MembershipArgs) -> Result<Answer, Fau
     Ok(editor.changed(text, Subject::Both { user, role }))
 }
 
-async fn revoke(editor: &Editor<'_>, args: &MembershipArgs) -> Result<Answer, Fault> {
+async fn revoke(
+    editor: &Editor<'_>,
+    args: &MembershipArgs,
+    if_exists: bool,
+) -> Result<Answer, Fault> {
     let MembershipArgs { user, role } = args;
     let change = RightsChange::RevokeRole {
         user: user.clone(),
         role: role.clone(),
     };
-    editor.change(change).await?;
+    let changed = editor.client.change_rights(vec![change]).await;
+    match changed.map_err(super::table::fault)? {
+        Err(why @ RightsRefusal::RoleNotGranted(_)) if if_exists => {
+            let text = format!("{why}; nothing was changed");
+            return Ok(editor.changed(text, Subject::Both { user, role }));
+        }
+        changed => changed?,
+    }
     editor.note_if_off();
     let text = format!("user {} has lost the role {}", named(user), named(role));
     Ok(editor.changed(text, Subject::Both { user, role }))

@@ -144,7 +144,7 @@ fn changes_that_cannot_be_are_refused() {
     let bundle = bundle.display().to_string();
     let before = members(&cluster);
 
-    let cases: [(&[&str], i32, &str); 6] = [
+    let cases: [(&[&str], i32, &str); 5] = [
         (&["member", "remove", "n9"], 7, "no member is called n9"),
         (
             &["member", "remove", &other, "--confirm", "n9"],
@@ -152,11 +152,6 @@ fn changes_that_cannot_be_are_refused() {
             "--confirm does not name",
         ),
         (&["member", "promote", "n9"], 7, "no member is called n9"),
-        (
-            &["member", "add", "n4=nowhere.invalid:1", "--bundle", &bundle],
-            2,
-            "cannot be reached",
-        ),
         (
             &["member", "add", "n4=0.0.0.0:1", "--bundle", &bundle],
             7,

@@ -9,8 +9,8 @@ use kvd_api::protocol::Consistency;
 use kvd_api::rights::{OwnRights, RightsTable};
 use kvd_client::client::Client;
 use kvd_client::durable_file;
-use raft_net::Identity;
 use raft_net::pki::{CertificateFacts, PkiError, read_certificate};
+use raft_net::{Credentials, Identity};
 use serde_json::Value;
 
 use super::grant::{Grant, reserved};
@@ -20,7 +20,7 @@ use crate::command::Answer;
 use crate::command::rights::known::Known;
 use crate::command::rights::table::{self, AUTH_IS_OFF};
 use crate::command::rights::{user, whoami};
-use crate::connect::{Session, certificate_files};
+use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::Document as _;
 use crate::document::access::CertificateIssued;
 use crate::exit::ExitCode;
@@ -33,6 +33,12 @@ pub(super) async fn run(
     session: impl FnOnce() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let grant = Grant::of(args)?;
+    if args.if_not_exists
+        && let Some(issued) = existing(args, global)?
+    {
+        let why = format!("{} exists", issued.certificate.display());
+        return Ok(Answer::unchanged(why, issued, &Printer::new(global)));
+    }
     let mut issued = sign(args, global)?;
     let table = match &grant {
         Some(grant) => {
@@ -58,6 +64,34 @@ pub(super) async fn run(
     Ok(Answer::done(issued))
 }
 
+/// The files for the certificate and for its key.
+fn files_of(args: &IssueArgs) -> [PathBuf; 2] {
+    let dir = args.dir.clone().unwrap_or_default();
+    ["pem", "key"].map(|ending| dir.join(format!("{}.{ending}", args.name)))
+}
+
+/// The certificate that an earlier run has written for the same owner.
+fn existing(args: &IssueArgs, global: &Global) -> Result<Option<Issued>, Fault> {
+    let [certificate, key] = files_of(args);
+    if !certificate.exists() {
+        return Ok(None);
+    }
+    let ca = certificate_files(global)?.ca;
+    let present = Credentials::load_files(&ca, &certificate, &key).map_err(|error| {
+        credential_fault(error).with_known(format!("{} exists", certificate.display()))
+    })?;
+    let issued = Issued {
+        certificate,
+        key,
+        ca,
+        facts: CertificateFacts::of(present.certificate())?,
+        certificate_pem: String::new(),
+        key_pem: String::new(),
+        rights: None,
+    };
+    Ok(Some(issued).filter(|it| it.facts.name == args.name && it.is_admin() == args.admin))
+}
+
 fn sign(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
     let files = certificate_files(global)?;
     let authorities = load_authorities(&files, args.ca_key.as_deref())?;
@@ -70,10 +104,10 @@ fn sign(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
         return Err(Fault::usage(why));
     }
     let signed = signed?;
-    let dir = args.dir.clone().unwrap_or_default();
+    let [certificate, key] = files_of(args);
     Ok(Issued {
-        certificate: dir.join(format!("{}.pem", args.name)),
-        key: dir.join(format!("{}.key", args.name)),
+        certificate,
+        key,
         ca: files.ca,
         facts: CertificateFacts::of(&read_certificate(&signed.cert_pem)?)?,
         certificate_pem: signed.cert_pem,

@@ -51,10 +51,17 @@ pub(super) async fn run(
     let files = certificate_files(global)?;
     let mut authorities = load_authorities(&files, args.ca_key.as_deref())?;
     if authorities.replaced().is_empty() {
-        return Err(
-            Fault::no(format!("{}: no CA was replaced", files.ca.display()))
-                .with_help("kvctl cert renew --authority begins a replacement"),
-        );
+        let why = format!("{}: no CA was replaced", files.ca.display());
+        if args.if_exists {
+            let facts = AuthoritiesRetired {
+                ok: true,
+                dry_run: args.dry_run,
+                retired: Vec::new(),
+                nodes: Vec::new(),
+            };
+            return Ok(Answer::already(why, facts, &session.printer));
+        }
+        return Err(Fault::no(why).with_help("kvctl cert renew --authority begins a replacement"));
     }
     let client = session.client();
     let cluster = survey(&client, &authorities, session).await?;

@@ -22,12 +22,21 @@ const EXPORTED_BYTES_MAX: u64 = 1 << 20;
 /// First bytes of a node's bundle, which is easily mistaken for an exported context.
 const BUNDLE: &str = "kvd-bundle";
 
-pub(super) fn add(file: &Path, name: &str, global: &Global) -> Result<Answer, Fault> {
+pub(super) fn add(
+    file: &Path,
+    name: &str,
+    if_not_exists: bool,
+    global: &Global,
+) -> Result<Answer, Fault> {
     check_name(name).map_err(|why| Fault::usage(format!("the context's name {why}")))?;
     let context = context_from_flags(global)?;
     let credentials = Credentials::load_files(&context.ca, &context.cert, &context.key)
         .map_err(credential_fault)?;
     check_endpoints(&context.endpoints, Some(&credentials))?;
+    let present = contexts::read(file)?;
+    if if_not_exists && present.contexts.get(name) == Some(&context) {
+        return Ok(kept(name, &credentials, present.default.as_deref(), global));
+    }
     let is_default = contexts::add(file, name, context)?;
     Ok(added(name, &credentials, is_default, global))
 }
@@ -71,10 +80,25 @@ fn added(name: &str, credentials: &Credentials, is_default: bool, global: &Globa
     Answer::confirmed(Sentence { text, facts }, &Printer::new(global))
 }
 
+fn kept(name: &str, credentials: &Credentials, default: Option<&str>, global: &Global) -> Answer {
+    let facts = ContextAdded {
+        ok: true,
+        context: name.to_owned(),
+        default: default == Some(name),
+        identity: credentials.identity().to_string(),
+    };
+    Answer::already(
+        format!("the context {name} exists"),
+        facts,
+        &Printer::new(global),
+    )
+}
+
 pub(super) fn export(
     name: &str,
     known: &KnownContext,
     to: Option<PathBuf>,
+    if_not_exists: bool,
     global: &Global,
 ) -> Result<Answer, Fault> {
     let exported = read_files(name, known)?;
@@ -85,17 +109,29 @@ pub(super) fn export(
         Printer::new(global).note("this holds a secret key: anyone who has it can use the cluster");
         return Ok(Answer::printed());
     }
-    contexts::export(&to, &exported)
-        .map_err(|error| Fault::usage(format!("the context was not exported: {error}")))?;
     let shown = to.display();
-    let text = format!(
-        "wrote {shown}, which holds a secret key: anyone who has it can use the cluster\non the other machine: kvctl context import {shown}"
-    );
     let facts = ContextExported {
         ok: true,
         context: name.to_owned(),
         file: shown.to_string(),
     };
+    let is_it = |text: String| {
+        ExportedContext::decode(&text)
+            .is_ok_and(|it| it.name == name && it.certificate == exported.certificate)
+    };
+    // The export reports any other file that is in the way.
+    if if_not_exists && read(&to).is_ok_and(is_it) {
+        return Ok(Answer::already(
+            format!("{shown} exists"),
+            facts,
+            &Printer::new(global),
+        ));
+    }
+    contexts::export(&to, &exported)
+        .map_err(|error| Fault::usage(format!("the context was not exported: {error}")))?;
+    let text = format!(
+        "wrote {shown}, which holds a secret key: anyone who has it can use the cluster\non the other machine: kvctl context import {shown}"
+    );
     Ok(Answer::confirmed(
         Sentence { text, facts },
         &Printer::new(global),
@@ -125,6 +161,7 @@ pub(super) fn import(
     file: &Path,
     from: &Path,
     name: Option<String>,
+    if_not_exists: bool,
     global: &Global,
 ) -> Result<Answer, Fault> {
     let shown = match from == Path::new("-") {
@@ -142,6 +179,13 @@ pub(super) fn import(
     let name = name.unwrap_or_else(|| exported.name.clone());
     check_name(&name).map_err(|why| Fault::usage(format!("the context's name {why}")))?;
     let credentials = credentials_of(&exported).map_err(credential_fault)?;
+    let present = contexts::read(file)?;
+    if if_not_exists && let Some(Context { ca, cert, key, .. }) = present.contexts.get(&name) {
+        let own = Credentials::load_files(ca, cert, key).map_err(credential_fault)?;
+        if own.identity() == credentials.identity() {
+            return Ok(kept(&name, &own, present.default.as_deref(), global));
+        }
+    }
     let is_default = contexts::import(file, &name, &exported)?;
     if is_open_to_others(from) {
         Printer::new(global).note(format_args!(

@@ -9,16 +9,20 @@ use super::new_node::{NewNode, impatient_status};
 use crate::connect::Session;
 use crate::fault::Fault;
 
-/// Gives each node the id of the learner with its name and address, if there is one.
+/// Gives each node the id of the learner with its name and address, unless that is replaced.
 ///
 /// A learner that has run gets no second bundle: a second data directory would have forgotten what
 /// the first one acknowledged.
 pub(super) async fn adopt(
     nodes: &mut [NewNode],
+    replaces: Option<&String>,
     table: &MemberList,
     session: &Session,
 ) -> Result<(), Fault> {
-    for new in nodes.iter_mut().filter(|new| !new.is_resumed) {
+    for new in nodes
+        .iter_mut()
+        .filter(|new| !new.is_resumed && replaces != Some(&new.node.name))
+    {
         let is_it = |it: &&MemberLine| {
             let member = &it.address;
             is_learner(it) && member.name == new.node.name && member.address == new.node.address

@@ -15,6 +15,7 @@ use kvd_client::bundle::{Bundle, JoinTerms, RevokedTerms};
 use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList, NodeError};
 use raft_net::ClusterId;
 
+use super::hosts;
 use super::http_ports::HttpPorts;
 use crate::cli::{Global, IdentityArgs, NewNodeArgs};
 use crate::command::admin::authorities::Authorities;
@@ -24,9 +25,10 @@ use crate::command::trust::Trust;
 use crate::connect::{Session, authority_file};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+use crate::output::Printer;
 
 /// How long to wait for a member that may be lost, such as the one that is replaced.
-const SILENCE: Duration = Duration::from_secs(2);
+pub(super) const SILENCE: Duration = Duration::from_secs(2);
 
 /// A node that will join the cluster.
 pub(super) struct NewNode {
@@ -59,16 +61,22 @@ impl NewNode {
     }
 }
 
-/// Parses `NODE=ADDR`, and checks that the address can be resolved.
-pub(super) async fn address_of(text: &str) -> Result<(String, String), Fault> {
+/// Parses `NODE=ADDR`.
+pub(super) fn parse(text: &str) -> Result<(String, String), Fault> {
     let (name, address) = init::node_and_address(text)?;
     let address = bootstrap::with_port(address);
+    check_address(&address).map_err(|why| Fault::usage(format!("the address of {name} {why}")))?;
+    Ok((name.to_owned(), address))
+}
+
+/// Parses `NODE=ADDR`, and checks that the address can be resolved.
+pub(super) async fn address_of(text: &str) -> Result<(String, String), Fault> {
+    let (name, address) = parse(text)?;
     let wrong = |why: String| Fault::usage(format!("the address of {name} {why}"));
-    check_address(&address).map_err(wrong)?;
     let resolved = tokio::net::lookup_host(&address).await;
     let found = resolved.map(|mut addresses| addresses.next().is_some());
     match found {
-        Ok(true) => Ok((name.to_owned(), address)),
+        Ok(true) => Ok((name, address)),
         Ok(false) => Err(wrong(format!(
             "cannot be reached: {address} has no address"
         ))),
@@ -90,17 +98,22 @@ pub(super) async fn plan(
         .collect::<Result<BTreeMap<_, _>, _>>()?;
     // Without the CA directory, the HTTP ports of other machines are unknown.
     let ca = authority_file(global).unwrap_or_default();
-    // A learner that waits for its bundle has no port yet.
+    // A learner that waits for its bundle has no port yet, and a lost member leaves its port.
     let mut others = table.clone();
-    others.members.retain(|it| {
-        !nodes
-            .iter()
-            .any(|text| text.split('=').next() == Some(&it.address.name))
-    });
+    for text in nodes {
+        let (name, address) = parse(text)?;
+        others
+            .members
+            .retain(|it| it.address.name != name && it.address.address != address);
+    }
     let mut ports = HttpPorts::of(&others, ca.parent().unwrap_or(Path::new("")));
     let mut planned = Vec::new();
     for text in nodes {
-        let (name, address) = address_of(text).await?;
+        let (name, address) = parse(text)?;
+        // The name of a pod resolves only once it runs.
+        if let Err(Fault { what, .. }) = address_of(text).await {
+            Printer::new(global).note(format_args!("warning: {what}"));
+        }
         let mut node = bootstrap::NewNode::new(&name, &address)?;
         let listen = match given.remove(&name) {
             Some(listen) => {
@@ -189,7 +202,7 @@ pub(super) fn check_files(nodes: &[NewNode]) -> Result<(), Fault> {
         return Ok(());
     };
     Err(Fault::usage(format!(
-        "{file} exists, and is not a bundle for {name} at {address} in this cluster"
+        "{file} exists, and is not an unused bundle for {name} at {address} in this cluster"
     ))
     .with_known("nothing was changed")
     .with_help("move the file away, or name another one with --bundle"))
@@ -215,17 +228,29 @@ pub(super) async fn bundles(
     global: &Global,
     client: &Client,
     table: &MemberList,
-    trust: &Trust,
+    session: &Session,
 ) -> Result<Vec<Bundle>, Fault> {
     let greeting = client.connect().await?;
     let (cluster, name) = (ClusterId(greeting.cluster), &greeting.cluster_name);
-    let authorities = Authorities::load(cluster, &authority_file(global)?, args.ca_key.as_deref())?;
-    let authority = authorities.for_new_nodes(trust)?;
-    let extras = args.extras.to_extras();
+    let own = session.files().map(|files| files.cert.as_path());
+    let authorities = Authorities::load(
+        cluster,
+        &authority_file(global)?,
+        args.ca_key.as_deref(),
+        own,
+    )?;
+    let health = impatient(session).cluster_health().await;
+    let authority = authorities.for_new_nodes(&Trust::of(&health.survey))?;
+    let mut hosts = hosts::common(client, &health.status, &session.printer).await?;
+    hosts.extend_from_slice(&args.extras.host);
+    let extras = Extras::new(args.extras.etcd.clone(), hosts);
+    let stays = |member: &MemberAddress| {
+        new.iter()
+            .all(|it| it.node.name != member.name && it.node.address != member.address)
+    };
     let bundle = |it: &NewNode| {
         let present = table.members.iter().map(|member| member.address.clone());
-        let present = present.filter(|member| new.iter().all(|it| it.node.id != member.id));
-        let members = present.chain(new.iter().map(NewNode::member));
+        let members = present.filter(stays).chain(new.iter().map(NewNode::member));
         Ok(it
             .node
             .bundle_with(authority, name, members, true, args.days, &extras)?)
@@ -233,22 +258,17 @@ pub(super) async fn bundles(
     new.iter().map(bundle).collect()
 }
 
-/// The authorities of the nodes, without a long wait for members that do not answer.
-pub(super) async fn trust(session: &Session) -> Trust {
-    let impatient = session.client_with(ClientOptions {
+/// A client that does not wait long for members that do not answer.
+fn impatient(session: &Session) -> Client {
+    session.client_with(ClientOptions {
         timeout: SILENCE,
         ..session.options.clone()
-    });
-    Trust::of(&impatient.cluster_health().await.survey)
+    })
 }
 
 /// The status of the cluster, without a long wait for members that do not answer.
 pub(super) async fn impatient_status(session: &Session) -> Result<ClusterStatus, Fault> {
-    let impatient = session.client_with(ClientOptions {
-        timeout: SILENCE,
-        ..session.options.clone()
-    });
-    let mut status = impatient.cluster_status().await;
+    let mut status = impatient(session).cluster_status().await;
     if status.answers().next().is_none() {
         status = session.client().cluster_status().await;
     }

@@ -13,7 +13,8 @@ use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_client::client::Client;
 use serde_json::Value;
 
-use super::{awaited, change, expiry, new_node};
+use super::entry::Entry;
+use super::{Changed, awaited, change, expiry, new_node};
 use crate::cli::{Global, NewNodeArgs, TokenVerb};
 use crate::command::Answer;
 use crate::command::confirm::name_cluster;
@@ -101,27 +102,26 @@ pub(super) async fn create(
     }
     let table = client.member_list().await?;
     let mut new = new_node::plan(args.nodes, args.new, global, &table).await?;
-    awaited::adopt(&mut new, &table, session).await?;
-    let (name, changes) = (
-        &new[0].node.name,
-        vec![new[0].request(args.replaces.as_ref())],
-    );
-    if args.new.dry_run {
-        return change(client, changes, true, format!("{name} gets a token")).await;
-    }
+    awaited::adopt(&mut new, args.replaces.as_ref(), &table, session).await?;
+    let name = &new[0].node.name;
     // The cluster explains a name or address that is taken better than a bundle does.
-    let planned = client.change_members(changes.clone(), true).await;
-    planned.map_err(|error| awaited::name_learner(&new, &table, error.into()))?;
-    let trust = new_node::trust(session).await;
-    let bundles = new_node::bundles(&new, args.new, global, client, &table, &trust).await?;
+    let planned = Entry::plan(&new, args.replaces.as_ref(), &table, client, session).await;
+    let entry = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
+    if args.new.dry_run {
+        return Ok(Answer::done(Changed {
+            done: format!("{name} gets a token"),
+            dry_run: true,
+            before: entry.before,
+            after: entry.after,
+            bundles: Vec::new(),
+        }));
+    }
+    let bundles = new_node::bundles(&new, args.new, global, client, &table, session).await?;
     let terms = new_node::terms(session, &new).await?;
     let terms = args.new.extras.to_extras().terms_of(name, terms);
     expiry::set(client, new[0].member(), args.ttl, &session.printer).await?;
-    let changed = client
-        .change_members(changes, false)
-        .await
-        .map_err(Fault::from);
-    let (_, after) = changed.map_err(|fault| match fault.code == ExitCode::Unknown {
+    let changed = entry.carry_out(client).await;
+    let after = changed.map_err(|fault| match fault.code == ExitCode::Unknown {
         true => fault.with_help(format!(
             "if kvctl member list shows {name}, remove it; then try again"
         )),

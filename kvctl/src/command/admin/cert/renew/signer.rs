@@ -100,6 +100,7 @@ impl Signer<'_> {
             return Err(format!("it is valid until {ends}, which is later"));
         }
         let authority = self.authority_of(present);
+        let validity = authority.limit(validity).map_err(text)?;
         let renewed = authority.renew_with(&present.certificate, validity, changes);
         let outcome = Outcome::of(&present.facts, changes, validity.not_after);
         Ok((renewed.map_err(text)?, outcome))
