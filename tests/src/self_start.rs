@@ -109,7 +109,7 @@ impl SelfStarted {
                 let listed = self
                     .run(
                         node,
-                        "kvctl ls nothing --timeout 2s || [ $? = 1 ]; kvctl member list",
+                        "kvctl ls nothing --timeout 2s || [ $? = 1 ]; kvctl member list --timeout 2s",
                     )
                     .text();
                 listed.matches("voter").count() == self.nodes.len()

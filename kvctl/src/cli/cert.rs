@@ -35,7 +35,7 @@ pub(crate) enum CertVerb {
 /// `cert issue`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Writes NAME.pem and NAME.key. Until kvctl auth enable, every client may read and write all keys. --prefix and --role need a running cluster, and add to the rights of all certificates with this name."
+    after_help = "Writes NAME.pem and NAME.key. With KVD_CLUSTER_SECRET_FILE, the shared secret signs, and NAME.pem has the CA too. Until kvctl auth enable, every client may read and write all keys. --prefix and --role need a running cluster, and add to the rights of all certificates with this name."
 )]
 pub(crate) struct IssueArgs {
     /// Name of the person or program.
@@ -60,6 +60,12 @@ pub(crate) struct IssueArgs {
     /// Directory for the files; by default the current one.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
+    /// Write no file; print the certificate, the CA and the key as one PEM text.
+    #[arg(long, conflicts_with_all = ["dir", "if_not_exists"])]
+    pub(crate) stdout: bool,
+    /// Succeed if the files have such a certificate, and leave it and its rights as they are.
+    #[arg(long)]
+    pub(crate) if_not_exists: bool,
 }
 
 /// `cert revoke`
@@ -139,6 +145,9 @@ pub(crate) struct RetireArgs {
     /// Leave the nodes their keys. Whoever has the bundle of a node keeps its key then.
     #[arg(long)]
     pub(crate) keep_keys: bool,
+    /// Succeed if there is no CA to retire.
+    #[arg(long)]
+    pub(crate) if_exists: bool,
     /// Change nothing; print which CA would be retired on which nodes.
     #[arg(long)]
     pub(crate) dry_run: bool,

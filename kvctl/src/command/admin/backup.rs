@@ -20,7 +20,7 @@ use crate::document::failure::ErrorKind;
 use crate::document::files::Backup;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
-use crate::output::{View, record};
+use crate::output::{Printer, View, record};
 use crate::signals::Signals;
 
 pub(crate) async fn save(
@@ -79,6 +79,13 @@ pub(crate) async fn print(node: Option<&str>, session: &Session) -> Result<Answe
     scan.finish().map_err(damaged)?;
     client.close().await;
     Ok(Answer::printed())
+}
+
+/// Verifies the backup that an earlier run has saved.
+pub(crate) fn keep(file: PathBuf, printer: &Printer) -> Result<Answer, Fault> {
+    let summary = backup::inspect(&file)?;
+    let why = format!("{} is a backup already", file.display());
+    Ok(Answer::unchanged(why, Saved { file, summary }, printer))
 }
 
 pub(crate) fn inspect(file: PathBuf) -> Result<Answer, Fault> {

@@ -39,6 +39,9 @@ pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
         }
     };
     match verb {
+        CertVerb::Issue(args) if issue::secret_file(&args).is_some() => {
+            issue::run(&args, global, || Session::new(global, memory)).await
+        }
         CertVerb::Issue(args) => issue::run(&args, global, session).await,
         CertVerb::List => list::run(&any_session()?).await,
         CertVerb::Inspect { files } => list::inspect(&files),
@@ -56,7 +59,7 @@ fn load_authorities(files: &CertificateFiles, key: Option<&Path>) -> Result<Auth
     let own = fs::read_to_string(&files.cert).map_err(|error| wrong(&error))?;
     let own = read_certificate(&own).map_err(|error| wrong(&error))?;
     let owner = Identity::from_certificate(&own).map_err(|error| wrong(&error))?;
-    Authorities::load(owner.cluster(), &files.ca, key)
+    Authorities::load(owner.cluster(), &files.ca, key, Some(&files.cert))
 }
 
 fn shown(time: SystemTime) -> String {

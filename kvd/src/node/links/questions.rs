@@ -159,7 +159,10 @@ impl Questions {
                 let is_listed = shared.driver.members().iter().any(is_listed);
                 shared.admission.called_copy(from, other.start, is_listed);
             }
-            Ok(Some(other)) => self.meet(shared, from, &other),
+            Ok(Some(other)) => {
+                self.meet(shared, from, &other);
+                dial_newer_members(shared, from, &other);
+            }
             Ok(None) => tracing::warn!(from, "empty answer dropped"),
             Err(error) => tracing::warn!(from, %error, "answer dropped"),
         }
@@ -244,6 +247,20 @@ impl Questions {
     }
 }
 
+/// Makes links to members that an admitted peer knows, and that were added while this node was away.
+/// If one of them leads, the entry that adds it can arrive in no other way.
+fn dial_newer_members(shared: &Shared, from: u64, peer: &Standing) {
+    if !shared.admission.is_open(from) || peer.commit <= shared.driver.node().commit_index().0 {
+        return;
+    }
+    let (known, table) = (shared.driver.members(), shared.driver.store().members());
+    for member in &peer.members {
+        if table.get(member.id).is_none() && known.iter().all(|it| it.id != member.id) {
+            shared.endpoint.add_peer(member.id, &member.address);
+        }
+    }
+}
+
 fn answer_newcomer(shared: &mut Shared, question: Question) {
     let (name, id) = (question.asker().name(), question.from);
     let asked = match inquiry::decode::<inquiry::Inquiry>(&question.payload) {
@@ -258,7 +275,10 @@ fn answer_newcomer(shared: &mut Shared, question: Question) {
 
 fn addresses_to_ask(shared: &Shared, known: &Addresses) -> BTreeSet<String> {
     let own = shared.driver.node().id().0;
-    let is_here = |member: &MemberAddress| member.id == own || shared.admission.is_open(member.id);
+    // A node without a leader asks its peers too: the leader may be a member that it does not know.
+    let is_here = |member: &MemberAddress| {
+        member.id == own || shared.admission.is_open(member.id) && shared.driver.has_leader()
+    };
     let (here, away): (Vec<_>, Vec<_>) = shared.driver.members().into_iter().partition(is_here);
     let line = Line::of(&shared.admission.lineage().known);
     let table = shared.driver.store().members().iter();

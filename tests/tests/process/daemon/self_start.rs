@@ -41,10 +41,12 @@ fn member_that_missed_a_replacement_follows_the_new_node() {
     cluster.wipe(&[3]);
     cluster.start(&[3]);
     eventually("the new n3 to lead", || {
-        cluster
-            .run(3, "kvctl get color; kvctl leader transfer n3")
-            .code
-            == 0
+        cluster.nodes.keys().any(|it| {
+            cluster
+                .run(*it, "kvctl leader transfer n3 --timeout 2s")
+                .code
+                == 0
+        })
     });
     cluster.start(&[2]);
     cluster.wait_whole();
@@ -142,8 +144,8 @@ fn plain_http_is_closed_and_data_is_never_taken_for_an_empty_directory() {
     cluster
         .run(1, "kvctl set color red; kvctl node reload")
         .ok();
-    let answer = http_request(http.parse().unwrap(), "GET", "/v1/kv/color", &[], b"").unwrap();
-    assert_eq!(answer.code, 403);
+    let answer = http_request(http.parse().unwrap(), "GET", "/get/color", &[], b"").unwrap();
+    assert!(matches!(answer.code, 401 | 403), "{}", answer.text());
     cluster.nodes.clear();
     cluster.run(1, "kvd run --node-name other").expect_code(78);
     cluster

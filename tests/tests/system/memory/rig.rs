@@ -192,7 +192,31 @@ impl Rig {
     pub(super) fn start_stopped(&mut self) {
         self.note("the stopped nodes start");
         self.cluster.start_all();
-        (0..self.cluster.nodes.len()).for_each(|node| self.probe(node, "/readyz"));
+        (0..self.cluster.nodes.len()).for_each(|node| self.wait_ready(node));
+    }
+
+    /// A snapshot advances by one small window per round trip, and in a storm those depend on the
+    /// machine. So the patience begins again when more of one has arrived than ever before.
+    fn wait_ready(&self, node: usize) {
+        let node = &self.cluster.nodes[node];
+        let mut most_bytes = 0;
+        let mut attempt = || {
+            let answer = node.get("/readyz");
+            let files = std::fs::read_dir(node.data().join("snapshots"))
+                .into_iter()
+                .flatten()
+                .flatten();
+            let bytes: u64 = files.flat_map(|it| it.metadata()).map(|it| it.len()).sum();
+            match answer {
+                Some(answer) if answer.code == 200 => Ok(true),
+                _ if bytes > most_bytes => {
+                    most_bytes = bytes;
+                    Ok(false)
+                }
+                other => Err((bytes, other.map(|answer| answer.text()))),
+            }
+        };
+        while !self.insist(&format!("/readyz of {}", node.name), &mut attempt) {}
     }
 
     pub(super) fn restart_all(&mut self) {

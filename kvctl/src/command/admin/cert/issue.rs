@@ -9,8 +9,8 @@ use kvd_api::protocol::Consistency;
 use kvd_api::rights::{OwnRights, RightsTable};
 use kvd_client::client::Client;
 use kvd_client::durable_file;
-use raft_net::Identity;
-use raft_net::pki::{CertificateFacts, PkiError, read_certificate};
+use raft_net::pki::{Authority, CertificateFacts, PkiError, SharedSecret, read_certificate};
+use raft_net::{Access, ClusterId, Credentials, Identity};
 use serde_json::Value;
 
 use super::grant::{Grant, reserved};
@@ -20,7 +20,7 @@ use crate::command::Answer;
 use crate::command::rights::known::Known;
 use crate::command::rights::table::{self, AUTH_IS_OFF};
 use crate::command::rights::{user, whoami};
-use crate::connect::{Session, certificate_files};
+use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::Document as _;
 use crate::document::access::CertificateIssued;
 use crate::exit::ExitCode;
@@ -30,10 +30,19 @@ use crate::output::{Printer, View, record};
 pub(super) async fn run(
     args: &IssueArgs,
     global: &Global,
-    session: impl FnOnce() -> Result<Session, Fault>,
+    session: impl Fn() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let grant = Grant::of(args)?;
-    let mut issued = sign(args, global)?;
+    if args.if_not_exists
+        && let Some(issued) = existing(args, global)?
+    {
+        let why = format!("{} exists", issued.certificate.display());
+        return Ok(Answer::unchanged(why, issued, &Printer::new(global)));
+    }
+    let mut issued = match secret_file(args) {
+        Some(file) => sign_with_secret(args, &file, &session()?).await?,
+        None => sign_with_key(args, global)?,
+    };
     let table = match &grant {
         Some(grant) => {
             let client = session()?.client();
@@ -55,13 +64,77 @@ pub(super) async fn run(
         grant.is_some(),
         &Printer::new(global),
     );
+    if args.stdout {
+        crate::output::write((issued.certificate_pem + &issued.key_pem).as_bytes())?;
+        return Ok(Answer::printed());
+    }
     Ok(Answer::done(issued))
 }
 
-fn sign(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
+/// The shared secret of the node whose environment this process has, unless a key is named.
+pub(super) fn secret_file(args: &IssueArgs) -> Option<PathBuf> {
+    let file = std::env::var_os("KVD_CLUSTER_SECRET_FILE")?;
+    (!file.is_empty() && args.ca_key.is_none()).then(|| file.into())
+}
+
+/// The files for the certificate and for its key.
+fn files_of(args: &IssueArgs) -> [PathBuf; 2] {
+    let dir = args.dir.clone().unwrap_or_default();
+    ["pem", "key"].map(|ending| dir.join(format!("{}.{ending}", args.name)))
+}
+
+/// The certificate that an earlier run has written for the same owner.
+fn existing(args: &IssueArgs, global: &Global) -> Result<Option<Issued>, Fault> {
+    let [certificate, key] = files_of(args);
+    if !certificate.exists() {
+        return Ok(None);
+    }
+    let ca = match secret_file(args) {
+        Some(_) => certificate.clone(),
+        None => certificate_files(global)?.ca,
+    };
+    let present = Credentials::load_files(&ca, &certificate, &key).map_err(|error| {
+        credential_fault(error).with_known(format!("{} exists", certificate.display()))
+    })?;
+    let issued = Issued {
+        certificate,
+        key,
+        ca,
+        facts: CertificateFacts::of(present.certificate())?,
+        certificate_pem: String::new(),
+        key_pem: String::new(),
+        rights: None,
+        has_files: !args.stdout,
+    };
+    Ok(Some(issued).filter(|it| it.facts.name == args.name && it.is_admin() == args.admin))
+}
+
+async fn sign_with_secret(
+    args: &IssueArgs,
+    file: &Path,
+    session: &Session,
+) -> Result<Issued, Fault> {
+    let client = session.client();
+    let cluster = ClusterId(client.connect().await?.cluster);
+    client.close().await;
+    let secret = SharedSecret::load(file, Access::Group, cluster).map_err(Fault::usage)?;
+    let [certificate, _] = files_of(args);
+    let mut issued = sign(args, secret.signer(), certificate)?;
+    issued.certificate_pem += &secret.ca_pem();
+    Ok(issued)
+}
+
+fn sign_with_key(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
     let files = certificate_files(global)?;
     let authorities = load_authorities(&files, args.ca_key.as_deref())?;
-    let authority = authorities.newest();
+    let mut issued = sign(args, authorities.newest(), files.ca)?;
+    if args.stdout {
+        issued.certificate_pem += &authorities.trusted_pem();
+    }
+    Ok(issued)
+}
+
+fn sign(args: &IssueArgs, authority: &Authority, ca: PathBuf) -> Result<Issued, Fault> {
     let signed = match args.admin {
         true => authority.issue_admin(&args.name, args.days),
         false => authority.issue_client(&args.name, args.days),
@@ -70,15 +143,16 @@ fn sign(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
         return Err(Fault::usage(why));
     }
     let signed = signed?;
-    let dir = args.dir.clone().unwrap_or_default();
+    let [certificate, key] = files_of(args);
     Ok(Issued {
-        certificate: dir.join(format!("{}.pem", args.name)),
-        key: dir.join(format!("{}.key", args.name)),
-        ca: files.ca,
+        certificate,
+        key,
+        ca,
         facts: CertificateFacts::of(&read_certificate(&signed.cert_pem)?)?,
         certificate_pem: signed.cert_pem,
         key_pem: signed.key_pem,
         rights: None,
+        has_files: !args.stdout,
     })
 }
 
@@ -143,6 +217,8 @@ struct Issued {
     facts: CertificateFacts,
     certificate_pem: String,
     key_pem: String,
+    /// False if it is only printed.
+    has_files: bool,
     /// `None` if the cluster was not told of it.
     rights: Option<OwnRights>,
 }
@@ -153,6 +229,9 @@ impl Issued {
     }
 
     fn store(&self) -> Result<(), Fault> {
+        if !self.has_files {
+            return Ok(());
+        }
         create(&self.key, &self.key_pem, 0o600)?;
         create(&self.certificate, &self.certificate_pem, 0o644).inspect_err(|_| {
             // Without its certificate the key is useless.
@@ -163,6 +242,7 @@ impl Issued {
     fn remove(&self) -> Result<(), Fault> {
         [&self.key, &self.certificate]
             .into_iter()
+            .filter(|_| self.has_files)
             .try_for_each(|file| {
                 fs::remove_file(file).map_err(|error| {
                     let what = format!("{} has no rights, and cannot be removed", file.display());
