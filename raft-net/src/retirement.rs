@@ -12,7 +12,7 @@ use rustls_pki_types::CertificateDer;
 use crate::dial;
 use crate::endpoint::Shared;
 use crate::handshake::close_code;
-use crate::identity::{Identity, node_dns_name};
+use crate::identity::node_dns_name;
 use crate::link::ask_fingerprint;
 use crate::named::identity_of;
 use crate::peer::{Link, close};

@@ -202,7 +202,7 @@ impl Rig {
         let mut most_bytes = 0;
         let mut attempt = || {
             let answer = node.get("/readyz");
-            let files = std::fs::read_dir(node.data().join("snapshots"))
+            let files = std::fs::read_dir(node.data_dir().join("snapshots"))
                 .into_iter()
                 .flatten()
                 .flatten();
