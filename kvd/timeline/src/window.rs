@@ -25,7 +25,7 @@ pub enum Presence {
     Ended,
     /// The reader knows that its process is paused.
     Paused,
-    /// It was not asked. Its records come from its data directory.
+    /// It was not asked. Any records come from its data directory.
     NotAsked,
 }
 

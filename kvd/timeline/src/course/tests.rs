@@ -151,6 +151,18 @@ fn removal_that_was_undone_has_no_mark() {
 }
 
 #[test]
+fn pause_before_the_first_leader_is_not_the_title() {
+    let elected = role("candidate", "leader", 1, "election_won");
+    let first = [
+        (900, r#""paused","ms":211"#),
+        (990, r#""votes_asked","term":1"#),
+        (1_000, &elected),
+    ];
+    let title = |n1| since(0, vec![n1, follower("n2", &[])]).headline();
+    assert_eq!(title(records("n1", &first, &[])), title(leader(&[])));
+}
+
+#[test]
 fn pause_of_all_nodes_names_them_and_hides_the_leader() {
     let pause = [(13_000, r#""paused","ms":3000"#)];
     let nodes = vec![leader(&pause), follower("n2", &pause)];

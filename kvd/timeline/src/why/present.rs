@@ -70,14 +70,29 @@ impl Facts<'_> {
         }
     }
 
-    /// The members that do not answer.
+    /// The members that do not answer, or could not be asked.
     fn away(&self) -> Option<String> {
         let index = &self.index;
         let is_member = |lane: &usize| self.membership.is_member(*lane, index.end_us);
-        let lanes = index
-            .lanes()
-            .filter(|it| index.is_away(*it) && is_member(it));
-        let names: Vec<&str> = lanes.map(|lane| index.name(lane)).collect();
-        clause(&names, "does not answer", "do not answer")
+        let names = |has_it: &dyn Fn(usize) -> bool| -> Vec<&str> {
+            let lanes = index.lanes().filter(|it| has_it(*it) && is_member(it));
+            lanes.map(|lane| index.name(lane)).collect()
+        };
+        let is_unasked =
+            |lane| index.story.presence(lane) == Presence::NotAsked && index.own(lane).is_empty();
+        let silent = clause(
+            &names(&|it| index.is_away(it)),
+            "does not answer",
+            "do not answer",
+        );
+        let unasked = clause(
+            &names(&is_unasked),
+            "was not reached from here",
+            "were not reached from here",
+        );
+        silent
+            .into_iter()
+            .chain(unasked)
+            .reduce(|one, other| format!("{one}; {other}"))
     }
 }

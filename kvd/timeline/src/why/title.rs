@@ -40,7 +40,13 @@ impl Facts<'_> {
             return (self.without_reign(), None);
         };
         let weight = |it: &&Mark| (it.trouble != Trouble::Removed, it.to_us - it.from_us);
-        match (course.marks.iter().max_by_key(weight), starts.first()) {
+        // What was over before a new cluster had its first leader has delayed no write.
+        let founded_us = starts
+            .first()
+            .and(course.reigns.first())
+            .map(|it| it.from_us);
+        let marks = course.marks.iter().filter(|it| Some(it.to_us) > founded_us);
+        match (marks.max_by_key(weight), starts.first()) {
             (Some(mark), _) => (self.with_trouble(&course, mark, reign), Some(mark.from_us)),
             (None, Some(start)) => (start.explanation.text.clone(), None),
             (None, None) => (self.without_trouble(reign), None),
