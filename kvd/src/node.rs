@@ -31,6 +31,7 @@ mod outlet;
 mod replies;
 mod shared;
 mod tls;
+mod tunnels;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

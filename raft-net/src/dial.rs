@@ -35,12 +35,26 @@ pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
     let options = &shared.options;
     let mut backoff = Backoff::new(options.backoff_first, options.backoff_max, rand::random());
     let mut reported = None;
+    let mut last_problem = None;
     while !peer.is_removed() {
         let outcome = if peer.is_up() {
             Ok(wait_down(&peer).await)
         } else {
             attempt(&shared, &peer, backoff.attempts()).await
         };
+        let problem = match &outcome {
+            Err(HandshakeError::Address(why)) => Some(why.clone()),
+            _ => None,
+        };
+        if problem != last_problem {
+            last_problem.clone_from(&problem);
+            shared
+                .emit(NetEvent::AddressProblem {
+                    id: peer.id,
+                    problem,
+                })
+                .await;
+        }
         match outcome {
             Ok(lived) => {
                 reported = None;
@@ -215,7 +229,7 @@ async fn addresses_of(shared: &Shared, peer: &Peer) -> Result<Vec<SocketAddr>, H
     if found.is_empty() {
         let local = shared.local_addr;
         let unreachable =
-            || format!("no route to {configured} from {local}; the other node must dial");
+            || format!("{configured}: no route from {local}; the other node must dial");
         return Err(HandshakeError::Address(fault.unwrap_or_else(unreachable)));
     }
     Ok(found)
@@ -262,12 +276,12 @@ fn event_of(shared: &Shared, peer: &Peer, error: &HandshakeError) -> Option<NetE
             refusal: *refusal,
         }),
         HandshakeError::Refused(refusal) => Some(refused(refusal.to_string())),
-        HandshakeError::Closed(_)
-        | HandshakeError::Hello(_)
-        | HandshakeError::Frame(_)
-        | HandshakeError::Address(_) => Some(refused(error.to_string())),
+        HandshakeError::Closed(_) | HandshakeError::Hello(_) | HandshakeError::Frame(_) => {
+            Some(refused(error.to_string()))
+        }
         HandshakeError::TimedOut
         | HandshakeError::NoAnswer
+        | HandshakeError::Address(_)
         | HandshakeError::Surplus
         | HandshakeError::Replaced
         | HandshakeError::Stopping => None,

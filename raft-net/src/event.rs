@@ -85,6 +85,14 @@ pub enum NetEvent {
         /// The peer's hello.
         hello: Hello,
     },
+    /// A peer cannot be dialled, because its name does not resolve or there is no route. Only changes
+    /// are reported.
+    AddressProblem {
+        /// The peer.
+        id: u64,
+        /// The address and what is wrong with it; `None` when the problem is over.
+        problem: Option<String>,
+    },
     /// The link ended. Queued messages are lost.
     PeerDown {
         /// The peer.

@@ -83,6 +83,8 @@ features! {
     NOTES = (7, 6, 6, 6);
     /// Keys are revoked, plain HTTP can be closed, and present values keep their authors.
     GUARD = (7, 6, 6, 6);
+    /// A client reaches a member through another one.
+    TUNNELS = (7, 6, 6, 6);
 }
 
 impl Feature {

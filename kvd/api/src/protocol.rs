@@ -443,6 +443,13 @@ pub enum Request {
         /// How long the client waits for the response.
         timeout_ms: u32,
     },
+    /// Passes all later requests of this stream on to another member, with the rights of the caller.
+    /// No other request may be in flight. Response: [`Response::Done`]. The stream ends with the link
+    /// between the two nodes.
+    Tunnel {
+        /// The id of that member.
+        member: u64,
+    },
 }
 
 impl Request {

@@ -61,6 +61,8 @@ pub enum Part {
     Survey,
     /// The program that runs the node.
     Owner,
+    /// The tunnels to other members.
+    Tunnels,
 }
 
 /// How metrics count a request.
@@ -139,6 +141,8 @@ impl Request {
             Request::Memory => row(Status, Feature::ACCOUNT, Nothing),
             Request::Line => row(Status, Feature::CALLS, Nothing),
             Request::Events { .. } => row(Status, Feature::EVENTS, Nothing).by(Part::Events),
+            // The other member decides the rights for each request in the tunnel.
+            Request::Tunnel { .. } => row(Status, Feature::TUNNELS, Nothing).by(Part::Tunnels),
             Request::Vitals | Request::Survey => {
                 row(Status, Feature::SURVEY, Nothing).by(Part::Survey)
             }

@@ -567,6 +567,8 @@ impl Driver {
             PeerMessage::Memory(report) => _ = replica.memory.note(from, report),
             // Handled by the admission, before the driver.
             PeerMessage::Lineage(_) => {}
+            // Handled by the caller, which has the streams of clients.
+            PeerMessage::Tunnel(..) => {}
             // Handled by the caller, which dials.
             PeerMessage::Addresses(_) => {}
             // Handled by the caller, which serves HTTP.

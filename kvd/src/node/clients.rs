@@ -203,6 +203,11 @@ impl Clients {
         Reply { id, outlet }
     }
 
+    /// Leaves all further answers to the caller. The stream ends when the outlet is dropped.
+    pub(super) fn detach(&mut self, client: ClientId) -> Option<Outlet> {
+        self.outlets.remove(&client)
+    }
+
     pub(super) fn forget(&mut self, client: ClientId) {
         self.outlets.remove(&client);
     }

@@ -43,6 +43,7 @@ use super::replies::Replies;
 use super::shared::Shared;
 use super::tls::certificates::Certificates;
 use super::tls::revocations::Revocations;
+use super::tunnels::Tunnels;
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 use kvd_core::tick::TICK_MS;
@@ -111,6 +112,7 @@ struct EventLoop {
     etcd: Option<etcd::Listener>,
     backups: Backups,
     links: Links,
+    tunnels: Tunnels,
     commits: CommitNotices,
     replies: Replies,
     memory: Memory,

@@ -135,6 +135,8 @@ pub enum Note {
     /// The time in milliseconds since 1970. It dates changes and ends join tokens. Without this
     /// note, changes have neither author nor time.
     TimeOfDay(u64),
+    /// Why a peer cannot be dialled, such as a name that does not resolve; `None` when that is over.
+    AddressProblem(NodeId, Option<String>),
     /// An earlier start has applied a change of the rights at this index.
     RightsSeenAt(u64),
     /// The cluster was founded with plain HTTP closed. As its leader, this node writes that into the log.

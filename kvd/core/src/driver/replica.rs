@@ -79,6 +79,8 @@ pub(crate) struct Replica {
     pub(super) versions: Versions,
     /// Members that do not take part.
     pub(super) outsiders: Outsiders,
+    /// Why peers cannot be dialled. They may well be running.
+    pub(super) address_problems: BTreeMap<NodeId, String>,
     /// A peer has reported that this node was removed.
     pub(super) told_removed: bool,
     /// The state of this node has diverged from that of the majority, and is being rebuilt.
@@ -127,6 +129,7 @@ impl Replica {
             links: BTreeSet::new(),
             versions: Versions::default(),
             outsiders: Outsiders::default(),
+            address_problems: BTreeMap::new(),
             told_removed: false,
             is_quarantined: false,
             is_vacant: false,
@@ -245,6 +248,14 @@ impl Replica {
         let mut names: Vec<String> = awaited.iter().map(name).collect();
         names.sort();
         let names = (!names.is_empty()).then(|| names.join(", "))?;
+        if let Some(why) = awaited
+            .iter()
+            .find_map(|(id, _)| self.address_problems.get(&NodeId(*id)))
+        {
+            return Some(format!(
+                "this node has no data yet, and waits for {names}, but cannot dial {why}"
+            ));
+        }
         Some(format!(
             "this node has no data yet, and waits for {names}: all founding members must meet once before a new cluster serves. \
              Start {names}. If the cluster has served before and no majority of its old nodes can return, go on from one that is left: \

@@ -13,3 +13,4 @@ pub mod records;
 pub mod relay;
 pub mod report;
 pub mod standing;
+pub mod tunnel;

@@ -9,8 +9,8 @@ use crate::exit::Failure;
 use crate::node::clients::NewClient;
 use crate::node::gate::Proof;
 use crate::node::known_problems;
-use kvd_core::driver::Input;
-use kvd_core::peers::wire::peer;
+use kvd_core::driver::{Input, Note};
+use kvd_core::peers::wire::peer::{self, PeerMessage};
 
 impl EventLoop {
     pub(super) fn handle_network(&mut self, event: NetEvent) -> Result<(), Failure> {
@@ -25,7 +25,18 @@ impl EventLoop {
                 tracing::info!(peer = id, reason, "link down");
                 self.observer.record_farewell(shared, id, &reason);
                 self.observer.record_link(shared, id, false);
+                self.tunnels.peer_down(id);
                 self.links.peer_down(shared, id)?;
+            }
+            NetEvent::AddressProblem { id, problem } => {
+                if let Some(reason) = &problem
+                    && shared.problems.is_new(&format!("address of {id}"), reason)
+                {
+                    tracing::warn!(peer = id, reason, "peer cannot be dialled");
+                }
+                shared
+                    .driver
+                    .step(Note::AddressProblem(NodeId(id), problem).into());
             }
             NetEvent::Client(stream) => self.serve_stream(stream),
             NetEvent::Snapshot(incoming) if !shared.admission.is_open(incoming.from()) => {
@@ -52,6 +63,10 @@ impl EventLoop {
     fn handle_message(&mut self, from: u64, payload: Bytes) -> Result<(), Failure> {
         let (shared, recorder) = (&mut self.shared, &self.observer.recorder);
         match peer::decode(shared.cluster, payload) {
+            Ok(PeerMessage::Tunnel(number, step)) if shared.admission.is_open(from) => {
+                self.tunnels
+                    .receive(shared, &mut self.clients, from, number, step);
+            }
             Ok(message) => {
                 if let Some(message) = self.links.receive(shared, recorder, from, message)? {
                     let from = NodeId(from);

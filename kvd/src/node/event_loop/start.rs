@@ -38,6 +38,7 @@ use crate::node::replies::Replies;
 use crate::node::shared::Shared;
 use crate::node::tls::certificates::Certificates;
 use crate::node::tls::revocations::Revocations;
+use crate::node::tunnels::Tunnels;
 use kvd_core::storage::identity::FIRST_EPOCH;
 
 /// Events of tasks that may wait for the loop. A full channel slows down these tasks, and with them
@@ -206,6 +207,7 @@ impl EventLoop {
         };
         observer.record_start(&shared, follows_recovery);
         Ok(EventLoop {
+            tunnels: Tunnels::new(gate.clone(), inbox.clone()),
             shared,
             queues: Queues {
                 reports,

@@ -88,6 +88,7 @@ impl EventLoop {
         let event = queued.event;
         if let Input::ClientGone(id) = &event {
             self.clients.forget(*id);
+            self.tunnels.forget(*id);
             self.observer.tally.forget(*id);
             self.backups.streams.forget(*id);
         }
@@ -109,7 +110,13 @@ impl EventLoop {
             self.clients.attach(client, outlet);
         }
         for frame in std::iter::once(frame).chain(queued.following) {
-            self.handle_request(client, &principal, frame, waited);
+            let (shared, clients) = (&self.shared, &mut self.clients);
+            if let Some(frame) = self
+                .tunnels
+                .divert(shared, clients, client, &principal, frame)
+            {
+                self.handle_request(client, &principal, frame, waited);
+            }
         }
     }
 

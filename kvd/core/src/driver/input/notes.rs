@@ -14,6 +14,8 @@ impl Driver {
             Note::ClientSlow(client) => _ = replica.readers.slow.insert(client),
             Note::ClientCaughtUp(client) => _ = replica.readers.slow.remove(&client),
             Note::Outsiders(outsiders) => replica.outsiders = outsiders,
+            Note::AddressProblem(peer, Some(why)) => _ = replica.address_problems.insert(peer, why),
+            Note::AddressProblem(peer, None) => _ = replica.address_problems.remove(&peer),
             Note::PeerRefused(peer) => replica.node.on_peer_refused(peer),
             Note::MemberMoved { member, from, to } => {
                 self.members.note_moved(member, &from, &to, replica)

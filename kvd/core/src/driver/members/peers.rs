@@ -61,7 +61,11 @@ impl Peers {
             Some(concern(*id, text))
         });
         let awaited = replica.outsiders.awaited.iter().map(|(id, is_older)| {
-            let how = if *is_older { "upgrade it" } else { "start it" };
+            let how = match replica.address_problems.get(&NodeId(*id)) {
+                _ if *is_older => "upgrade it".to_owned(),
+                Some(why) => format!("{} cannot dial {why}", replica.options.name),
+                None => "start it".to_owned(),
+            };
             let text = format!(
                 "awaited: all founding members must meet once before a new cluster serves; {how}"
             );

@@ -29,6 +29,7 @@ use super::memory::MemoryReport;
 use super::records::{RecentRecords, RecordsAsk};
 use super::relay::RelayedChange;
 use super::report::MemberReport;
+use super::tunnel::TunnelStep;
 
 mod head;
 #[cfg(test)]
@@ -129,6 +130,8 @@ pub enum PeerMessage {
     Memory(MemoryReport),
     /// The clock of the sender, in milliseconds since 1970. Version 6.
     TimeOfDay(u64),
+    /// A step of the tunnel with this number. Version 6.
+    Tunnel(u64, TunnelStep),
 }
 
 impl PeerMessage {
@@ -250,6 +253,7 @@ enum Head<'a> {
     },
     Memory(MemoryReport),
     TimeOfDay(u64),
+    Tunnel(u64, TunnelStep),
 }
 
 impl Head<'_> {
@@ -265,6 +269,7 @@ impl Head<'_> {
             Head::StateHash(_) | Head::StateAsk { .. } => Feature::STATE_HASH,
             Head::UseReserve => Feature::RESERVE,
             Head::TimeOfDay(_) => Feature::NOTES,
+            Head::Tunnel(..) => Feature::TUNNELS,
             Head::Memory(_) => Feature::MEMORY,
             Head::Vitals(_) => Feature::SURVEY,
             Head::Relay(_) | Head::RelayReply { .. } => Feature::RELAY,
@@ -324,6 +329,7 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         PeerMessage::ReportAsk => Head::ReportAsk,
         PeerMessage::UseReserve => Head::UseReserve,
         PeerMessage::TimeOfDay(ms) => Head::TimeOfDay(*ms),
+        PeerMessage::Tunnel(number, step) => Head::Tunnel(*number, step.clone()),
         PeerMessage::Memory(report) => Head::Memory(*report),
         PeerMessage::Vitals(vitals) => Head::Vitals(vitals.clone()),
         PeerMessage::RecordsAsk(ask) => Head::RecordsAsk(*ask),
@@ -423,6 +429,7 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::ReportAsk => PeerMessage::ReportAsk,
         Head::UseReserve => PeerMessage::UseReserve,
         Head::TimeOfDay(ms) => PeerMessage::TimeOfDay(ms),
+        Head::Tunnel(number, step) => PeerMessage::Tunnel(number, step),
         Head::Memory(report) => PeerMessage::Memory(report),
         Head::Vitals(vitals) => PeerMessage::Vitals(vitals),
         Head::RecordsAsk(ask) => PeerMessage::RecordsAsk(ask),

@@ -196,6 +196,14 @@ fn samples() -> Vec<PeerMessage> {
         applied: 9,
     }));
     samples.push(PeerMessage::TimeOfDay(300));
+    let steps = [
+        TunnelStep::Open(Principal::new(kvd_api::auth::Role::Admin, "a")),
+        TunnelStep::Denied("no".into()),
+        TunnelStep::Ready,
+        TunnelStep::Piece("x".into()),
+        TunnelStep::End,
+    ];
+    samples.extend(steps.map(|step| PeerMessage::Tunnel(7, step)));
     samples
 }
 
@@ -398,6 +406,7 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::Records(_)
             | PeerMessage::Memory(_)
             | PeerMessage::TimeOfDay(_)
+            | PeerMessage::Tunnel(..)
             | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
@@ -442,7 +451,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_) => 3,
-            PeerMessage::TimeOfDay(_) => 6,
+            PeerMessage::TimeOfDay(_) | PeerMessage::Tunnel(..) => 6,
             PeerMessage::UseReserve
             | PeerMessage::Vitals(_)
             | PeerMessage::Memory(_)
