@@ -219,8 +219,10 @@ pub(crate) enum Verb {
     /// Draw what each node did on one time axis, or list it.
     Timeline(TimelineArgs),
     /// Explain why the leader changed, or why writes were slow.
-    #[command(subcommand)]
-    Why(WhyVerb),
+    Why {
+        #[command(subcommand)]
+        verb: Option<WhyVerb>,
+    },
     /// Show the leader, or transfer leadership.
     Leader(LeaderArgs),
     /// Show or change the members.

@@ -125,7 +125,9 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
             state::events::run(args, session(), &Printer::new(global)).await
         }
         Verb::Timeline(args) => state::timeline::run(args, session(), &Printer::new(global)).await,
-        Verb::Why(verb) => state::why::run(verb, session(), &Printer::new(global)).await,
+        Verb::Why { verb } => {
+            state::why::run(verb.unwrap_or_default(), session(), &Printer::new(global)).await
+        }
         Verb::Debug(args) => state::debug::run(args, session()?, &Printer::new(global)).await,
         Verb::Member(MemberCommand::InCluster(verb)) => {
             admin::member::run(verb, global, &session()?).await

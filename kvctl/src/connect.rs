@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::Consistency as WireConsistency;
-use kvd_client::client::{CertificateFiles, Client, ClientOptions, Seeds};
+use kvd_client::client::{CertificateFiles, Client, ClientOptions, Routes, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
 use raft_net::{CredentialError, Credentials};
 
@@ -24,6 +24,7 @@ const ADMIN_SOCKET: &str = "/run/kvd/kvd.sock";
 /// Settings and client options of a command that talks to a cluster.
 pub(crate) struct Session {
     pub(crate) options: ClientOptions,
+    routes: Routes,
     /// The addresses of the context, if the cluster is reached by a context.
     seeds: Seeds,
     /// Where the credentials of the options come from.
@@ -69,6 +70,7 @@ impl Session {
             memory.begin(origin);
         }
         Ok(Session {
+            routes: Routes::default(),
             options,
             seeds,
             files,
@@ -99,10 +101,7 @@ impl Session {
     }
 
     fn client_at(&self, options: ClientOptions, seeds: Seeds) -> Client {
-        match self.files.clone() {
-            Some(files) => Client::with_certificate_files(options, seeds, files),
-            None => Client::with_seeds(options, seeds),
-        }
+        Client::with_routes(options, seeds, self.files.clone(), self.routes.clone())
     }
 
     /// A client that sends requests only to the named node, or to any node without a name.

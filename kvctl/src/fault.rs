@@ -287,22 +287,44 @@ fn not_authorised(why: &str, evidence: &Evidence) -> Fault {
         .with_help(help)
 }
 
+/// Other nodes follow a leader that kvctl could not ask.
+pub(crate) fn leader_not_reached(code: ExitCode, leader: &str, evidence: &Evidence) -> Fault {
+    Fault::new(
+        code,
+        format!("the leader {leader} was not reached from here"),
+    )
+    .about(evidence)
+    .with_help(format!(
+        "try again, or run the command on the machine of {leader}"
+    ))
+}
+
 fn no_quorum(code: ExitCode, detail: &str, evidence: &Evidence) -> Fault {
-    let quorum_lost = evidence
-        .quorum()
-        .is_some_and(|quorum| evidence.answered() < quorum);
+    if let Some(leader) = evidence.unreached_leader() {
+        return leader_not_reached(code, leader, evidence);
+    }
     let missing: Vec<&str> = evidence
         .findings
         .iter()
         .filter(|finding| !finding.found.is_answer())
         .map(|finding| finding.node.as_deref().unwrap_or(&finding.endpoint))
         .collect();
-    if quorum_lost {
+    if evidence.shows_lost_quorum() {
         let help = format!(
             "start kvd on {} (the last line of its log says why it stopped); read old data with --consistency local; {MAJORITY_LOST}",
             missing.join(" or ")
         );
         return Fault::new(code, "no quorum: too few voters are reachable")
+            .about(evidence)
+            .with_help(help);
+    }
+    if evidence.has_unasked() && Some(evidence.answered()) < evidence.quorum() {
+        let help = format!(
+            "check that kvd runs on {}, and the network and DNS between the nodes",
+            missing.join(" and ")
+        );
+        return Fault::new(code, "no quorum among the nodes that could be asked")
+            .with_known(detail)
             .about(evidence)
             .with_help(help);
     }

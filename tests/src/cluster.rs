@@ -341,6 +341,23 @@ impl Cluster {
         node.configure(&self.settings);
     }
 
+    /// Lists a member at a port that is silent until it is dropped, and then closed. Its peers keep
+    /// their links.
+    ///
+    /// # Panics
+    /// A step fails.
+    #[must_use]
+    pub fn hide(&self, name: &str) -> std::net::UdpSocket {
+        let number = free_port();
+        let port = std::net::UdpSocket::bind(("127.0.0.1", number)).expect("a free port");
+        // The cluster would correct an IP address.
+        let address = format!("localhost:{number}");
+        self.kvctl_line(&format!("member update {name}={address}"))
+            .ok();
+        self.wait_converged();
+        port
+    }
+
     /// Starts all stopped nodes.
     pub fn start_all(&mut self) {
         for node in &mut self.nodes {
@@ -390,6 +407,16 @@ impl Cluster {
         let mut command = self.kvctl_command(&[]);
         command.args(self.endpoint_flags(node)).args(words);
         run(command, b"")
+    }
+
+    /// A command for `kvctl` as on a server: over the admin socket of a node, and without a context.
+    #[must_use]
+    pub fn kvctl_on_server(&self, node: usize, words: &[&str]) -> Command {
+        let socket = self.nodes[node].dir.join("kvd.sock");
+        let mut command = self.kvctl_command(words);
+        command.env("KVCTL_ENDPOINTS", format!("unix:{}", socket.display()));
+        command.env("KVCTL_CONFIG", self.home().join("none"));
+        command
     }
 
     /// Flags that make `kvctl` connect to one node.

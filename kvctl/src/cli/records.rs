@@ -12,7 +12,7 @@ use super::parse_duration;
 const DRAWING: [&str; 5] = ["messages", "ascii", "svg", "html", "mermaid"];
 
 /// Which nodes.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct SourceArgs {
     /// Only this node; may be repeated.
     #[arg(long = "node", value_name = "NAME")]
@@ -73,7 +73,7 @@ pub(crate) struct DebugArgs {
 /// `why`
 #[derive(Debug, Subcommand)]
 pub(crate) enum WhyVerb {
-    /// Explain the latest changes of leadership.
+    /// Explain the latest changes of leadership; the default.
     Leader {
         /// How far back to look.
         #[arg(long, default_value = "1h", value_parser = parse_duration, value_name = "DURATION")]
@@ -89,6 +89,15 @@ pub(crate) enum WhyVerb {
         #[command(flatten)]
         source: SourceArgs,
     },
+}
+
+impl Default for WhyVerb {
+    fn default() -> WhyVerb {
+        WhyVerb::Leader {
+            since: Duration::from_secs(3600),
+            source: SourceArgs::default(),
+        }
+    }
 }
 
 fn parse_time(text: &str) -> Result<SystemTime, String> {

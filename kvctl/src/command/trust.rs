@@ -70,21 +70,6 @@ impl Trust {
         self.cluster.keys()
     }
 
-    /// The authorities in one phrase.
-    pub(crate) fn summary(&self) -> String {
-        let mut parts = Vec::new();
-        for (words, trusting) in [("trusts", &self.cluster), ("etcd.client_ca", &self.etcd)] {
-            let all: Vec<String> = trusting.keys().map(ToString::to_string).collect();
-            if !all.is_empty() {
-                parts.push(format!("{words} {}", all.join(" and ")));
-            }
-        }
-        if !self.unknown.is_empty() {
-            parts.push(format!("trust of {} unknown", self.unknown.join(", ")));
-        }
-        parts.join(", ")
-    }
-
     /// Where the nodes differ from each other.
     pub(crate) fn differences(&self) -> Vec<String> {
         let differing = self.cluster.iter().filter(|(it, _)| !self.is_common(it));

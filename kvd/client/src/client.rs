@@ -30,6 +30,7 @@ mod certificate_files;
 mod certificates;
 mod cluster_status;
 mod collections;
+mod detour;
 mod dial;
 mod dial_attempts;
 mod direct;
@@ -49,6 +50,7 @@ mod pause;
 mod pulse;
 mod requests;
 mod rights;
+mod routes;
 mod seeds;
 #[cfg(test)]
 mod tests;
@@ -82,6 +84,7 @@ pub use kv::{
 pub use link::{Farewell, Link};
 pub use lock::Lock;
 pub use pages::Pages;
+pub use routes::Routes;
 pub use seeds::Seeds;
 pub use watch::{Revision, Watch};
 
@@ -95,6 +98,7 @@ pub use raft_net::{CredentialError, Credentials};
 
 use address_book::AddressBook;
 
+use detour::Detour;
 use dial::{Network, is_socket};
 use engine::{Engine, EngineOptions, EngineRequest, FailedCall, Reply};
 use requests::{Call, CallError};
@@ -208,6 +212,19 @@ impl Client {
     ) -> Client {
         let network = Network::new(options.credentials.clone(), Some(files));
         Client::over(Arc::new(network), options, seeds)
+    }
+
+    /// Like [`Client::with_certificate_files`], but a member to which the client cannot connect is asked
+    /// through a node that has answered. So one admin socket leads to all members.
+    #[must_use]
+    pub fn with_routes(
+        options: ClientOptions,
+        seeds: Seeds,
+        files: Option<CertificateFiles>,
+        routes: Routes,
+    ) -> Client {
+        let network = Arc::new(Network::new(options.credentials.clone(), files));
+        Client::over(Arc::new(Detour { network, routes }), options, seeds)
     }
 
     /// Creates a client over another transport, such as a pipe to a node in the same process.

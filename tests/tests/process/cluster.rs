@@ -12,3 +12,4 @@ mod stopping;
 mod stress;
 mod token;
 mod transfer;
+mod tunnels;

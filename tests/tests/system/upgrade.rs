@@ -89,6 +89,20 @@ fn state_of_a_cluster_with_old_nodes_is_known() {
                 && status["health"]["state"] == state
         };
         eventually("a healthy cluster", || is_in_state(&cluster, "healthy"));
+        // An old node at either end has no tunnels.
+        eventually("n3 to lead", || {
+            cluster.kvctl_line("leader transfer n3").code == 0
+        });
+        for node in [N1, N2] {
+            let run = |words: &[&str]| run_command(cluster.kvctl_on_server(node, words), b"");
+            eventually("the leader to be known", || {
+                run(&["leader"]).text() == "n3\n"
+            });
+            let told = run(&["leader", "transfer", "--timeout=1s"]).stderr;
+            assert!(!told.contains("recover"), "{told}");
+            let told = run(&["why"]).stderr;
+            assert!(told.contains("older release"), "{told}");
+        }
         cluster.nodes[N3].kill();
         eventually("a degraded cluster", || is_in_state(&cluster, "degraded"));
     });

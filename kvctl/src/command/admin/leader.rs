@@ -14,7 +14,7 @@ use crate::connect::Session;
 use crate::document::cluster::{CurrentLeader, LeaderChanged};
 use crate::document::failure::ErrorKind;
 use crate::exit::ExitCode;
-use crate::fault::Fault;
+use crate::fault::{Fault, leader_not_reached};
 use crate::output::Sentence;
 
 /// Pause between two requests for the current leader.
@@ -35,8 +35,13 @@ pub(crate) async fn run(args: LeaderArgs, session: &Session) -> Result<Answer, F
 async fn show(session: &Session) -> Result<Answer, Fault> {
     let client = session.client();
     let cluster_status = client.cluster_status().await;
+    let evidence = cluster_status.evidence(session.options.timeout);
+    let mut survey = cluster_status.survey(&Concerns::default());
+    if evidence.unreached_leader().is_some() {
+        client.count_linked(&mut survey).await?;
+    }
     client.close().await;
-    let health = assess(&cluster_status.survey(&Concerns::default()));
+    let health = assess(&survey);
     if let (Some(leader), Some(term)) = (&health.leader, health.term) {
         return Ok(Answer::done(Sentence {
             text: leader.clone(),
@@ -46,7 +51,11 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
             },
         }));
     }
-    let evidence = cluster_status.evidence(session.options.timeout);
+    if let Some(leader) = evidence.unreached_leader() {
+        return Err(
+            leader_not_reached(ExitCode::No, leader, &evidence).with_kind(ErrorKind::NoLeader)
+        );
+    }
     if evidence.answered() == 0 {
         return Err(Fault::from(ClientError::Unreachable(evidence)));
     }
@@ -56,7 +65,11 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
         .map(ToString::to_string)
         .collect::<Vec<_>>()
         .join(", ");
-    Err(Fault::new(ExitCode::No, "there is no leader")
+    let what = match evidence.has_unasked() {
+        true => "the nodes that could be asked have no leader",
+        false => "there is no leader",
+    };
+    Err(Fault::new(ExitCode::No, what)
         .with_kind(ErrorKind::NoLeader)
         .with_known(known))
 }

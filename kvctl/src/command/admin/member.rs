@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use kvd_api::protocol::{MemberLine, MemberPlace, MemberRequest, Quorum};
+use kvd_api::status::NodeRole;
 use kvd_api::wording::agreeing;
 use kvd_client::client::{Client, MemberList};
 use raft_net::ClusterId;
@@ -25,6 +26,7 @@ use crate::command::table::table;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::members::{AddressesTold, Member, Members, MembersChanged};
+use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{Sentence, View, record};
 
@@ -138,7 +140,8 @@ async fn remove(
         check_remaining(nodes, session).await?;
         return Ok(planned);
     }
-    let cluster = client.connect().await?.cluster_name;
+    let greeting = client.connect().await?;
+    let cluster = &greeting.cluster_name;
     if confirmed.is_empty() {
         let (before, after) = client.change_members(changes(), true).await?;
         let question = format!(
@@ -157,7 +160,32 @@ async fn remove(
     check_remaining(nodes, session).await?;
     let removing = format!("removing {}", nodes.join(", "));
     name_cluster(client, &session.printer, &removing).await?;
-    change(client, changes(), false, done).await
+    if !nodes.contains(&greeting.node) {
+        return change(client, changes(), false, done).await;
+    }
+    // The answer may come through a node that loses its links when it is removed.
+    let (before, after) = client.change_members(changes(), true).await?;
+    match change(client, changes(), false, done.clone()).await {
+        Err(fault)
+            if fault.code == ExitCode::Unknown && is_removed(client, &greeting.node).await =>
+        {
+            Ok(Answer::done(Changed {
+                done,
+                dry_run,
+                before,
+                after,
+                bundles: Vec::new(),
+            }))
+        }
+        answer => answer,
+    }
+}
+
+async fn is_removed(client: &Client, name: &str) -> bool {
+    let status = client.cluster_status().await;
+    status
+        .answers()
+        .any(|it| it.name == name && it.role == NodeRole::Removed)
 }
 
 async fn update(client: &Client, nodes: &[String], dry_run: bool) -> Result<Answer, Fault> {

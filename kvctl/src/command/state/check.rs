@@ -158,7 +158,7 @@ async fn disk(client: &Client, session: &Session) -> Result<Vec<Checking>, Fault
     for _ in 0..WRITES {
         client.write(idle_write()).await?;
     }
-    let status = client.cluster_status().await;
+    let status = client.cluster_health().await.status;
     check_answered(&status, session.options.timeout)?;
     Ok(judge_members(&status, |status| {
         let storage = &status.storage;
@@ -182,7 +182,7 @@ async fn disk(client: &Client, session: &Session) -> Result<Vec<Checking>, Fault
 async fn data(client: &Client, session: &Session) -> Result<Vec<Checking>, Fault> {
     let deadline = Instant::now() + session.options.timeout;
     loop {
-        let status = client.cluster_status().await;
+        let status = client.cluster_health().await.status;
         check_answered(&status, session.options.timeout)?;
         let states = status.answers().map(|it| &it.state_hash);
         let mut applied: Vec<u64> = states.map(|it| it.applied).collect();

@@ -59,7 +59,6 @@ impl Checked {
         parts.extend(status.warnings());
         parts.extend(open_door);
         parts.extend(trust.local_differences());
-        parts.push(trust.summary());
         Checked {
             passes: unmet.is_none(),
             state: status.health.state,

@@ -118,12 +118,13 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Whether only certificates kept `kvctl` from asking the node.
-    pub(crate) fn lacks_trust(&self) -> bool {
-        matches!(
-            self.report.status,
-            Err(Reachability::NotTrusted(_) | Reachability::CertificateRejected(_))
-        )
+    /// Why `kvctl` could not ask the node, which may well be running.
+    pub(crate) fn why_unasked(&self) -> Option<&Reachability> {
+        self.report
+            .status
+            .as_ref()
+            .err()
+            .filter(|it| it.is_unasked())
     }
 
     /// Whether every request was answered.

@@ -168,6 +168,7 @@ async fn ask_members(
             let presence = match &report.status {
                 Ok(status) if status.role == NodeRole::Leader => Presence::Leads(status.term),
                 Ok(_) => Presence::Runs,
+                Err(found) if found.is_unasked() => Presence::NotAsked,
                 Err(_) => Presence::Silent,
             };
             Source { records, presence }

@@ -78,7 +78,15 @@ impl Status {
         Status::of(client.cluster_health().await)
     }
 
-    fn of(cluster: ClusterHealth) -> Status {
+    fn of(mut cluster: ClusterHealth) -> Status {
+        if let Some(cause) = &mut cluster.health.cause
+            && cluster.survey.two_lines.is_none()
+            && cluster.status.evidence(Duration::ZERO).has_unasked()
+        {
+            for text in [cause, &mut cluster.health.summary] {
+                text.push_str(", as far as the members could be asked");
+            }
+        }
         Status {
             health: cluster.health,
             survey: cluster.survey,
@@ -172,10 +180,12 @@ impl Status {
         vitals.is_some_and(|it| it.slow_sync_ms.is_some())
     }
 
-    /// Fewer voters than a quorum answer. Only then may a message speak of a recovery.
+    /// A majority was asked in vain. Only then may a message speak of a recovery.
     pub(crate) fn may_have_lost_its_majority(&self) -> bool {
-        let voters = self.health.voters;
-        voters.not_lost < voters.quorum() && self.survey.two_lines.is_none()
+        self.cluster_status
+            .evidence(Duration::ZERO)
+            .shows_lost_quorum()
+            && self.survey.two_lines.is_none()
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {

@@ -112,6 +112,7 @@ pub(crate) async fn cluster_status(
     // The deadline for seeds. Set when nothing else is awaited.
     let mut seeds_until = None;
     let mut asked: Vec<Asked> = Vec::new();
+    let mut first_failures: Vec<Asked> = Vec::new();
     let mut tasks = JoinSet::new();
     let mut dialled: Vec<String> = Vec::new();
     let mut members: BTreeMap<u64, MemberAddress> = BTreeMap::new();
@@ -129,8 +130,12 @@ pub(crate) async fn cluster_status(
         let one: Asked = joined.expect("asking a node does not panic");
         if let Ok((greeting, _)) = &one.1 {
             for member in &greeting.members {
-                members.insert(member.id, member.clone());
-                if !dialled.contains(&member.address) {
+                let is_new = members.insert(member.id, member.clone()).is_none();
+                // An address that has failed may be reached through the node that names it.
+                let has_failed =
+                    |(target, result): &Asked| target.address == member.address && result.is_err();
+                if !dialled.contains(&member.address) || is_new && asked.iter().any(has_failed) {
+                    first_failures.extend(asked.extract_if(.., |it| has_failed(it)));
                     dialled.push(member.address.clone());
                     let target = Target {
                         address: member.address.clone(),
@@ -145,6 +150,8 @@ pub(crate) async fn cluster_status(
             seeds_until = Some(tokio::time::Instant::now() + SEED_SILENCE_MAX);
         }
     }
+    // They say more than a second attempt that has run out of time.
+    asked.splice(..0, first_failures);
     note(seeds, &asked);
     if !members.is_empty() {
         let is_member = |address: &String| members.values().any(|it| it.address == *address);

@@ -12,7 +12,7 @@ use kvd_api::protocol::{CLIENT_VERSION, MemberAddress, Request, RequestFrame, Re
 use raft_net::{
     ConnectError, Credentials, FrameReceiver, FrameSender, connect_client, is_port_closed,
 };
-use tokio::net::UnixStream;
+use tokio::net::{UnixStream, lookup_host};
 
 use super::certificate_files::CertificateFiles;
 use super::error::Reachability;
@@ -28,6 +28,9 @@ pub(super) fn is_socket(address: &str) -> bool {
 
 /// How long closing a connection may take. Only one packet is sent, so waiting longer has no use.
 const FAREWELL_MAX: Duration = Duration::from_millis(10);
+
+/// DNS counts as silent after this time, which is just below that for a whole attempt to connect.
+const LOOKUP_MAX: Duration = Duration::from_millis(1800);
 
 /// A boxed future. It makes [`Dial`] usable as a trait object.
 pub type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -51,6 +54,9 @@ pub trait Dial: Send + Sync + 'static {
 
     /// Uses this certificate for later connections. Transports without certificates ignore it.
     fn use_credentials(&self, _: Credentials) {}
+
+    /// Learns which node has answered at an address.
+    fn greeted(&self, _: &Target, _: &Greeting) {}
 }
 
 /// The first response of a node on a stream.
@@ -98,6 +104,10 @@ impl Network {
         // Each change is one assignment, so a panic elsewhere cannot leave the value inconsistent.
         let locked = self.certificate.lock();
         locked.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn has_credentials(&self) -> bool {
+        self.certificate().credentials.is_some()
     }
 
     /// The credentials for a new connection.
@@ -149,9 +159,14 @@ async fn dial_quic(
     options: raft_net::ClientOptions,
 ) -> Result<Link, Reachability> {
     let node = target.node.as_deref();
-    let connection = connect_client(&target.address, &credentials, node, &options)
-        .await
-        .map_err(reachability_of)?;
+    let connection = tokio::select! {
+        connected = connect_client(&target.address, &credentials, node, &options) => {
+            connected.map_err(reachability_of)?
+        }
+        Err(_) = tokio::time::timeout(LOOKUP_MAX, lookup_host(&target.address)) => {
+            return Err(Reachability::Unresolved("DNS does not answer".to_owned()));
+        }
+    };
     let handle = connection.handle;
     let farewell = move || -> Pending<()> {
         Box::pin(async move {
@@ -214,14 +229,19 @@ pub(crate) async fn reach(
     target: Target,
     cluster: Option<u32>,
 ) -> Result<(Link, Greeting), Reachability> {
-    let mut link = dial.dial(target).await?;
+    let mut link = dial.dial(target.clone()).await?;
     let greeting = greet(&mut link).await?;
     match cluster {
         Some(cluster) if cluster != greeting.cluster => Err(Reachability::NotTrusted(format!(
             "it belongs to cluster {:08x}",
             greeting.cluster
         ))),
-        Some(_) | None => Ok((link, greeting)),
+        Some(_) | None => {
+            if !link.is_detour {
+                dial.greeted(&target, &greeting);
+            }
+            Ok((link, greeting))
+        }
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) struct DialAttempts {
     under_way: usize,
     /// When to dial the next endpoint.
     due: Option<Instant>,
+    head_start: Duration,
 }
 
 impl DialAttempts {
@@ -26,12 +27,17 @@ impl DialAttempts {
         self.due = Some(now);
     }
 
+    /// Gives the first target this time, if that is longer than usual.
+    pub(crate) fn favour_first(&mut self, time: Duration) {
+        self.head_start = time;
+    }
+
     /// Takes the next target if it is due.
     pub(crate) fn take_due(&mut self, now: Instant) -> Option<Target> {
         self.due.filter(|due| *due <= now)?;
         let target = self.waiting.pop_front()?;
         self.under_way += 1;
-        self.due = Some(now + STAGGER);
+        self.due = Some(now + std::mem::take(&mut self.head_start).max(STAGGER));
         Some(target)
     }
 

@@ -43,6 +43,9 @@ const OWN_FRAME: u64 = 0;
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// See [`BACKOFF_MIN`].
 const BACKOFF_MAX: Duration = Duration::from_millis(400);
+/// Further redirections give the leader no more time.
+const REDIRECTIONS_MAX: u32 = 4;
+
 /// The longest time between two turns of the loop.
 const IDLE_WAKE: Duration = Duration::from_secs(3600);
 
@@ -144,6 +147,9 @@ pub(crate) struct Engine {
     /// Nothing is sent or dialled before this time.
     not_before: Instant,
     backoff: Duration,
+    /// How often nodes have named the leader since the last answer. Each time it gets longer to
+    /// answer before the others are dialled, because the way to it may lead through them.
+    redirections: u32,
     began: Instant,
     /// The client still exists.
     open: bool,
@@ -172,6 +178,7 @@ impl Engine {
             attempts: DialAttempts::default(),
             not_before: began,
             backoff: BACKOFF_MIN,
+            redirections: 0,
             began,
             open: true,
             closing: None,
@@ -374,6 +381,7 @@ impl Engine {
         {
             Step::Done(ticket, result) => {
                 self.backoff = BACKOFF_MIN;
+                self.redirections = 0;
                 self.reply(ticket, result);
             }
             Step::Later => self.back_off(),
@@ -409,6 +417,13 @@ impl Engine {
             .is_some_and(|connected| connected.greeting.node == leader.name);
         if there {
             return;
+        }
+        if self
+            .connected
+            .as_ref()
+            .is_some_and(|it| it.leaving.is_none())
+        {
+            self.redirections = (self.redirections + 1).min(REDIRECTIONS_MAX);
         }
         self.begin_to_leave();
         self.addresses.prefer(leader);
@@ -521,6 +536,7 @@ impl Engine {
         }
         if self.attempts.is_over() && now >= self.not_before {
             self.attempts.begin(self.addresses.targets(), now);
+            self.attempts.favour_first(STAGGER * self.redirections);
             // Delays the next round, in case all targets fail.
             self.back_off();
         }
@@ -580,10 +596,14 @@ impl Engine {
             seeds.note_members(&target.address, &greeting.members);
         }
         let leads = greeting.leader == Some(greeting.node_id);
-        let better = self.options.prefer_leader && leads && !self.is_at_leader();
+        // A node forwards writes faster than a tunnel carries them.
+        let better = self.options.prefer_leader && leads && !link.is_detour && !self.is_at_leader();
         if self.connected.is_some() && !(better && self.requests.in_flight() == 0) {
             // No new round of dialling begins while an attempt counts as in progress.
             self.attempts.failed(Instant::now());
+            if link.is_detour {
+                self.not_before = Instant::now();
+            }
             tokio::spawn(link.close());
             return;
         }

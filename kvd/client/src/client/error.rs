@@ -114,6 +114,45 @@ impl Evidence {
             .filter(|finding| finding.found.is_answer())
             .count()
     }
+
+    /// Whether some node could not be asked.
+    #[must_use]
+    pub fn has_unasked(&self) -> bool {
+        self.findings.iter().any(|it| it.found.is_unasked())
+    }
+
+    /// The leader that an answering node follows, if the client has heard nothing from its machine.
+    #[must_use]
+    pub fn unreached_leader(&self) -> Option<&str> {
+        let is_followed = |name: &&str| {
+            self.findings.iter().any(|it| match &it.found {
+                Reachability::Answered { role, leader, .. } => {
+                    *role == NodeRole::Follower && leader.as_deref() == Some(name)
+                }
+                _ => false,
+            })
+        };
+        let unreached = self
+            .findings
+            .iter()
+            .filter(|it| it.found.is_unasked() || it.found == Reachability::TimedOut);
+        unreached
+            .filter_map(|it| it.node.as_deref())
+            .find(is_followed)
+    }
+
+    /// Whether so many nodes were asked in vain that the rest is no quorum.
+    #[must_use]
+    pub fn shows_lost_quorum(&self) -> bool {
+        let may_vote = |it: &&Finding| match &it.found {
+            Reachability::Answered { role, .. } => {
+                !matches!(role, NodeRole::Learner | NodeRole::Removed)
+            }
+            found => found.is_unasked(),
+        };
+        let may_run = self.findings.iter().filter(may_vote).count();
+        self.quorum().is_some_and(|quorum| may_run < quorum) && self.unreached_leader().is_none()
+    }
 }
 
 /// The result at one endpoint.
@@ -156,6 +195,13 @@ pub enum Reachability {
     NotAsked,
     /// The node of this process has ended. The client cannot reach it again.
     Ended,
+    /// The client cannot connect to the node, and another node could not pass its requests on.
+    NoWay {
+        /// The other node.
+        through: String,
+        /// The reason.
+        why: String,
+    },
 }
 
 impl Reachability {
@@ -163,6 +209,23 @@ impl Reachability {
     #[must_use]
     pub fn is_answer(&self) -> bool {
         matches!(self, Reachability::Answered { .. })
+    }
+
+    /// Whether the question never got to the node, which may well be running.
+    #[must_use]
+    pub fn is_unasked(&self) -> bool {
+        self.is_about_certificates()
+            || matches!(
+                self,
+                Reachability::Unresolved(_) | Reachability::NotAsked | Reachability::NoWay { .. }
+            )
+    }
+
+    pub(super) fn is_about_certificates(&self) -> bool {
+        matches!(
+            self,
+            Reachability::NotTrusted(_) | Reachability::CertificateRejected(_)
+        )
     }
 }
 
@@ -187,6 +250,9 @@ impl fmt::Display for Reachability {
             Reachability::Lost(reason) => write!(f, "connection lost: {reason}"),
             Reachability::NotAsked => f.write_str("was not asked"),
             Reachability::Ended => f.write_str("has ended"),
+            Reachability::NoWay { through, why } => {
+                write!(f, "could not be asked through {through}: {why}")
+            }
         }
     }
 }

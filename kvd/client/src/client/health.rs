@@ -58,8 +58,6 @@ impl ClusterStatus {
             let contact = node.name.as_ref().and_then(|it| survey.members.get(it));
             if let Some(status) = contact.and_then(Contact::status) {
                 node.status = Ok(status.clone());
-            } else if let Some(Contact::Silent(_)) = contact {
-                node.status = Err(Reachability::TimedOut);
             }
         }
     }
@@ -71,6 +69,9 @@ fn contact(node: &NodeReport, told: &Concerns) -> Contact {
             status: Box::new(status.clone()),
             vitals: told.vitals.get(&status.name).cloned(),
         },
+        Err(found) if found.is_unasked() && !found.is_about_certificates() => {
+            Contact::Unasked(found.to_string())
+        }
         Err(found) => {
             let why = format!("{found}; the log of kvd on that machine says why");
             match is_unasked(node) {
@@ -81,12 +82,8 @@ fn contact(node: &NodeReport, told: &Concerns) -> Contact {
     }
 }
 
-/// Whether a node gave no status only because of certificates. It may well be running.
 fn is_unasked(node: &NodeReport) -> bool {
-    matches!(
-        node.status,
-        Err(Reachability::NotTrusted(_) | Reachability::CertificateRejected(_))
-    )
+    node.status.as_ref().is_err_and(Reachability::is_unasked)
 }
 
 impl Client {

@@ -27,6 +27,8 @@ pub struct Link {
     reader: JoinHandle<()>,
     /// The protocol of the node. Known after its greeting.
     pub(crate) protocol: u16,
+    /// It does not use the address that was dialled.
+    pub(crate) is_detour: bool,
 }
 
 impl Drop for Link {
@@ -72,6 +74,7 @@ impl Link {
             writer: tokio::spawn(writer(queued)),
             reader: tokio::spawn(reader(arrived)),
             protocol: 0,
+            is_detour: false,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Runs every command of `kvctl` in every format. The manual pages tell which commands exist.
 
+mod any_node;
 mod failures;
 mod forms;
 mod promises;
@@ -166,7 +167,8 @@ fn commands(cluster: &Cluster) -> BTreeSet<String> {
         .collect()
 }
 
-fn run(cluster: &Cluster, line: &str, format: &str, number: usize) -> Ran {
+/// Replaces the placeholders of a line, and makes what it needs.
+fn complete(cluster: &Cluster, line: &str, number: usize) -> String {
     let secrets = cluster.secrets().display().to_string();
     let line = line.replace("-N", &format!("-{number}"));
     let mut line = line.replace("SECRETS", &secrets);
@@ -182,6 +184,11 @@ fn run(cluster: &Cluster, line: &str, format: &str, number: usize) -> Ran {
         let written: Value = serde_json::from_str(&written).expect("an object");
         line = line.replace("REVISION", &written["revision"].to_string());
     }
+    line
+}
+
+fn run(cluster: &Cluster, line: &str, format: &str, number: usize) -> Ran {
+    let line = complete(cluster, line, number);
     let mut command = cluster.kvctl_command(&["-o", format]);
     command.args(line.split(' ')).env("EDITOR", "true");
     run_command(command, if line == "shell" { b"version" } else { b"" })
@@ -219,8 +226,8 @@ fn check_output(line: &str, format: &str, text: &str) {
     }
 }
 
-/// Runs every line in these formats. `take` gets the line, the format and the output.
-fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str, &str)) {
+/// Checks that each command has a line, and makes the keys and files that the lines use.
+fn prepare(cluster: &Cluster) {
     let known = |command: &String| LINES.iter().any(|line| begins_with(line, command));
     let commands = commands(cluster);
     assert!(commands.len() > 35, "{commands:?}");
@@ -245,6 +252,11 @@ fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str,
         .ok();
     cluster.kvctl(&["snapshot", "save", "backup"]).ok();
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
+}
+
+/// Runs every line in these formats. `take` gets the line, the format and the output.
+fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str, &str)) {
+    prepare(cluster);
     let mut number = 0;
     for line in LINES {
         if *line == "token list" {

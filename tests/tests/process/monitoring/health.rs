@@ -12,13 +12,8 @@ use serde_json::{Value, json};
 use crate::monitoring::metrics::value;
 use crate::storage::slow_disk::{stop, three_nodes};
 
-/// Runs kvctl as on a server: over the admin socket, and without a context.
 fn on_server(cluster: &Cluster, node: usize, words: &[&str]) -> Ran {
-    let socket = cluster.nodes[node].dir.join("kvd.sock");
-    let mut command = cluster.kvctl_command(&["-e", &format!("unix:{}", socket.display())]);
-    let no_contexts = cluster.home().join("none");
-    command.args(words).env("KVCTL_CONFIG", no_contexts);
-    run_command(command, b"")
+    run_command(cluster.kvctl_on_server(node, words), b"")
 }
 
 /// The object `health`, as kvctl and these nodes report it.
@@ -202,6 +197,9 @@ fn check_net_over_the_admin_socket_needs_no_context() {
     });
     let text = ran.text();
     let subjects = Vec::from_iter(text.lines().filter_map(|line| line.split('\t').nth(1)));
-    assert_eq!(subjects, ["n1", "n1<->n2", "n1<->n3", "n2<->n3"]);
-    assert!(ran.stderr.contains("to n2 is not checked"), "{ran:?}");
+    assert_eq!(
+        subjects,
+        ["n1", "n2", "n3", "n1<->n2", "n1<->n3", "n2<->n3"]
+    );
+    assert_eq!(ran.stderr, "");
 }

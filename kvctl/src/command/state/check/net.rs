@@ -32,12 +32,12 @@ pub(super) async fn run(client: &Client, session: &Session) -> Result<Vec<Checki
     let names: Vec<&String> = running.map(|(name, _)| name).collect();
     let mut results = Vec::new();
     for node in nodes {
-        match node.lacks_trust() && names.contains(&&node.name) {
-            true => session.printer.note(format_args!(
-                "note: the round trip from kvctl to {} is not checked: that needs a certificate",
+        match node.why_unasked().filter(|_| names.contains(&&node.name)) {
+            Some(why) => session.printer.note(format_args!(
+                "note: the round trip from kvctl to {} is not checked: {why}",
                 node.name
             )),
-            false => results.push(judge_node(node)),
+            None => results.push(judge_node(node)),
         }
     }
     for (at, one) in names.iter().enumerate() {

@@ -1,0 +1,85 @@
+//! Remembers which nodes a program has reached, and to which members they lead.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::sync::watch;
+
+use super::dial::{Greeting, Target, is_socket};
+
+/// The nodes through which clients can reach other members. Clones share them. See
+/// [`Client::with_routes`](super::Client::with_routes).
+#[derive(Clone, Debug, Default)]
+pub struct Routes(watch::Sender<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// The last greeting at each address that has answered by itself.
+    direct: BTreeMap<String, Greeting>,
+    /// The addresses that another one has answered for.
+    indirect: BTreeSet<String>,
+}
+
+/// A way to a member.
+pub(super) struct Route {
+    pub(super) through: Target,
+    pub(super) cluster: u32,
+    pub(super) member: u64,
+}
+
+impl Routes {
+    pub(super) fn note_direct(&self, target: &Target, greeting: &Greeting) {
+        self.0
+            .send_modify(|it| _ = it.direct.insert(target.address.clone(), greeting.clone()));
+    }
+
+    pub(super) fn note_indirect(&self, target: &Target) {
+        self.0
+            .send_modify(|it| _ = it.indirect.insert(target.address.clone()));
+    }
+
+    pub(super) fn has_answered(&self, target: &Target) -> bool {
+        self.0.borrow().direct.contains_key(&target.address)
+    }
+
+    pub(super) fn is_indirect(&self, target: &Target) -> bool {
+        self.0.borrow().indirect.contains(&target.address)
+    }
+
+    /// There are none to a member that has answered over the network: its failures are its own.
+    pub(super) fn to(&self, target: &Target) -> Vec<Route> {
+        let direct = &self.0.borrow().direct;
+        let has_answered = |id| {
+            direct
+                .iter()
+                .any(|(at, it)| it.node_id == id && !is_socket(at))
+        };
+        let route = |(address, greeting): (&String, &Greeting)| {
+            let member = greeting
+                .members
+                .iter()
+                .find(|it| it.address == target.address)?;
+            let is_meant = target.node.as_ref().is_none_or(|name| *name == member.name);
+            (is_meant && !has_answered(member.id)).then(|| Route {
+                through: Target {
+                    address: address.clone(),
+                    node: None,
+                },
+                cluster: greeting.cluster,
+                member: member.id,
+            })
+        };
+        direct.iter().filter_map(route).collect()
+    }
+
+    /// Waits until there is a route.
+    pub(super) async fn wait_for(&self, target: &Target) -> Vec<Route> {
+        let mut changes = self.0.subscribe();
+        loop {
+            let routes = self.to(target);
+            if !routes.is_empty() {
+                return routes;
+            }
+            changes.changed().await.expect("this is a sender");
+        }
+    }
+}
