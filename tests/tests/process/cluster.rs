@@ -13,3 +13,4 @@ mod stopping;
 mod stress;
 mod token;
 mod transfer;
+mod tunnels;
