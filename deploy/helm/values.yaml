@@ -15,6 +15,8 @@ storageClass: ""
 existingSecret: ""
 # In place of a shared secret: a Secret with ca.crt, tls.crt and tls.key of your own CA.
 certificates: ""
+# The name in those certificates; by default that of the release.
+clusterName: ""
 
 # A backup to found the cluster from, and a volume with it that all pods can mount, such as
 # {persistentVolumeClaim: {claimName: backups}}.

@@ -330,7 +330,7 @@ pub(crate) fn certificate_files(global: &Global) -> Result<CertificateFiles, Fau
     let name = global.context.as_ref().or(contexts.default.as_ref());
     let context = name.map(|name| context_of(&contexts, name)).transpose()?;
     files(global, context.map(|known| &known.context))?.ok_or_else(|| {
-        Fault::usage("there is no certificate to use")
+        Fault::usage("there is no certificate to use").with_known("nodes with a shared secret renew their own; with mounted certificates, your CA issues all")
             .with_help("give --cert, --key and --ca, or a context that has them")
     })
 }
@@ -364,7 +364,7 @@ pub(crate) fn authority_file(global: &Global) -> Result<PathBuf, Fault> {
         Some(name) => Ok(context_of(&contexts, name)?.context.ca.clone()),
         None => Err(
             Fault::usage("the CA certificate of the cluster is not known")
-                .with_help("give --ca DIR/ca.pem, with the directory that kvctl init created"),
+                .with_help("give --ca DIR/ca.pem, with the directory that kvctl init created; nodes without bundles join when they start"),
         ),
     }
 }

@@ -223,7 +223,8 @@ pub(crate) fn server_identity(
     credentials: &Credentials,
     rule: tls::ClusterRule,
 ) -> Result<Identity, ConnectError> {
-    let cluster = credentials.identity().cluster();
+    let cluster = crate::named::cluster_name(credentials.certificate())
+        .unwrap_or_else(|| credentials.identity().cluster().to_string());
     let bad = |reason: String| {
         connection.close(close_code::DONE.into(), b"not the server that was expected");
         Err(ConnectError::BadServer { reason })

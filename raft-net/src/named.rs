@@ -11,7 +11,7 @@ use crate::identity::{
     ANY_NODE_NAME, ClusterId, Identity, IdentityError, node_dns_name, split_named, uri_of,
 };
 
-fn cluster_name(certificate: &CertificateDer<'_>) -> Option<String> {
+pub(crate) fn cluster_name(certificate: &CertificateDer<'_>) -> Option<String> {
     Some(split_named(&uri_of(certificate).ok()?)?.0.to_owned())
 }
 

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{ include "kvd.labels" . }}
   # It outlives the release, as the volumes do.
   annotations: {helm.sh/resource-policy: keep}

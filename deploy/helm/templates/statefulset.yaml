@@ -45,7 +45,7 @@ spec:
           env:
             - {name: KVD_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: KVD_NODE_ADVERTISE, value: "$(KVD_NODE_NAME).{{ $name }}-nodes.{{ $domain }}:7400"}
-            - {name: KVD_CLUSTER_NAME, value: {{ $name | quote }}}
+            - {name: KVD_CLUSTER_NAME, value: {{ .Values.clusterName | default $name | quote }}}
             - {name: KVD_CLUSTER_SERVICE, value: "{{ $name }}-nodes.{{ $domain }}:7400"}
             {{- if .Values.certificates }}
             - {name: KVD_CLUSTER_CERTS_DIR, value: /secret}

@@ -115,6 +115,9 @@ pub(crate) struct ReadingArgs {
     /// Backslashes are text in tsv and env, and so are $, ` and a#b in a value of env.
     #[arg(long)]
     pub(crate) raw: bool,
+    /// The values of JSON records are base64, as consul kv export writes them.
+    #[arg(long)]
+    pub(crate) base64: bool,
     /// Spaces around a cell of csv or tsv.
     #[arg(long, value_enum, value_name = "WHAT")]
     pub(crate) spaces: Option<Treatment>,

@@ -111,6 +111,10 @@ pub enum Phrase {
     UnfitLeader,
     /// A node rejects a valid certificate at one of its connection limits.
     TooManyConnections,
+    /// A node has a link to a member, but that knows no tunnels.
+    NoTunnels,
+    /// A node has a link to a member, but no room for a tunnel.
+    TooManyTunnels,
     /// A node cannot start its HTTP endpoint.
     HttpListener,
     /// `raft-net` cannot parse a CA.
@@ -199,6 +203,8 @@ impl Phrase {
             Phrase::TooManyConnections => {
                 "too many connections (limits.clients or limits.clients_per_identity)"
             }
+            Phrase::NoTunnels => "it runs an older release",
+            Phrase::TooManyTunnels => "too many tunnels are open",
             Phrase::HttpListener => "http listener",
             Phrase::MalformedCa => "CA",
             Phrase::MalformedKey => "key",
@@ -218,6 +224,8 @@ impl Phrase {
             Phrase::UnfitLeader | Phrase::MemoryFull => text.starts_with(self.text()),
             Phrase::Stopping
             | Phrase::HttpListener
+            | Phrase::NoTunnels
+            | Phrase::TooManyTunnels
             | Phrase::RecursionLimit
             | Phrase::OutOfMemory
             | Phrase::WatchDenied => text.contains(self.text()),

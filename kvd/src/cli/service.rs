@@ -120,6 +120,7 @@ impl Run<'_> {
         config: &Config,
         signals: &mut Signals,
     ) -> Result<Ended, Failure> {
+        let mut patience = DRAFT_PATIENCE;
         while let Some(cluster) = self
             .runtime
             .block_on(newcomer::find_place(config, signals))?
@@ -138,14 +139,15 @@ impl Run<'_> {
             };
             let mut has_given_up = false;
             let give_up = async {
-                tokio::time::sleep(DRAFT_PATIENCE).await;
+                tokio::time::sleep(patience).await;
                 has_given_up = draft().is_some();
                 if !has_given_up {
                     std::future::pending().await
                 }
             };
             match self.node(sources, loaded, give_up, signals) {
-                Ok(_) if has_given_up => {}
+                // The others may be slow to start, for example from a large backup.
+                Ok(_) if has_given_up => patience *= 2,
                 Err(_) if draft().is_some_and(|it| it.is_refused) => {}
                 Err(failure) if failure.code == ExitCode::NoIdentity => {
                     return Err(failure.with_help(START_EMPTY));

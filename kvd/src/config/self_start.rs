@@ -12,6 +12,8 @@ use super::{Origin, Places, Sources};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SelfStart {
     pub(crate) trust: Trust,
+    /// The name that mounted certificates must have.
+    pub(crate) cluster_name: String,
     /// Where the others reach this node.
     pub(crate) address: String,
     pub(crate) service: Option<String>,
@@ -47,7 +49,9 @@ fn may_be_missing(sources: &Sources, path: &Path) -> bool {
 
 /// Whether a path stands for a node's directory that the start will create.
 pub(super) fn is_new_directory(sources: &Sources, path: &Path) -> bool {
-    path.extension().is_none() && may_be_missing(sources, path)
+    path.extension()
+        .is_none_or(|it| it != "toml" && it != "conf")
+        && may_be_missing(sources, path)
 }
 
 pub(super) fn needs_no_file(sources: &Sources, file: &Path) -> bool {

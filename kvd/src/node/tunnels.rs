@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use kvd_api::auth::{Principal, Role};
+use kvd_api::cause::Phrase;
 use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_core::driver::ClientId;
@@ -94,9 +95,9 @@ impl Tunnels {
         } else if !shared.admission.is_open(member) {
             "its link is not admitted"
         } else if !shared.driver.peer_knows(NodeId(member), Feature::TUNNELS) {
-            "it runs an older release"
+            Phrase::NoTunnels.text()
         } else if self.entered.len() >= most {
-            "too many tunnels are open"
+            Phrase::TooManyTunnels.text()
         } else {
             return Ok(());
         };

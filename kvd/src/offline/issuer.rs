@@ -19,6 +19,7 @@ const RENEWAL_SECONDS: u64 = 24 * 3600;
 #[derive(Clone, Debug)]
 pub(crate) struct Issuer {
     trust: Trust,
+    cluster_name: String,
     node: Identity,
     access: Access,
     hosts: Vec<String>,
@@ -34,6 +35,7 @@ impl Issuer {
     ) -> Result<Issuer, Failure> {
         Ok(Issuer {
             trust: start.trust.clone(),
+            cluster_name: start.cluster_name.clone(),
             node,
             access,
             hosts: node_hosts(&start.address, start.hosts.clone(), &[]),
@@ -48,6 +50,7 @@ impl Issuer {
         };
         let identity::Owner {
             cluster,
+            cluster_name,
             name,
             node: id,
             ..
@@ -62,7 +65,12 @@ impl Issuer {
                 failure.with_help("mount the right volume, or correct node.name or cluster.id")
             );
         }
-        Issuer::new(start, Identity::Node { cluster, name, id }, config.access).map(Some)
+        // The name decides which clients get in, so it is that of the data.
+        let start = SelfStart {
+            cluster_name,
+            ..start.clone()
+        };
+        Issuer::new(&start, Identity::Node { cluster, name, id }, config.access).map(Some)
     }
 
     /// The file or directory that the user has named.
@@ -100,7 +108,12 @@ impl Issuer {
                 }),
             Trust::Mounted(dir) => {
                 let [ca, certificate, key] = MOUNTED.map(|name| dir.join(name));
-                Credentials::load_as(&self.node, [&ca, &certificate, &key], self.access)
+                Credentials::load_as(
+                    &self.node,
+                    &self.cluster_name,
+                    [&ca, &certificate, &key],
+                    self.access,
+                )
             }
         };
         issued.map(Credentials::with_newcomers)
@@ -115,7 +128,9 @@ impl Issuer {
             (_, Trust::Secret(_)) => {
                 "`kvd secret FILE` makes a secret; all nodes need the same one"
             }
-            (_, Trust::Mounted(_)) => "the guide to an own CA says what the certificates need",
+            (_, Trust::Mounted(_)) => {
+                "check cluster.name; the guide to an own CA says what the certificates need"
+            }
         };
         Failure::from(error).in_file(self.path()).with_help(help)
     }

@@ -16,6 +16,7 @@ pub(super) struct Certificate {
     issuer: Vec<u8>,
     key: Vec<u8>,
     is_ca: bool,
+    not_after: i64,
 }
 
 impl Certificate {
@@ -27,6 +28,7 @@ impl Certificate {
             issuer: parsed.issuer().as_raw().to_vec(),
             key: parsed.public_key().raw.to_vec(),
             is_ca: parsed.is_ca(),
+            not_after: parsed.validity().not_after.timestamp(),
             pem,
         })
     }
@@ -86,7 +88,11 @@ impl Authority {
         let mut found = Vec::new();
         for key in keys {
             let public = public_key(&key)?;
-            let own = all.iter().find(|it| it.key == public);
+            // An intermediate CA may have been renewed for the same key.
+            let own = all
+                .iter()
+                .filter(|it| it.key == public)
+                .min_by_key(|it| std::cmp::Reverse(it.not_after));
             let path = own.map(|own| own.path(&all)).unwrap_or_default();
             let place = |it: &&Certificate| trusted.iter().position(|pem| *pem == it.pem);
             if let Some(at) = path.iter().find_map(place) {

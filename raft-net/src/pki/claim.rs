@@ -7,11 +7,11 @@ use rustls_pki_types::CertificateDer;
 use super::renew::parse;
 use super::{AUTHORITY_DAYS, PkiError, Validity, certificate_params, key, own_names};
 use crate::credentials::{check_permissions, key_for, malformed, parse_certificates, read};
-use crate::named::needs_claim;
+use crate::named::{cluster_name, needs_claim};
 use crate::{Access, CredentialError, Credentials, Identity};
 
 impl Credentials {
-    /// Reads the files of a CA, of a certificate with the URI name `kvd://CLUSTERNAME/node`, and of
+    /// Reads the files of a CA, of a certificate with the URI name `kvd://CLUSTER/node`, and of
     /// its key, to be used as `node`. The certificate must be valid for the DNS names `node.kvd`
     /// and `NAME.node.kvd`.
     ///
@@ -20,15 +20,18 @@ impl Credentials {
     /// Any [`CredentialError`].
     pub fn load_as(
         node: &Identity,
+        cluster: &str,
         [ca, certificate, key]: [&Path; 3],
         access: Access,
     ) -> Result<Credentials, CredentialError> {
         let authorities = parse_certificates("CA", &read(ca)?)?;
         let mut chain = parse_certificates("certificate", &read(certificate)?)?;
-        if !needs_claim(&chain[0]) {
+        if !needs_claim(&chain[0]) || cluster_name(&chain[0]).as_deref() != Some(cluster) {
             return Err(malformed(
                 "certificate",
-                "it needs one URI name such as kvd://prod/node",
+                format!(
+                    "a node of the cluster named {cluster} needs the URI name kvd://{cluster}/node"
+                ),
             ));
         }
         if lacks_purpose(&chain[0]) {

@@ -14,6 +14,12 @@ const MAKE_CAS: &str = "
     cat root.pem int.pem >chain.pem
     rm -r secrets";
 
+/// Two successors of the intermediate: with the same key, and with another.
+const RENEW_CA: &str = "
+    new='openssl req -x509 -nodes -days 800 -CA root.pem -CAkey root.key'
+    $new -subj /C=DE/O=Example/CN=Issuing -key int.key | cat root.pem - >same.pem
+    $new -subj /CN=Next -newkey rsa:2048 -keyout next.key | cat same.pem - >all.pem";
+
 fn shell(cluster: &Cluster, script: &str) {
     let mut command = Command::new("sh");
     command.args(["-ec", script]).current_dir(cluster.home());
@@ -70,9 +76,18 @@ fn nodes_trust_the_root_or_only_the_intermediate() {
     if let Err(missing) = need_programs(&["openssl"]) {
         return skip(&missing);
     }
-    runs_below("chain.pem")
-        .kvctl_line("cert renew --authority")
-        .expect_code(2);
+    let cluster = runs_below("chain.pem");
+    cluster.kvctl_line("cert renew --authority").expect_code(2);
+    shell(&cluster, RENEW_CA);
+    for line in [
+        "cert renew --days 200 --ca same.pem --ca-key int.key",
+        "cert renew",
+        "cert renew --days 365 --ca all.pem --ca-key next.key",
+        "cert renew --ca-key next.key",
+        "health --require-all",
+    ] {
+        cluster.kvctl_line(line).ok();
+    }
     let cluster = runs_below("int.pem");
     for line in ["cert renew --authority", "cert retire", "cert renew"] {
         cluster.kvctl_line(line).ok();

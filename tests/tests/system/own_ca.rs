@@ -23,6 +23,7 @@ fn certificates_on_a_read_only_mount_are_renewed_without_a_failed_write() {
             cluster
                 .settings
                 .insert("KVD_CLUSTER_CERTS_DIR", "mounted".into());
+            cluster.settings.insert("KVD_CLUSTER_NAME", "prod".into());
             follow(&cluster, "Make a CA with OpenSSL");
             follow(&cluster, ISSUE);
             cluster
@@ -60,10 +61,22 @@ fn certificates_on_a_read_only_mount_are_renewed_without_a_failed_write() {
             assert_eq!(outcomes.failures(), [""; 0]);
             outcomes.check(&dump_with(options));
 
-            cluster
-                .run(1, "kvctl cert revoke ops --yes; umount mounted")
-                .ok();
+            cluster.run(1, "kvctl cert revoke ops --yes").ok();
             cluster.run(1, &format!("{kvctl} get k")).expect_code(6);
+
+            // A certificate of another cluster would let the clients of that one in.
+            for typed in commands_of_chapter("guides/own-ca.md", ISSUE) {
+                cluster.run(1, &typed.line.replace("//prod", "//test")).ok();
+            }
+            cluster.nodes[&1].wait_for_note("needs the URI name kvd://prod/node");
+            cluster.nodes.clear();
+            assert!(
+                cluster
+                    .run(1, "kvd run --cluster-name test")
+                    .stderr
+                    .contains("kvd://prod/node")
+            );
+            cluster.run(1, "umount mounted").ok();
         },
     );
 }

@@ -257,9 +257,7 @@ async fn join(
         true => repeated::newest_table(client).await?,
         false => client.member_list().await?,
     };
-    if identity.if_not_exists
-        && repeated::have_joined(nodes, replaces.as_ref(), &table, client, session).await?
-    {
+    if identity.if_not_exists && repeated::have_joined(nodes, replaces.as_ref(), &table)? {
         let why = format!("the cluster has {}", nodes.join(", "));
         return Ok(repeated::answer(why, &table, args.dry_run, session));
     }
@@ -286,6 +284,9 @@ async fn join(
     let planned = planned.map_err(|fault| new_node::name_resumed(&new, fault));
     let entry = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
     new_node::check_files(&new)?;
+    if !args.dry_run {
+        entry.confirm(global)?;
+    }
     let names: Vec<&str> = new.iter().map(|new| new.node.name.as_str()).collect();
     let is_adopted = new
         .iter()

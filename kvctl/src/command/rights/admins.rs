@@ -92,8 +92,7 @@ fn of_cluster(table: &RightsTable, known: &Known) -> Vec<Administrator> {
             ),
         },
     );
-    let unknown =
-        "whoever has it, or a certificate that it has signed without the cluster, as at init";
+    let unknown = "whoever has it or the shared secret, or a certificate that it has signed without the cluster, as at init";
     certificates
         .chain(users)
         .chain([entry("authority", "ca.key", unknown)])

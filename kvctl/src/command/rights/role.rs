@@ -101,7 +101,15 @@ async fn revoke(
     mut taken: Permission,
     if_exists: bool,
 ) -> Result<Answer, Fault> {
-    let before = permissions_of(&editor.table, name)?;
+    let before = match permissions_of(&editor.table, name) {
+        Err(missing) if if_exists => {
+            return Ok(editor.changed(
+                format!("{}; nothing was changed", missing.what),
+                Subject::Role(name),
+            ));
+        }
+        before => before?,
+    };
     spell_as_stored(&mut taken, &editor.table, name);
     let (role, right) = (format!("role {}", named(name)), in_words(&taken));
     let alike = before.iter().filter(|it| shares_right(it, &taken));

@@ -133,7 +133,11 @@ async fn revoke(
     };
     let changed = editor.client.change_rights(vec![change]).await;
     match changed.map_err(super::table::fault)? {
-        Err(why @ RightsRefusal::RoleNotGranted(_)) if if_exists => {
+        Err(
+            why @ (RightsRefusal::RoleNotGranted(_)
+            | RightsRefusal::NoSuchUser(_)
+            | RightsRefusal::NoSuchRole(_)),
+        ) if if_exists => {
             let text = format!("{why}; nothing was changed");
             return Ok(editor.changed(text, Subject::Both { user, role }));
         }

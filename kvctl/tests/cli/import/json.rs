@@ -117,11 +117,9 @@ fn only_the_fields_of_kvctl_are_ignored_without_a_warning() {
 }
 
 #[test]
-fn export_of_consul_is_decoded_unless_the_column_is_named() {
+fn export_of_consul_is_decoded_only_on_request() {
     let export = |value| json!([{ "key": "a", "flags": 0, "value": value }]).to_string();
-    assert_read("a.json", export("cmVk"), &[], &[("a", "red")], "base64");
-    assert_read("a.json", export(""), &[], &[("a", "")], "base64");
-    assert_refused("a.json", export("red!"), &[], &["--value-column"]);
-    let named = ["--value-column", "value"];
-    assert_read("a.json", export("cmVk"), &named, &[("a", "cmVk")], "");
+    assert_read("a.json", export("cmVk"), &["--base64"], &[("a", "red")], "");
+    assert_refused("a.json", export("red!"), &["--base64"], &["not base64"]);
+    assert_read("a.json", export("true"), &[], &[("a", "true")], "--base64");
 }

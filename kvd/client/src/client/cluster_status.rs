@@ -229,7 +229,7 @@ async fn ask_one(
     let refused = dial.refused(target.clone());
     let result = tokio::select! {
         result = tokio::time::timeout_at(deadline, talk) => {
-            result.unwrap_or(Err(Reachability::TimedOut))
+            result.unwrap_or_else(|_| Err(dial.silence_of(&target)))
         }
         () = refused => Err(Reachability::ConnectionRefused),
     };

@@ -87,7 +87,10 @@ impl Detour {
                     self.routes.note_indirect(target);
                     return Ok(link);
                 }
-                Err(found) if attempts.is_empty() => return Err(found),
+                Err(found) if attempts.is_empty() => {
+                    self.routes.note_failure(target, &found);
+                    return Err(found);
+                }
                 Err(_) => {}
             }
         }
@@ -96,7 +99,19 @@ impl Detour {
 
 impl Dial for Detour {
     fn dial(&self, target: Target) -> Pending<Dialled> {
-        Box::pin(self.clone().connect(target))
+        let this = self.clone();
+        Box::pin(async move {
+            match this.clone().connect(target.clone()).await {
+                Err(Reachability::TimedOut) => Err(this.silence_of(&target)),
+                dialled => dialled,
+            }
+        })
+    }
+
+    fn silence_of(&self, target: &Target) -> Reachability {
+        self.routes
+            .obstacle(target)
+            .unwrap_or(Reachability::TimedOut)
     }
 
     /// The closed port of any other node must not end the search for a way around it.

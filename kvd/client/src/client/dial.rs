@@ -57,6 +57,11 @@ pub trait Dial: Send + Sync + 'static {
 
     /// Learns which node has answered at an address.
     fn greeted(&self, _: &Target, _: &Greeting) {}
+
+    /// What it means that an address has not answered in time.
+    fn silence_of(&self, _: &Target) -> Reachability {
+        Reachability::TimedOut
+    }
 }
 
 /// The first response of a node on a stream.

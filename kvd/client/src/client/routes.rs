@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvd_api::cause::Phrase;
 use tokio::sync::watch;
 
+use super::Reachability;
 use super::dial::{Greeting, Target, is_socket};
 
 /// The nodes through which clients can reach other members. Clones share them. See
@@ -15,6 +17,8 @@ pub struct Routes(watch::Sender<Known>);
 struct Known {
     /// The last greeting at each address that has answered by itself.
     direct: BTreeMap<String, Greeting>,
+    /// Why the last attempt found no way to a member that runs, by its address.
+    obstacles: BTreeMap<String, Reachability>,
     /// The addresses that another one has answered for.
     indirect: BTreeSet<String>,
 }
@@ -35,6 +39,19 @@ impl Routes {
     pub(super) fn note_indirect(&self, target: &Target) {
         self.0
             .send_modify(|it| _ = it.indirect.insert(target.address.clone()));
+    }
+
+    /// Notes how an attempt through other nodes has ended.
+    pub(super) fn note_failure(&self, target: &Target, found: &Reachability) {
+        let runs = matches!(found, Reachability::NoWay { why, .. } if Phrase::NoTunnels.matches(why) || Phrase::TooManyTunnels.matches(why));
+        self.0.send_modify(|it| match runs {
+            true => _ = it.obstacles.insert(target.address.clone(), found.clone()),
+            false => _ = it.obstacles.remove(&target.address),
+        });
+    }
+
+    pub(super) fn obstacle(&self, target: &Target) -> Option<Reachability> {
+        self.0.borrow().obstacles.get(&target.address).cloned()
     }
 
     pub(super) fn has_answered(&self, target: &Target) -> bool {

@@ -79,6 +79,8 @@ pub(super) async fn find_place(
         while UdpSocket::bind(config.node.listen).is_err() && closed.elapsed() < PORT_PATIENCE {
             tokio::time::sleep(PAUSE / 10).await;
         }
+    } else if start.from_backup.is_some() {
+        tracing::warn!("cluster.from_backup is not used, because this node has data");
     }
     match identity::look(&OsFs, &config.node.data) {
         Err(error @ identity::IdentityError::Missing { .. }) => {

@@ -29,6 +29,7 @@ impl Reader<'_> {
         });
         Some(Some(SelfStart {
             trust,
+            cluster_name: cluster.name.clone(),
             address: address?,
             service: service?,
             from_backup: from_backup?,

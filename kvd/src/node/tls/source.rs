@@ -123,6 +123,7 @@ mod tests {
         let start = SelfStart {
             trust: Trust::Secret(file.path().into()),
             address: "n1:7400".into(),
+            cluster_name: "kvd".into(),
             service: None,
             from_backup: None,
             hosts: Vec::new(),

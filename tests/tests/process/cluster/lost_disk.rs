@@ -48,7 +48,9 @@ fn comes_back_as(name: &str) {
     cluster.nodes[2].start();
     wait_for_voters(&cluster, 3);
     replace(&cluster, name, &bundle).expect_code(7);
+    cluster.nodes[2].kill();
     assert_eq!(replace(&cluster, name, "--token --if-not-exists").ok(), "");
+    cluster.nodes[2].start();
     wait_for_voters(&cluster, 3);
 
     let pem = fs::read(cluster.nodes[2].certificate_file()).expect("joined");

@@ -21,6 +21,21 @@ pub(super) fn read(
     context_file: Option<&Path>,
 ) -> Result<Made, Fault> {
     let admin = bootstrap::load_admin(&dir).map_err(credential_fault)?;
+    if let Some(file) = &args.ca_key {
+        let key = fs::read_to_string(file)
+            .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))?;
+        if !admin
+            .issued_chain()
+            .iter()
+            .chain(admin.authorities())
+            .any(|it| raft_net::pki::is_key_of(&key, it))
+        {
+            return Err(Fault::usage(format!(
+                "the cluster in {} has another CA",
+                dir.display()
+            )));
+        }
+    }
     let mut nodes = Vec::new();
     for file in
         bundle_files(&dir).map_err(|error| Fault::usage(format!("{}: {error}", dir.display())))?
@@ -36,7 +51,10 @@ pub(super) fn read(
                 .iter()
                 .any(|it| it.name == new.name && it.address == new.address)
         };
-        if bundle.cluster_name != args.name || !planned.iter().all(is_listed) {
+        if bundle.cluster_name != args.name
+            || bundle.members.len() != planned.len()
+            || !planned.iter().all(is_listed)
+        {
             return Err(
                 wrong("its cluster has another name or other nodes".to_owned())
                     .with_help("kvctl member changes the nodes; --dir names another directory"),

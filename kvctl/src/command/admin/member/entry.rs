@@ -11,8 +11,11 @@ use kvd_client::client::{Client, ClientError, MemberList};
 
 use super::new_node::{NewNode, SILENCE, impatient_status};
 use super::remaining::check_remaining;
+use crate::cli::Global;
+use crate::command::confirm::confirm;
 use crate::connect::Session;
 use crate::fault::Fault;
+use crate::output::Printer;
 
 /// The pause between two looks at the links of a member.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -88,6 +91,17 @@ impl Entry {
         })
     }
 
+    /// Asks before a member is removed whose disk may be intact.
+    pub(super) fn confirm(&self, global: &Global) -> Result<(), Fault> {
+        let Some(lost) = &self.lost else {
+            return Ok(());
+        };
+        Printer::new(global).note(format_args!(
+            "{lost} is removed first; its data directory can never start again"
+        ));
+        confirm(&format!("Remove {lost} for good?"), global)
+    }
+
     /// Changes the members, and returns the quorum once the new nodes vote.
     pub(super) async fn carry_out(self, client: &Client) -> Result<Quorum, Fault> {
         if let Some(lost) = &self.lost {
@@ -124,11 +138,7 @@ fn has_made_way(old: &str, new: &NewNode, table: &MemberList) -> bool {
 }
 
 /// Whether a member answers kvctl, or keeps a link to the leader or to the node that kvctl asks.
-pub(super) async fn runs(
-    member: &MemberAddress,
-    client: &Client,
-    session: &Session,
-) -> Result<bool, Fault> {
+async fn runs(member: &MemberAddress, client: &Client, session: &Session) -> Result<bool, Fault> {
     // A link outlives its peer for a moment.
     let deadline = Instant::now() + 2 * SILENCE;
     let status = impatient_status(session).await?;

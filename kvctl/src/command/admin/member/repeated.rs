@@ -3,7 +3,6 @@
 use kvd_api::protocol::MemberAddress;
 use kvd_client::client::{Client, MemberList};
 
-use super::entry::runs;
 use super::new_node::parse;
 use crate::command::Answer;
 use crate::connect::Session;
@@ -31,18 +30,16 @@ pub(super) fn has_name(table: &MemberList, name: &str) -> bool {
 }
 
 /// Whether all nodes are members, and none is left to be replaced. Under the name that is
-/// replaced, only a member that runs counts.
-pub(super) async fn have_joined(
+/// replaced, any member counts: a silent one may only be restarting.
+pub(super) fn have_joined(
     nodes: &[String],
     replaces: Option<&String>,
     table: &MemberList,
-    client: &Client,
-    session: &Session,
 ) -> Result<bool, Fault> {
     for text in nodes {
         let (name, address) = parse(text)?;
         match find(table, &name, &address) {
-            Some(member) if replaces == Some(&name) => return runs(member, client, session).await,
+            Some(_) if replaces == Some(&name) => return Ok(true),
             Some(_) => {}
             None => return Ok(false),
         }

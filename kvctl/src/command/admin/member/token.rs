@@ -119,6 +119,7 @@ pub(super) async fn create(
     let bundles = new_node::bundles(&new, args.new, global, client, &table, session).await?;
     let terms = new_node::terms(session, &new).await?;
     let terms = args.new.extras.to_extras().terms_of(name, terms);
+    entry.confirm(global)?;
     expiry::set(client, new[0].member(), args.ttl, &session.printer).await?;
     let changed = entry.carry_out(client).await;
     let after = changed.map_err(|fault| match fault.code == ExitCode::Unknown {

@@ -117,6 +117,9 @@ impl Json {
             return Ok(None);
         }
         if !takes_records || is_first && self.is_flat(&members, stop, line)? {
+            if self.options.given.base64 {
+                self.options.check(ImportFormat::JsonObject)?;
+            }
             report.format = ImportFormat::JsonObject;
             self.place = Place::Flat {
                 read: members.into(),

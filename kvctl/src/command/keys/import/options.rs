@@ -66,7 +66,8 @@ impl ReadOptions {
         use ImportFormat::{Csv, Env, Json, Jsonl, Tsv};
         let given = &self.given;
         let records = &[Tsv, Csv, Json, Jsonl];
-        let options: [(&str, bool, &[ImportFormat]); 9] = [
+        let options: [(&str, bool, &[ImportFormat]); 10] = [
+            ("--base64", given.base64, &[Json, Jsonl]),
             ("--raw", given.raw, &[Tsv, Env]),
             ("--delimiter", given.delimiter.is_some(), &[Csv]),
             ("--key-column", given.key_column.is_some(), records),

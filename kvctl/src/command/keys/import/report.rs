@@ -34,7 +34,7 @@ pub(super) enum Change {
     TsvEscapes,
     Comments,
     Literals,
-    Base64,
+    Base64Kept,
 }
 
 impl Change {
@@ -59,7 +59,7 @@ impl Change {
             Change::SpacesKept => "with the spaces around keys and values",
             Change::Apostrophes => "without the ' that marks a formula as text",
             Change::Comments => "without the comments after values",
-            Change::Base64 => "with values decoded from base64, as consul kv export writes them",
+            Change::Base64Kept => "with its values as they are; an export of Consul needs --base64",
             Change::Literals => "with numbers, true and false as they are written",
         };
         format!("{what} (first in line {line})")

@@ -95,12 +95,13 @@ impl Signer<'_> {
     fn sign(&self, present: &Present, changes: &Changes) -> Result<(String, Outcome), String> {
         let old = present.facts.validity;
         let validity = self.days.map_or_else(|| old.again(), Validity::days);
+        let authority = self.authority_of(present);
+        let validity = authority.limit(validity).map_err(text)?;
         if validity.not_after < old.not_after {
             let ends = shown(old.not_after);
             return Err(format!("it is valid until {ends}, which is later"));
         }
-        let authority = self.authority_of(present);
-        let validity = authority.limit(validity).map_err(text)?;
+
         let renewed = authority.renew_with(&present.certificate, validity, changes);
         let outcome = Outcome::of(&present.facts, changes, validity.not_after);
         Ok((renewed.map_err(text)?, outcome))

@@ -7,7 +7,6 @@ use super::super::options::{ReadOptions, is_named};
 use super::super::pairs::Pair;
 use super::super::report::{Change, FileReport};
 use super::scanner::Text;
-use crate::cli::ImportFormat;
 use crate::escape::escape;
 use crate::json::value_bytes;
 
@@ -69,13 +68,12 @@ pub(super) fn record(
         options.value_name(),
         &format!("the value of {}", escape(&key)),
     )?;
-    if report.format == ImportFormat::Json && !options.names_columns() && is_of_consul(members) {
-        report.note(Change::Base64, line);
-        value = value_bytes(&json!({ "b64": String::from_utf8_lossy(&value) })).map_err(|why| {
-            InputError::new(format!("looks like an export of Consul: {why}"))
-                .with_help("--value-column value takes the values as they are")
-                .at(line)
+    if options.given.base64 {
+        value = value_bytes(&json!({ "b64": String::from_utf8_lossy(&value) })).map_err(|_| {
+            InputError::new(format!("the value of {} is not base64", escape(&key))).at(line)
         })?;
+    } else if is_of_consul(members) {
+        report.note(Change::Base64Kept, line);
     }
     Ok(Pair { line, key, value })
 }
