@@ -88,6 +88,7 @@ fn nodes_trust_the_root_or_only_the_intermediate() {
     ] {
         cluster.kvctl_line(line).ok();
     }
+    cluster.kvctl_line("cert issue late").expect_code(2);
     let cluster = runs_below("int.pem");
     for line in ["cert renew --authority", "cert retire", "cert renew"] {
         cluster.kvctl_line(line).ok();

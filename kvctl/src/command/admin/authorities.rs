@@ -34,6 +34,7 @@ impl Authorities {
         key_file: Option<&Path>,
         own_file: Option<&Path>,
     ) -> Result<Authorities, Fault> {
+        let is_named = key_file.is_some();
         let key_file = key_file.map_or_else(|| ca_file.with_file_name("ca.key"), Path::to_owned);
         let wrong = |file: &Path, why: &dyn std::fmt::Display| {
             Fault::usage(format!("{}: {why}", file.display()))
@@ -44,6 +45,10 @@ impl Authorities {
         let ca_pem = read(ca_file)?;
         let mut own = pem_blocks(&own_file.map(read).transpose()?.unwrap_or_default());
         own.retain(|block| block.contains("BEGIN CERTIFICATE"));
+        let issuer = own
+            .get(1)
+            .map(|block| read_certificate(block))
+            .transpose()?;
         let keys = [pem_blocks(&read(&key_file)?), own].concat().concat();
         let mut all = Authority::all_from_pem(cluster, &ca_pem, &keys)
             .map_err(|error| wrong(&key_file, &error))?;
@@ -55,6 +60,13 @@ impl Authorities {
                 &key_file,
                 &format!("not the key of {}", ca_file.display()),
             ));
+        }
+        if let ([only], Some(issuer), false) = (&all[..], issuer, is_named)
+            && !only.chain_pem().is_empty()
+            && !raft_net::pki::is_key_of(only.key_pem(), &issuer)
+        {
+            return Err(wrong(&key_file, &"it belongs to a former intermediate CA")
+                .with_help("copy the present key there, or name it with --ca-key"));
         }
         let ca_file = ca_file.to_owned();
         Ok(Authorities {

@@ -258,7 +258,12 @@ async fn join(
         false => client.member_list().await?,
     };
     if identity.if_not_exists && repeated::have_joined(nodes, replaces.as_ref(), &table)? {
-        let why = format!("the cluster has {}", nodes.join(", "));
+        let why = match replaces.filter(|old| repeated::has_name(&table, old)) {
+            Some(old) => {
+                format!("{old} is a member (if its disk is lost, leave out --if-not-exists)")
+            }
+            None => format!("the cluster has {}", nodes.join(", ")),
+        };
         return Ok(repeated::answer(why, &table, args.dry_run, session));
     }
     if identity.token {

@@ -36,6 +36,11 @@ pub(super) fn read(
             )));
         }
     }
+    if args.close_http || args.extras.to_extras() != Default::default() {
+        crate::output::write_stderr(
+            "warning: --close-http, --host and --etcd have no effect on a cluster that exists\n",
+        );
+    }
     let mut nodes = Vec::new();
     for file in
         bundle_files(&dir).map_err(|error| Fault::usage(format!("{}: {error}", dir.display())))?

@@ -38,10 +38,11 @@ pub(super) fn have_joined(
 ) -> Result<bool, Fault> {
     for text in nodes {
         let (name, address) = parse(text)?;
-        match find(table, &name, &address) {
-            Some(_) if replaces == Some(&name) => return Ok(true),
-            Some(_) => {}
-            None => return Ok(false),
+        if replaces == Some(&name) {
+            return Ok(has_name(table, &name));
+        }
+        if find(table, &name, &address).is_none() {
+            return Ok(false);
         }
     }
     Ok(replaces.is_none_or(|old| !has_name(table, old)))
