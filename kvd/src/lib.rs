@@ -34,8 +34,10 @@
 //! ```no_run
 //! # #[cfg(feature = "node")] {
 //! use std::time::Duration;
-//! use kvd::machine::{Never, State, StateMachine, View};
+//! use kvd::machine::{Key, Never, State, StateMachine, View};
 //! use kvd::node::Node;
+//!
+//! const SUM: Key<u64> = Key::new("sum");
 //!
 //! struct Counter;
 //!
@@ -48,13 +50,13 @@
 //!     type Reply = u64;
 //!
 //!     fn apply(&self, state: &mut State<'_>, add: u64) -> Result<u64, Never> {
-//!         let sum = state.load("sum").unwrap_or(0) + add;
-//!         state.store("sum", &sum);
+//!         let sum = state.read(&SUM).unwrap_or(0) + add;
+//!         state.write(&SUM, &sum);
 //!         Ok(sum)
 //!     }
 //!
 //!     fn query(&self, view: &View<'_>, (): ()) -> u64 {
-//!         view.load("sum").unwrap_or(0)
+//!         view.read(&SUM).unwrap_or(0)
 //!     }
 //! }
 //!

@@ -2,4 +2,6 @@
 //! them.
 
 pub use kvd_client::machine::{AskError, Handle, Replied, SubmitError};
-pub use kvd_store::machine::{Alone, Machines, NAME_BYTES_MAX, Never, State, StateMachine, View};
+pub use kvd_store::machine::{
+    Alone, Json, Key, KeyRange, Machines, NAME_BYTES_MAX, Never, Prefix, State, StateMachine, View,
+};

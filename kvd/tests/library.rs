@@ -12,3 +12,5 @@ mod opening;
 mod restored;
 mod stops;
 mod support;
+mod types;
+mod versions;

@@ -81,10 +81,13 @@ features! {
     ACCOUNT = (7, 6, 6, 6);
     /// Imports and waiting learners are remembered, and members compare their clocks.
     NOTES = (7, 6, 6, 6);
-    /// Keys are revoked, plain HTTP can be closed, and present values keep their authors.
+    /// Keys are revoked, plain HTTP can be closed, present values keep their authors, and state
+    /// machines store only what they can read back.
     GUARD = (7, 6, 6, 6);
     /// A client reaches a member through another one.
     TUNNELS = (7, 6, 6, 6);
+    /// Members announce their state machines, and clients wait for one.
+    MACHINE_VERSIONS = (7, 6, 6, 6);
 }
 
 impl Feature {

@@ -450,6 +450,18 @@ pub enum Request {
         /// The id of that member.
         member: u64,
     },
+    /// Waits for a state machine, for half of the timeout at most. Response: [`Response::Replied`],
+    /// whose reply is empty unless both conditions hold.
+    AwaitMachine {
+        /// Its name.
+        machine: String,
+        /// The cluster must take commands of this version.
+        version: u32,
+        /// Its data must have changed at this log index or later.
+        changed_from: u64,
+        /// How long the client waits, in milliseconds.
+        timeout_ms: u32,
+    },
 }
 
 impl Request {

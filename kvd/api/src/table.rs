@@ -116,6 +116,9 @@ impl Request {
             Request::Ask { consistency, .. } => row(Read, Feature::BASE, state(*consistency))
                 .reading(&KeyRange::All)
                 .counted(Kind::Read),
+            Request::AwaitMachine { .. } => {
+                row(Read, Feature::MACHINE_VERSIONS, ClusterState).reading(&KeyRange::All)
+            }
             Request::Watch { query, .. } => row(Read, Feature::HISTORY, ClusterState)
                 .reading(&query.range)
                 .counted(Kind::Long),

@@ -423,6 +423,26 @@ impl Client {
         Ok((reply, applied))
     }
 
+    /// Waits briefly for a state machine. Returns whether the conditions hold.
+    pub(crate) async fn await_machine(
+        &self,
+        machine: &str,
+        version: u32,
+        changed_from: u64,
+    ) -> Result<bool, ClientError> {
+        let timeout_ms = u32::try_from(self.options.timeout.as_millis() / 2).unwrap_or(u32::MAX);
+        let request = Request::AwaitMachine {
+            machine: machine.to_owned(),
+            version,
+            changed_from,
+            timeout_ms,
+        };
+        let Response::Replied { reply, .. } = self.request(Call::Other(request)).await? else {
+            return Err(unexpected());
+        };
+        Ok(!reply.is_empty())
+    }
+
     /// Returns the members that the connected node knows, and the id of the leader.
     ///
     /// # Errors

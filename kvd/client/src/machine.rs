@@ -1,15 +1,21 @@
 //! Typed access to the state machines of a cluster.
 
 use std::marker::PhantomData;
+use std::time::Duration;
 
 use kvd_api::command::{Command, CommandResult, Custom, OpResult};
 use kvd_api::protocol::Consistency;
+use kvd_api::protocol::Refusal;
 use kvd_store::machine::codec;
 use serde::de::DeserializeOwned;
 
 use crate::client::{Client, ClientError};
 
-pub use kvd_store::machine::{Never, State, StateMachine, View};
+pub use kvd_store::machine::{Json, Key, KeyRange, Never, Prefix, State, StateMachine, View};
+
+/// Between the attempts of a command whose version not all members have announced. Those that have
+/// just started do so in a moment.
+const PAUSES_MS: [u64; 5] = [20, 80, 300, 600, 1_000];
 
 /// A typed handle to a state machine of a cluster. It is cheap to clone, and all clones share the
 /// client and its session.
@@ -25,8 +31,8 @@ pub enum SubmitError<R> {
     /// The state machine rejected the command. Nothing was written.
     #[error("rejected: {0}")]
     Rejected(R),
-    /// The command was undone because its answer or its writes exceeded a limit. Nothing was
-    /// written.
+    /// The command was undone because its answer or its writes exceeded a limit, or could not be
+    /// read back. Nothing was written.
     #[error("undone: {0}")]
     Undone(String),
     /// The command had no effect and never will.
@@ -128,7 +134,7 @@ impl<M: StateMachine> Handle<M> {
         command: &M::Command,
     ) -> Result<M::Answer, SubmitError<M::Rejection>> {
         let command = custom::<M>(command)?;
-        answer(self.client.write(command).await)
+        self.send(command, None).await
     }
 
     /// Like [`Handle::submit`], but with a name. Submitting the command again with the same name,
@@ -143,7 +149,73 @@ impl<M: StateMachine> Handle<M> {
         name: u128,
     ) -> Result<M::Answer, SubmitError<M::Rejection>> {
         let command = custom::<M>(command)?;
-        answer(self.client.write_named(command, name).await)
+        self.send(command, Some(name)).await
+    }
+
+    async fn send(
+        &self,
+        command: Command,
+        name: Option<u128>,
+    ) -> Result<M::Answer, SubmitError<M::Rejection>> {
+        let mut pauses = PAUSES_MS.into_iter().map(Duration::from_millis);
+        loop {
+            let written = match name {
+                Some(name) => self.client.write_named(command.clone(), name).await,
+                None => self.client.write(command.clone()).await,
+            };
+            match (written, pauses.next()) {
+                (Err(ClientError::Refused(Refusal::OlderMembers { .. })), Some(pause)) => {
+                    tokio::time::sleep(pause).await
+                }
+                (written, _) => return answer(written),
+            }
+        }
+    }
+
+    /// Waits until the cluster takes commands of this version: all members have it, or one such
+    /// command was committed. Before that, they fail without an effect.
+    ///
+    /// # Errors
+    /// There was no quorum for the timeout of the client, or the node is older than kvd 0.1.2.
+    pub async fn wait_for_version(&self, version: u32) -> Result<(), ClientError> {
+        self.wait(version, 0).await
+    }
+
+    /// Asks again after each change of the state machine, until `accepts` takes the reply. Changes
+    /// that follow each other closely may be seen as one.
+    ///
+    /// ```
+    /// # use kvd_client::machine::{AskError, Handle, StateMachine};
+    /// # async fn example<Queue: StateMachine<Question = (), Reply = u64>>(queue: Handle<Queue>) -> Result<(), AskError> {
+    /// queue.wait_until(&(), |jobs| *jobs > 0).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`Handle::ask`] and [`Handle::wait_for_version`]. The wait itself has no timeout.
+    pub async fn wait_until(
+        &self,
+        question: &M::Question,
+        mut accepts: impl FnMut(&M::Reply) -> bool,
+    ) -> Result<M::Reply, AskError> {
+        loop {
+            let Replied { reply, applied } =
+                self.ask_at(question, Consistency::Linearizable).await?;
+            if accepts(&reply) {
+                return Ok(reply);
+            }
+            self.wait(0, applied + 1).await.map_err(AskError::Failed)?;
+        }
+    }
+
+    async fn wait(&self, version: u32, changed_from: u64) -> Result<(), ClientError> {
+        while !self
+            .client
+            .await_machine(M::NAME, version, changed_from)
+            .await?
+        {}
+        Ok(())
     }
 
     /// Queries the state machine. The reply includes the effect of every command that was answered
@@ -179,11 +251,11 @@ impl<M: StateMachine> Handle<M> {
         question: &M::Question,
         consistency: Consistency,
     ) -> Result<Replied<M::Reply>, AskError> {
-        let encoded =
-            codec::encode(question).map_err(|error| AskError::Unencodable(error.to_string()))?;
+        let encoded = codec::encode_checked(question)
+            .map_err(|error| AskError::Unencodable(error.to_string()))?;
         let asked = Custom {
             machine: M::NAME.to_owned(),
-            version: M::VERSION,
+            version: M::version_of_question(question),
             command: encoded.into(),
         };
         let (reply, applied) = self
@@ -198,8 +270,8 @@ impl<M: StateMachine> Handle<M> {
 }
 
 fn custom<M: StateMachine>(command: &M::Command) -> Result<Command, SubmitError<M::Rejection>> {
-    let encoded =
-        codec::encode(command).map_err(|error| SubmitError::Unencodable(error.to_string()))?;
+    let encoded = codec::encode_checked(command)
+        .map_err(|error| SubmitError::Unencodable(error.to_string()))?;
     Ok(Command::Custom(Custom {
         machine: M::NAME.to_owned(),
         version: M::version_of(command),

@@ -24,6 +24,7 @@ mod divergence;
 mod history;
 mod input;
 mod leases;
+mod machines;
 mod members;
 mod memory;
 mod outbox;
@@ -518,6 +519,7 @@ impl Driver {
         replica.watch_progress();
         replica.bound_replay();
         clocks::Clocks::tick(replica);
+        replica.repeat_machines();
         self.standstill.tick(!self.writes.is_idle(), replica);
         self.writes.expire(replica);
         self.reads.expire(replica);
@@ -569,6 +571,7 @@ impl Driver {
             PeerMessage::Lineage(_) => {}
             // Handled by the caller, which has the streams of clients.
             PeerMessage::Tunnel(..) => {}
+            PeerMessage::Machines(all) => _ = replica.machines.insert(from, all),
             // Handled by the caller, which dials.
             PeerMessage::Addresses(_) => {}
             // Handled by the caller, which serves HTTP.

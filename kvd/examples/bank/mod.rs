@@ -1,7 +1,9 @@
 //! A bank as a replicated state machine: the whole of it.
 
-use kvd::machine::{State, StateMachine, View};
+use kvd::machine::{Prefix, State, StateMachine, View};
 use serde::{Deserialize, Serialize};
+
+const ACCOUNTS: Prefix<u64> = Prefix::new("account/");
 
 pub(crate) struct Bank;
 
@@ -30,16 +32,16 @@ impl StateMachine for Bank {
     fn apply(&self, state: &mut State<'_>, order: Order) -> Result<u64, Overdrawn> {
         let amount = u64::from(order.amount);
         if let Some(from) = &order.from {
-            let balance: u64 = state.load(from).unwrap_or(0);
+            let balance: u64 = state.read(&ACCOUNTS.key(from)).unwrap_or(0);
             let left = balance.checked_sub(amount).ok_or(Overdrawn { balance })?;
-            state.store(from, &left);
+            state.write(&ACCOUNTS.key(from), &left);
         }
-        let balance = state.load(&order.to).unwrap_or(0) + amount;
-        state.store(&order.to, &balance);
+        let balance = state.read(&ACCOUNTS.key(&order.to)).unwrap_or(0) + amount;
+        state.write(&ACCOUNTS.key(&order.to), &balance);
         Ok(balance)
     }
 
     fn query(&self, view: &View<'_>, account: String) -> u64 {
-        view.load(&account).unwrap_or(0)
+        view.read(&ACCOUNTS.key(&account)).unwrap_or(0)
     }
 }

@@ -1,6 +1,8 @@
 //! A state machine in memory, without a cluster: `cargo run -p kvd-store --example counter`.
 
-use kvd_store::machine::{Alone, Never, State, StateMachine, View};
+use kvd_store::machine::{Alone, Key, Never, State, StateMachine, View};
+
+const SUM: Key<u64> = Key::new("sum");
 
 struct Counter;
 
@@ -13,13 +15,13 @@ impl StateMachine for Counter {
     type Reply = u64;
 
     fn apply(&self, state: &mut State<'_>, add: u64) -> Result<u64, Never> {
-        let sum = state.load("sum").unwrap_or(0) + add;
-        state.store("sum", &sum);
+        let sum = state.read(&SUM).unwrap_or(0) + add;
+        state.write(&SUM, &sum);
         Ok(sum)
     }
 
     fn query(&self, view: &View<'_>, (): ()) -> u64 {
-        view.load("sum").unwrap_or(0)
+        view.read(&SUM).unwrap_or(0)
     }
 }
 

@@ -14,6 +14,8 @@ use super::map::CowMap;
 use super::record::Record;
 use super::store::ApplyRefusal;
 use super::transaction::{self, Changes};
+use crate::data::Records;
+use crate::machine::Checks;
 use crate::machine::{
     Context, Erased, Items, MachineError, Machines, Outcome, Read, State, View, Write,
 };
@@ -61,6 +63,8 @@ pub(crate) struct MachineState {
     /// The keys and values of the state machine. Each record has a [`Record::shared_value`], because
     /// the code of a state machine borrows values as [`Bytes`].
     pub(crate) data: Data,
+    /// A log index since which the data has not changed. It is no part of the replicated state.
+    pub(crate) changed_at: u64,
 }
 
 /// The states of all state machines that ever applied a command, by name.
@@ -83,6 +87,7 @@ pub(super) fn run(
     context: Context,
     revision: u64,
     limits: &StoreLimits,
+    checks: Option<Checks>,
 ) -> Result<Execution, ApplyRefusal> {
     let reached = states.get(&custom.machine[..]).map_or(0, |s| s.version);
     let version = custom.version.max(reached);
@@ -104,11 +109,21 @@ pub(super) fn run(
         changes: Changes::new(&mut state.data, revision, Mark::default()),
         refused: None,
     };
-    let outcome = machine.apply(&mut State::new(&mut tree, context), &custom.command);
+    let outcome = machine.apply(
+        &mut State::new(&mut tree, context, checks.as_ref()),
+        &custom.command,
+    );
+    if let Some(why) = checks.and_then(|it| it.refusal.into_inner()) {
+        return Ok(tree.finish(OpResult::WriteRefused { why }));
+    }
     match outcome {
         Ok(outcome) => {
             let result = tree.result_of(outcome, limits.answer_bytes);
-            Ok(tree.finish(result))
+            let execution = tree.finish(result);
+            if execution.result.revision > revision {
+                state.changed_at = context.index;
+            }
+            Ok(execution)
         }
         Err(error) => {
             tree.changes.roll_back();
@@ -161,7 +176,7 @@ fn raise_version(states: &mut MachineStates, custom: &Custom) {
         None => {
             let state = MachineState {
                 version: custom.version,
-                data: Data::new(),
+                ..MachineState::default()
             };
             states.insert(custom.machine.clone(), state);
         }
@@ -237,14 +252,39 @@ impl Read for Data {
     }
 
     fn range(&self, range: &KeyRange) -> Items<'_> {
-        Box::new(
-            transaction::elements(self, range, None)
-                .map(|(key, record)| (key.borrow(), value_of(record))),
-        )
+        let first = self.count_before(range.bounds().0.as_ref().map(|key| &key[..]));
+        let places = first..first + Read::count(self, range) as usize;
+        let records = BothEnds {
+            data: self,
+            front: self.iter_at(first),
+            places,
+        };
+        Box::new(records.map(|(key, record)| (key.borrow(), value_of(record))))
     }
 
     fn count(&self, range: &KeyRange) -> u64 {
         transaction::count(self, range.into(), None)
+    }
+}
+
+/// The records at some places of the data. A step back searches from the root.
+struct BothEnds<'a> {
+    data: &'a Data,
+    front: Records<'a>,
+    places: std::ops::Range<usize>,
+}
+
+impl<'a> Iterator for BothEnds<'a> {
+    type Item = (&'a Key, &'a Record);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.places.next().and_then(|_| self.front.next())
+    }
+}
+
+impl DoubleEndedIterator for BothEnds<'_> {
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.data.iter_at(self.places.next_back()?).next()
     }
 }
 

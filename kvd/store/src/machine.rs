@@ -6,8 +6,10 @@
 //! takes effect exactly once.
 //!
 //! ```
-//! use kvd_store::machine::{Never, State, StateMachine, View};
+//! use kvd_store::machine::{Never, Prefix, State, StateMachine, View};
 //! use serde::{Deserialize, Serialize};
+//!
+//! const ACCOUNTS: Prefix<u64> = Prefix::new("account/");
 //!
 //! struct Bank;
 //!
@@ -17,7 +19,8 @@
 //!     Transfer { from: String, to: String, amount: u64 },
 //! }
 //!
-//! #[derive(Debug, PartialEq, Serialize, Deserialize)]
+//! #[derive(Debug, PartialEq, Serialize, Deserialize, thiserror::Error)]
+//! #[error("the account holds {balance}")]
 //! struct Overdrawn { balance: u64 }
 //!
 //! impl StateMachine for Bank {
@@ -32,19 +35,19 @@
 //!         let (to, amount) = match command {
 //!             Command::Deposit { to, amount } => (to, amount),
 //!             Command::Transfer { from, to, amount } => {
-//!                 let balance: u64 = state.load(&from).unwrap_or(0);
+//!                 let balance: u64 = state.read(&ACCOUNTS.key(&from)).unwrap_or(0);
 //!                 let left = balance.checked_sub(amount).ok_or(Overdrawn { balance })?;
-//!                 state.store(&from, &left);
+//!                 state.write(&ACCOUNTS.key(&from), &left);
 //!                 (to, amount)
 //!             }
 //!         };
-//!         let balance = state.load(&to).unwrap_or(0) + amount;
-//!         state.store(&to, &balance);
+//!         let balance = state.read(&ACCOUNTS.key(&to)).unwrap_or(0) + amount;
+//!         state.write(&ACCOUNTS.key(&to), &balance);
 //!         Ok(balance)
 //!     }
 //!
 //!     fn query(&self, view: &View<'_>, account: String) -> u64 {
-//!         view.load(&account).unwrap_or(0)
+//!         view.read(&ACCOUNTS.key(&account)).unwrap_or(0)
 //!     }
 //! }
 //!
@@ -68,38 +71,57 @@
 //!   [`State::log_time_ms`]), no random numbers, no files, no other mutable state, no iteration
 //!   over a `HashMap`.
 //! - **Keep old commands readable.** New programs read old log entries and old states. Append
-//!   variants to enums, and never change or remove one. The encoding is
-//!   [postcard](https://docs.rs/postcard).
-//! - **Increase [`VERSION`](StateMachine::VERSION) with each change of behaviour.** A replica that
-//!   lacks the state machine, or has a lower version than a command, stops before it applies the
-//!   command, because its state would diverge. [`State::version`] is the version of the command;
-//!   `apply` must treat a command of an older version as before. Upgrade all nodes, then submit
-//!   commands of the new version.
+//!   variants to enums, and never change or remove one. Add fields only inside [`Json`].
+//! - **Increase [`VERSION`](StateMachine::VERSION) with each change of behaviour.** The leader takes
+//!   a command once all members have its version. After that, an older program stops at it.
+//!   [`State::version`] is the version of the command; `apply` must treat an older one as before.
 //! - **Reject commands instead of panicking.** A panic stops every node that applies the command,
 //!   with a message and exit code 70, so that half a command never becomes part of the state. The
 //!   cluster then has no quorum until the nodes run a program that does not panic at the command.
+//!
+//! # Types
+//!
+//! The encoding is [postcard](https://docs.rs/postcard), which has no names of fields. Types with
+//! `#[serde(tag)]`, `untagged`, `flatten`, `skip_serializing_if` or a `serde_json::Value` need
+//! [`Json`]. Without it, such a command is refused before it is sent. Such a value or answer undoes
+//! its command, once all members have run kvd 0.1.2 or later.
+//!
+//! No check sees what `Serialize` does not show: a field with `#[serde(skip)]` arrives as its
+//! default, and of two untagged variants with the same content the first one arrives.
 
 pub mod codec;
 mod state;
 
 mod alone;
+mod checks;
 mod erased;
+mod json;
+#[cfg(test)]
+mod tests;
+mod typed;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use alone::Alone;
+pub use checks::TypeUse;
 pub use erased::Machines;
+pub use json::Json;
+pub use kvd_api::command::KeyRange;
 pub use kvd_api::limits::MACHINE_NAME_BYTES_MAX as NAME_BYTES_MAX;
 pub use state::{State, View};
+pub use typed::{Key, Prefix};
 
+pub(crate) use checks::Checks;
 pub(crate) use erased::{Erased, MachineError, Outcome};
 pub(crate) use state::{Context, Items, Read, Write};
 
 /// A replicated state machine. See the [module](self) for the rules.
 ///
 /// ```
-/// use kvd_store::machine::{Alone, Never, State, StateMachine, View};
+/// use kvd_store::machine::{Alone, Key, Never, State, StateMachine, View};
+///
+/// const SUM: Key<u64> = Key::new("sum");
 ///
 /// struct Counter;
 ///
@@ -112,13 +134,13 @@ pub(crate) use state::{Context, Items, Read, Write};
 ///     type Reply = u64;
 ///
 ///     fn apply(&self, state: &mut State<'_>, add: u64) -> Result<(), Never> {
-///         let sum: u64 = state.load("sum").unwrap_or(0);
-///         state.store("sum", &sum.saturating_add(add));
+///         let sum: u64 = state.read(&SUM).unwrap_or(0);
+///         state.write(&SUM, &sum.saturating_add(add));
 ///         Ok(())
 ///     }
 ///
 ///     fn query(&self, view: &View<'_>, (): ()) -> u64 {
-///         view.load("sum").unwrap_or(0)
+///         view.read(&SUM).unwrap_or(0)
 ///     }
 /// }
 ///
@@ -138,7 +160,8 @@ pub trait StateMachine: Send + Sync + 'static {
     type Command: Serialize + DeserializeOwned;
     /// The answer to a command that took effect.
     type Answer: Serialize + DeserializeOwned;
-    /// Why a command had no effect. Use [`Never`] if all commands take effect.
+    /// Why a command had no effect. Use [`Never`] if all commands take effect. Implement `Display`,
+    /// so that `?` can turn the error of `submit` into a `Box<dyn Error>`.
     type Rejection: Serialize + DeserializeOwned;
     /// A query, which changes nothing.
     type Question: Serialize + DeserializeOwned;
@@ -163,6 +186,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// commands that older replicas know. By default, all commands need the newest version.
     fn version_of(command: &Self::Command) -> u32 {
         let _ = command;
+        Self::VERSION
+    }
+
+    /// The same for a query. Only the node that answers it must know this version.
+    fn version_of_question(question: &Self::Question) -> u32 {
+        let _ = question;
         Self::VERSION
     }
 }

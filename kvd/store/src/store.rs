@@ -498,6 +498,8 @@ impl Store {
 
     fn run_machine(&mut self, custom: &Custom) -> Result<CommandResult, ApplyRefusal> {
         let context = self.context(custom.version);
+        // The guard is in the log once all members check values, and earlier entries keep their results.
+        let checks = (self.is_guarded() || self.programs.checks_always).then(Default::default);
         let ran = custom::run(
             &self.programs,
             &mut self.machines,
@@ -505,6 +507,7 @@ impl Store {
             context,
             self.revision,
             &self.limits,
+            checks,
         )?;
         self.machine_digest = ran.digest;
         Ok(ran.result)
@@ -567,6 +570,21 @@ impl Store {
     pub fn query_machine(&self, asked: &Custom) -> Result<Bytes, MachineRefusal> {
         let context = self.context(asked.version);
         custom::query(&self.programs, &self.machines, asked, context, &self.limits)
+    }
+
+    /// The highest version of the commands that a state machine has applied; 0 before the first.
+    pub fn machine_version(&self, name: &str) -> u32 {
+        self.machines.get(name).map_or(0, |it| it.version)
+    }
+
+    /// A log index since which the data of a state machine has not changed. Replicas may differ.
+    pub fn machine_changed_at(&self, name: &str) -> u64 {
+        self.machines.get(name).map_or(0, |it| it.changed_at)
+    }
+
+    /// The names and versions of the state machines that this program has.
+    pub fn machine_programs(&self) -> impl Iterator<Item = (&'static str, u32)> + '_ {
+        self.programs.iter()
     }
 
     /// The same as [`Store::check_machine_command`], with the refusal that a client gets.

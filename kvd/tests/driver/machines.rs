@@ -38,7 +38,24 @@ fn world(with: &[u64]) -> World {
     for id in with {
         world.node_mut(*id).driver.set_machines(Counter.into());
     }
+    for id in with {
+        announce(&mut world, *id);
+    }
     World::led(world)
+}
+
+/// Tells all other nodes that this one has the machine.
+fn announce(world: &mut World, from: u64) {
+    for to in world.ids().into_iter().filter(|it| *it != from) {
+        let message = kvd::wire::peer::PeerMessage::Machines(vec![("counter".into(), 1)]);
+        world.handle(
+            to,
+            kvd::driver::Input::Peer {
+                from: raft_core::NodeId(from),
+                message,
+            },
+        );
+    }
 }
 
 fn custom(byte: u8) -> Custom {
@@ -161,6 +178,13 @@ fn bytes_that_are_no_command_are_refused_before_anything_is_proposed() {
 #[test]
 fn replica_without_the_machine_halts_before_it_applies() {
     let mut world = world(&[1, 2]);
+    let early = world.write(1, Write::bare(count(7)));
+    assert!(matches!(
+        world.refusal_at_once(1, early),
+        Refusal::OlderMembers { .. }
+    ));
+    // As if it went back to an older program after its announcement.
+    announce(&mut world, 3);
     let before = world.write(1, Write::bare(put("k", "v")));
     let write = world.write(1, Write::bare(count(7)));
     let after = world.write(1, Write::bare(put("k", "later")));

@@ -19,13 +19,15 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use kvd::machine::{State, StateMachine, View};
+use kvd::machine::{Key, Prefix, State, StateMachine, View};
 use kvd::node::Node;
 use serde::{Deserialize, Serialize};
 
 /// The time that a worker has for a job, in milliseconds.
 const TIMEOUT_MS: u64 = 2_000;
-const JOBS: &str = "job/";
+const JOBS: Prefix<Job> = Prefix::new("job/");
+const PUSHED: Key<u64> = Key::new("pushed");
+const DONE: Key<u64> = Key::new("done");
 
 struct Queue;
 
@@ -74,13 +76,13 @@ impl StateMachine for Queue {
 }
 
 fn push(state: &mut State<'_>, text: String) -> Job {
-    let id = count(state, "pushed");
+    let id = count(state, &PUSHED);
     let job = Job {
         id,
         text,
         taken_until_ms: 0,
     };
-    state.store(key(id), &job);
+    state.write(&key(id), &job);
     job
 }
 
@@ -89,30 +91,30 @@ fn take(state: &mut State<'_>) -> Option<Job> {
     let now = state.log_time_ms();
     let mut job = jobs(&state.view()).find(|job| job.taken_until_ms <= now)?;
     job.taken_until_ms = now + TIMEOUT_MS;
-    state.store(key(job.id), &job);
+    state.write(&key(job.id), &job);
     Some(job)
 }
 
 fn acknowledge(state: &mut State<'_>, id: u64) -> Option<Job> {
-    let job = state.load(key(id))?;
-    state.delete(key(id));
-    count(state, "done");
+    let job = state.read(&key(id))?;
+    state.remove(&key(id));
+    count(state, &DONE);
     Some(job)
 }
 
 fn jobs<'a>(view: &View<'a>) -> impl Iterator<Item = Job> + use<'a> {
-    view.load_prefix(JOBS.as_bytes()).map(|(_, job)| job)
+    view.read_all(&JOBS).map(|(_, job)| job)
 }
 
 /// The zeros make keys sort as their numbers do.
-fn key(id: u64) -> String {
-    format!("{JOBS}{id:020}")
+fn key(id: u64) -> Key<Job> {
+    JOBS.key(format!("{id:020}"))
 }
 
 /// Adds one to a counter, and returns its new value.
-fn count(state: &mut State<'_>, counter: &str) -> u64 {
-    let value = state.load(counter).unwrap_or(0) + 1;
-    state.store(counter, &value);
+fn count(state: &mut State<'_>, counter: &Key<u64>) -> u64 {
+    let value = state.read(counter).unwrap_or(0) + 1;
+    state.write(counter, &value);
     value
 }
 
@@ -149,8 +151,9 @@ fn queue_loses_no_job() {
     };
     kvd_sim::Simulation::new(|| Queue, commands)
         .invariant(|view| {
-            let [pushed, done] = ["pushed", "done"].map(|key| view.load(key).unwrap_or(0));
-            assert_eq!(jobs(view).count() + done, pushed, "a job is open or done");
+            let [pushed, done] = [PUSHED, DONE].map(|key| view.read(&key).unwrap_or(0));
+            let open = jobs(view).count() as u64;
+            assert_eq!(open + done, pushed, "a job is open or done");
         })
         .run();
 }

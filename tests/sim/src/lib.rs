@@ -4,7 +4,8 @@
 //! A test names the machine, a generator of commands and an invariant:
 //!
 //! ```no_run
-//! # use kvd::machine::{Never, State, StateMachine, View};
+//! # use kvd::machine::{Key, Never, State, StateMachine, View};
+//! # const ITEMS: Key<i64> = Key::new("items");
 //! # struct Stock;
 //! # impl StateMachine for Stock {
 //! #     const NAME: &'static str = "stock";
@@ -14,13 +15,13 @@
 //! #     type Question = ();
 //! #     type Reply = ();
 //! #     fn apply(&self, state: &mut State<'_>, by: i64) -> Result<(), Never> {
-//! #         state.store("items", &(state.load("items").unwrap_or(0) + by).max(0));
+//! #         state.write(&ITEMS, &(state.read(&ITEMS).unwrap_or(0) + by).max(0));
 //! #         Ok(())
 //! #     }
 //! #     fn query(&self, _: &View<'_>, (): ()) {}
 //! # }
 //! kvd_sim::Simulation::new(|| Stock, |random| random.range(-5..=5))
-//!     .invariant(|view| assert!(view.load::<i64>("items") >= Some(0)))
+//!     .invariant(|view| assert!(view.read(&ITEMS) >= Some(0)))
 //!     .run();
 //! ```
 //!

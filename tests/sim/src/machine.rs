@@ -14,6 +14,7 @@ mod random;
 mod run;
 mod simulation;
 mod timeline;
+mod types;
 mod values;
 
 pub use self::failure::{Failure, FailureKind};

@@ -57,7 +57,8 @@ Guard       ManageRights 6 ClusterState Driver       Other false 0
 Callers          Operate 6 Nothing      Certificates Other false 0
 Authored         Read    6 ClusterState Driver       Other false 1
 Imports          Operate 6 ClusterState Driver       Other false 0
-Tunnel           Status  6 Nothing      Tunnels      Other false 0";
+Tunnel           Status  6 Nothing      Tunnels      Other false 0
+AwaitMachine     Read    6 ClusterState Driver       Other false 1";
 
 fn write(command: &Command) -> Request {
     Request::Write {

@@ -6,6 +6,7 @@
 //!      +--------------+  round failed, leader changed, or no answer for an election timeout
 //! ```
 
+mod awaited;
 pub(super) mod backups;
 pub(super) mod paced;
 pub(super) mod requester;
@@ -62,6 +63,8 @@ pub(super) struct Reads {
     waiting: Vec<Read>,
     asked: BTreeMap<ReadId, Round>,
     confirmed: BTreeMap<LogIndex, Vec<Read>>,
+    /// Confirmed, and waiting for a state machine.
+    parked: Vec<Read>,
     due: Paced<Due>,
     /// The id of the last round. Id 0 belongs to the watches.
     last: u64,
@@ -130,6 +133,7 @@ impl Reads {
             gone += before - reads.len();
         };
         forget(&mut self.waiting);
+        forget(&mut self.parked);
         self.asked
             .values_mut()
             .for_each(|round| forget(&mut round.reads));
@@ -237,6 +241,7 @@ impl Reads {
                 },
                 Err(refusal) => Response::Refused(refusal.into()),
             },
+            Wanted::Machine(awaited) => awaited.response(replica),
             Wanted::HistoryLimits => Response::HistoryLimits(replica.store.history_limits()),
             Wanted::Rights => {
                 Response::Rights(Box::new(replica.store.rights().table().without_secrets()))
@@ -308,6 +313,9 @@ impl Reads {
             && *first.key() <= applied
         {
             for read in first.remove() {
+                let Some(read) = self.park(read, replica) else {
+                    continue;
+                };
                 self.count -= 1;
                 self.answer_or_queue(read.by, read.wanted, false, replica);
             }
@@ -330,6 +338,7 @@ impl Reads {
         let rounds = std::mem::take(&mut self.asked).into_values();
         open.extend(rounds.flat_map(|round| round.reads));
         open.extend(std::mem::take(&mut self.confirmed).into_values().flatten());
+        open.append(&mut self.parked);
         self.count -= open.len();
         let due = self.due.take_all().map(|read| read.by);
         for by in open.into_iter().map(|read| read.by).chain(due) {
@@ -360,6 +369,7 @@ impl Reads {
         if self.count == 0 {
             return;
         }
+        self.unpark(replica);
         self.pass_on_stuck_reads(replica);
         let patience = replica.options.election_timeout_ticks;
         let stale: Vec<ReadId> = self

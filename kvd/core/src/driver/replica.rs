@@ -79,6 +79,8 @@ pub(crate) struct Replica {
     pub(super) versions: Versions,
     /// Members that do not take part.
     pub(super) outsiders: Outsiders,
+    /// The state machines that the last start of each peer has announced.
+    pub(super) machines: BTreeMap<NodeId, Vec<(String, u32)>>,
     /// Why peers cannot be dialled. They may well be running.
     pub(super) address_problems: BTreeMap<NodeId, String>,
     /// A peer has reported that this node was removed.
@@ -129,6 +131,7 @@ impl Replica {
             links: BTreeSet::new(),
             versions: Versions::default(),
             outsiders: Outsiders::default(),
+            machines: BTreeMap::new(),
             address_problems: BTreeMap::new(),
             told_removed: false,
             is_quarantined: false,

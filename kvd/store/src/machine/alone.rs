@@ -21,7 +21,7 @@ use crate::store::{Applied, Store};
 /// ```
 #[derive(Debug)]
 pub struct Alone<M> {
-    store: Store,
+    pub(super) store: Store,
     log_time_ms: u64,
     machine: std::marker::PhantomData<fn() -> M>,
 }
@@ -39,7 +39,8 @@ impl<M: StateMachine> Alone<M> {
     #[must_use]
     pub fn new(machine: M) -> Alone<M> {
         Alone {
-            store: Store::new(StoreLimits::default()).with_machines(Machines::from(machine)),
+            store: Store::new(StoreLimits::default())
+                .with_machines(Machines::from(machine).checking_always()),
             log_time_ms: 0,
             machine: std::marker::PhantomData,
         }
@@ -61,7 +62,7 @@ impl<M: StateMachine> Alone<M> {
     /// # Panics
     /// A node would stop at the command, or undo it because of a limit.
     pub fn submit(&mut self, command: &M::Command) -> Result<M::Answer, M::Rejection> {
-        let encoded = codec::encode(command).expect("the command can be encoded");
+        let encoded = codec::encode_checked(command).expect("the command can be encoded");
         let custom = Custom {
             machine: M::NAME.to_owned(),
             version: M::version_of(command),
@@ -106,7 +107,7 @@ impl<M: StateMachine> Alone<M> {
     /// # Panics
     /// The state machine panicked, or its reply is too large.
     pub fn ask(&self, question: M::Question) -> M::Reply {
-        let encoded = codec::encode(&question).expect("the question can be encoded");
+        let encoded = codec::encode_checked(&question).expect("the question can be encoded");
         let asked = Custom {
             machine: M::NAME.to_owned(),
             version: M::VERSION,

@@ -1,8 +1,13 @@
 //! The encoding of commands, answers and values of the users' state machines.
 
+pub(crate) mod faithful;
+pub(crate) mod shape;
+
 use kvd_api::wording::counted;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+pub use self::faithful::encode_checked;
 
 /// Why a value cannot be encoded or decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

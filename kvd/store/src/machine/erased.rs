@@ -17,6 +17,8 @@ use super::{NAME_BYTES_MAX, StateMachine};
 #[derive(Clone, Default)]
 pub struct Machines {
     by_name: Arc<BTreeMap<&'static str, Arc<dyn Erased>>>,
+    /// Values are checked from the first entry on, because no release applies this log.
+    pub(crate) checks_always: bool,
 }
 
 /// The outcome of a command.
@@ -75,6 +77,16 @@ impl Machines {
         machines.map(|(name, machine)| (*name, machine.version()))
     }
 
+    /// The same state machines for a test without older members.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checking_always(self) -> Machines {
+        Machines {
+            checks_always: true,
+            ..self
+        }
+    }
+
     /// The state machine with this name.
     pub(crate) fn find(&self, name: &str) -> Option<&dyn Erased> {
         self.by_name.get(name).map(|machine| &**machine)
@@ -106,13 +118,16 @@ impl<M: StateMachine> Erased for Typed<M> {
 
     fn apply(&self, state: &mut State<'_>, command: &[u8]) -> Result<Outcome, MachineError> {
         catch_panic(|| match self.0.apply(state, decoded(command)?) {
-            Ok(answer) => encoded(&answer).map(Outcome::Answered),
-            Err(rejection) => encoded(&rejection).map(Outcome::Rejected),
+            Ok(answer) => encoded(&answer, state).map(Outcome::Answered),
+            Err(rejection) => encoded(&rejection, state).map(Outcome::Rejected),
         })
     }
 
     fn query(&self, view: &View<'_>, question: &[u8]) -> Result<Vec<u8>, MachineError> {
-        catch_panic(|| encoded(&self.0.query(view, decoded(question)?)))
+        catch_panic(|| {
+            codec::encode_checked(&self.0.query(view, decoded(question)?))
+                .map_err(|error| MachineError::Panicked(format!("its answer: {error}")))
+        })
     }
 }
 
@@ -120,8 +135,18 @@ fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MachineError> {
     codec::decode(bytes).map_err(MachineError::Undecodable)
 }
 
-fn encoded<T: Serialize>(value: &T) -> Result<Vec<u8>, MachineError> {
-    codec::encode(value).map_err(|error| MachineError::Panicked(format!("its answer: {error}")))
+fn encoded<T: Serialize + DeserializeOwned>(
+    value: &T,
+    state: &State<'_>,
+) -> Result<Vec<u8>, MachineError> {
+    let encoded = state
+        .checks
+        .map_or_else(|| codec::encode(value), |_| codec::encode_checked(value));
+    encoded.map_err(|error| {
+        let why = format!("its answer: {error}");
+        state.checks.inspect(|it| it.refuse(why.clone()));
+        MachineError::Panicked(why)
+    })
 }
 
 /// Catches a panic of the users' code, which must not end the thread. A state that was changed in

@@ -4,11 +4,16 @@ use bytes::Bytes;
 use kvd_api::command::KeyRange;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::any::type_name;
 
+use super::checks::{Checks, TypeUse};
 use super::codec;
+use super::codec::faithful::{self, ReadBack};
 
 /// Keys and values borrowed from the state, in the order of the keys.
-pub(crate) type Items<'a> = Box<dyn Iterator<Item = (&'a [u8], &'a Bytes)> + 'a>;
+pub(crate) type Items<'a> = Box<dyn DoubleEndedIterator<Item = (&'a [u8], &'a Bytes)> + 'a>;
+
+type Watcher<'a> = &'a dyn Fn(TypeUse<'_>);
 
 /// Read access to the data of a state machine.
 pub(crate) trait Read {
@@ -38,27 +43,39 @@ pub(crate) struct Context {
 /// exceeds these limits is undone, and its client receives an error.
 ///
 /// ```
-/// fn visit(state: &mut kvd_store::machine::State<'_>) {
-///     let visits: u64 = state.load("visits").unwrap_or(0);
-///     state.store("visits", &(visits + 1));
+/// use kvd_store::machine::{Key, State};
+///
+/// const VISITS: Key<u64> = Key::new("visits");
+///
+/// fn visit(state: &mut State<'_>) {
+///     let visits = state.read(&VISITS).unwrap_or(0);
+///     state.write(&VISITS, &(visits + 1));
 /// }
 /// ```
 pub struct State<'a> {
     tree: &'a mut dyn Write,
     context: Context,
+    pub(super) checks: Option<&'a Checks>,
+    watcher: Watcher<'a>,
 }
 
 /// The state of a state machine between two commands, for reading.
 ///
 /// ```
-/// fn total(view: &kvd_store::machine::View<'_>) -> u64 {
-///     view.load_prefix::<u64>(b"account/").map(|(_, balance)| balance).sum()
+/// use kvd_store::machine::{Prefix, View};
+///
+/// const ACCOUNTS: Prefix<u64> = Prefix::new("account/");
+///
+/// fn total(view: &View<'_>) -> u64 {
+///     view.read_all(&ACCOUNTS).map(|(_, balance)| balance).sum()
 /// }
 /// ```
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     tree: &'a dyn Read,
     context: Context,
+    checks: Option<&'a Checks>,
+    watcher: Watcher<'a>,
 }
 
 impl std::fmt::Debug for State<'_> {
@@ -75,7 +92,36 @@ impl std::fmt::Debug for View<'_> {
 
 impl<'a> View<'a> {
     pub(crate) fn new(tree: &'a dyn Read, context: Context) -> View<'a> {
-        View { tree, context }
+        View {
+            tree,
+            context,
+            checks: None,
+            watcher: &|_| {},
+        }
+    }
+
+    /// The same view, which reports each value that it loads.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watched(self, watcher: Watcher<'a>) -> View<'a> {
+        View { watcher, ..self }
+    }
+
+    fn decoded<T: DeserializeOwned>(&self, key: &[u8], value: &[u8]) -> Option<T> {
+        (self.watcher)(TypeUse {
+            key,
+            value,
+            type_name: type_name::<T>(),
+            is_stored: false,
+        });
+        let refuse = |error| match self.checks.zip(faithful::fault_of_type::<T>(value)) {
+            Some((checks, why)) => {
+                checks.refuse(format!("the value of {}: {why}", key.escape_ascii()))
+            }
+            // Another program may read these bytes, so going on would make a second history.
+            None => panic!("the value of {}: {error}", key.escape_ascii()),
+        };
+        codec::decode(value).map_err(refuse).ok()
     }
 
     /// The value of a key.
@@ -83,7 +129,8 @@ impl<'a> View<'a> {
         self.tree.get(key.as_ref())
     }
 
-    /// Decodes the value that [`State::store`] wrote for this key.
+    /// Decodes the value that [`State::store`] wrote for this key. The bytes do not name their type:
+    /// a `u32` that is loaded as `i32` gives another number. A [`Key`](super::Key) prevents that.
     ///
     /// ```
     /// # fn example(view: &kvd_store::machine::View<'_>) {
@@ -95,24 +142,31 @@ impl<'a> View<'a> {
     /// The value cannot be decoded as `T`.
     pub fn load<T: DeserializeOwned>(&self, key: impl AsRef<[u8]>) -> Option<T> {
         let key = key.as_ref();
-        self.get(key).map(|value| decoded(key, value))
+        self.checks.inspect(|it| it.learn::<T>());
+        self.decoded(key, self.get(key)?)
     }
 
     /// The keys of a range with their values, in order.
-    pub fn range(&self, range: &KeyRange) -> impl Iterator<Item = (&'a [u8], &'a Bytes)> + use<'a> {
+    pub fn range(
+        &self,
+        range: &KeyRange,
+    ) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a Bytes)> + use<'a> {
         self.tree.range(range)
     }
 
     /// The keys with this prefix, in order, with the decoded values that [`State::store`] wrote.
+    /// Write the prefix as bytes, `b"job/"`, or use [`View::read_all`].
     ///
     /// # Panics
     /// The iterator panics at a value that cannot be decoded as `T`.
     pub fn load_prefix<T: DeserializeOwned>(
         &self,
         prefix: &[u8],
-    ) -> impl Iterator<Item = (&'a [u8], T)> + use<'a, T> {
+    ) -> impl DoubleEndedIterator<Item = (&'a [u8], T)> + use<'a, T> {
+        self.checks.inspect(|it| it.learn::<T>());
+        let view = *self;
         self.range(&prefix_of(prefix))
-            .map(|(key, value)| (key, decoded(key, value)))
+            .filter_map(move |(key, value)| Some((key, view.decoded(key, value)?)))
     }
 
     /// The number of keys in a range. The cost does not depend on the number.
@@ -135,27 +189,51 @@ impl<'a> View<'a> {
 }
 
 impl<'a> State<'a> {
-    pub(crate) fn new(tree: &'a mut dyn Write, context: Context) -> State<'a> {
-        State { tree, context }
+    pub(crate) fn new(
+        tree: &'a mut dyn Write,
+        context: Context,
+        checks: Option<&'a Checks>,
+    ) -> State<'a> {
+        State {
+            tree,
+            context,
+            checks,
+            watcher: &|_| {},
+        }
+    }
+
+    /// The same state, which reports each value that it stores or loads.
+    #[doc(hidden)]
+    pub fn watched<'w>(&'w mut self, watcher: Watcher<'w>) -> State<'w> {
+        State {
+            tree: &mut *self.tree,
+            context: self.context,
+            checks: self.checks,
+            watcher,
+        }
     }
 
     /// Returns a read-only view. It includes the writes of this command.
     ///
     /// ```
-    /// use kvd_store::machine::{State, View};
+    /// use kvd_store::machine::{Key, State, View};
+    ///
+    /// const SOLD: Key<u32> = Key::new("sold");
     ///
     /// fn sold(view: &View<'_>) -> u32 {
-    ///     view.load("sold").unwrap_or(0)
+    ///     view.read(&SOLD).unwrap_or(0)
     /// }
     ///
     /// fn sell(state: &mut State<'_>) {
-    ///     state.store("sold", &(sold(&state.view()) + 1));
+    ///     state.write(&SOLD, &(sold(&state.view()) + 1));
     /// }
     /// ```
     #[must_use]
     pub fn view(&self) -> View<'_> {
         View {
             tree: &*self.tree,
+            checks: self.checks,
+            watcher: self.watcher,
             context: self.context,
         }
     }
@@ -165,7 +243,8 @@ impl<'a> State<'a> {
         self.view().get(key)
     }
 
-    /// Decodes the value that [`State::store`] wrote for this key.
+    /// Decodes the value that [`State::store`] wrote for this key. The bytes do not name their type:
+    /// a `u32` that is loaded as `i32` gives another number. A [`Key`](super::Key) prevents that.
     ///
     /// ```
     /// # fn example(state: &kvd_store::machine::State<'_>) {
@@ -183,18 +262,19 @@ impl<'a> State<'a> {
     pub fn range<'s>(
         &'s self,
         range: &KeyRange,
-    ) -> impl Iterator<Item = (&'s [u8], &'s Bytes)> + use<'s, 'a> {
+    ) -> impl DoubleEndedIterator<Item = (&'s [u8], &'s Bytes)> + use<'s, 'a> {
         self.view().range(range)
     }
 
     /// The keys with this prefix, in order, with the decoded values that [`State::store`] wrote.
+    /// Write the prefix as bytes, `b"job/"`, or use [`View::read_all`].
     ///
     /// # Panics
     /// The iterator panics at a value that cannot be decoded as `T`.
     pub fn load_prefix<'s, T: DeserializeOwned>(
         &'s self,
         prefix: &[u8],
-    ) -> impl Iterator<Item = (&'s [u8], T)> + use<'s, 'a, T> {
+    ) -> impl DoubleEndedIterator<Item = (&'s [u8], T)> + use<'s, 'a, T> {
         self.view().load_prefix(prefix)
     }
 
@@ -219,14 +299,50 @@ impl<'a> State<'a> {
     /// # }
     /// ```
     ///
-    /// # Panics
-    /// The `Serialize` implementation fails, or needs something that postcard does not support.
+    /// Prefer [`State::write`], which checks every value. This call reads a value back only if the
+    /// command has loaded its type before.
     pub fn store<T: Serialize + ?Sized>(&mut self, key: impl AsRef<[u8]>, value: &T) {
-        let key = key.as_ref();
-        match codec::encode(value) {
-            Ok(bytes) => self.put(key, bytes),
-            Err(error) => panic!("the value for {}: {error}", key.escape_ascii()),
+        self.store_for(
+            key.as_ref(),
+            value,
+            self.checks.and_then(Checks::reader_of::<T>),
+        );
+    }
+
+    pub(super) fn store_for<T: Serialize + ?Sized>(
+        &mut self,
+        key: &[u8],
+        value: &T,
+        check: Option<ReadBack>,
+    ) {
+        let encoded = self.checks.map_or_else(
+            || codec::encode(value),
+            |_| faithful::encode_for(value, check),
+        );
+        let told = |error| format!("the value for {}: {error}", key.escape_ascii());
+        match (encoded.map_err(told), self.checks) {
+            (Ok(bytes), _) => {
+                (self.watcher)(TypeUse {
+                    key,
+                    value: &bytes,
+                    type_name: type_name::<T>(),
+                    is_stored: true,
+                });
+                self.put(key, bytes);
+            }
+            (Err(why), Some(checks)) => checks.refuse(why),
+            (Err(why), None) => panic!("{why}"),
         }
+    }
+
+    /// Removes all keys with this prefix. Returns their number.
+    pub fn delete_prefix(&mut self, prefix: impl AsRef<[u8]>) -> u64 {
+        let (range, mut count) = (prefix_of(prefix.as_ref()), 0);
+        let first = |state: &Self| state.range(&range).next().map(|(key, _)| key.to_vec());
+        while let Some(key) = first(self) {
+            count += u64::from(self.delete(key));
+        }
+        count
     }
 
     /// Removes a key. Returns whether it existed.
@@ -256,11 +372,4 @@ impl<'a> State<'a> {
 
 fn prefix_of(prefix: &[u8]) -> KeyRange {
     KeyRange::Prefix(Bytes::copy_from_slice(prefix))
-}
-
-fn decoded<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> T {
-    match codec::decode(value) {
-        Ok(value) => value,
-        Err(error) => panic!("the value of {}: {error}", key.escape_ascii()),
-    }
 }

@@ -263,9 +263,14 @@ impl Builder {
             return false;
         };
         let data = Data::new();
-        store
-            .machines
-            .insert(name.clone(), MachineState { version, data });
+        store.machines.insert(
+            name.clone(),
+            MachineState {
+                version,
+                data,
+                changed_at: store.applied,
+            },
+        );
         self.machine = Some(name);
         true
     }

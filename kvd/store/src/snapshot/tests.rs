@@ -217,7 +217,11 @@ fn with_machines() -> Store {
             let (key, value) = (format!("k{key}"), format!("v{key}"));
             data.insert(&Record::sharing(key.as_bytes(), value.into(), numbers));
         }
-        let state = MachineState { version, data };
+        let state = MachineState {
+            version,
+            data,
+            changed_at: 0,
+        };
         store.machines.insert(name.into(), state);
     }
     store

@@ -1,7 +1,7 @@
 //! Draws the cluster and the faults of a run.
 
 use super::Random;
-use crate::sim::{Fault, Place, Scenario};
+use crate::sim::{Fault, Place, Scenario, Us};
 
 /// The faults come in rounds with each kind once, so that even a short run has most of them.
 const KINDS: usize = 9;
@@ -36,6 +36,22 @@ pub(super) fn draw(seed: u64, ms: u64) -> (Scenario, Vec<(u64, String)>) {
         at += random.range(PAUSE_MS);
     }
     (scenario, words)
+}
+
+/// Restarts the nodes one by one in the middle of a run. Returns when each one is upgraded.
+pub(super) fn add_upgrades(scenario: &mut Scenario, words: &mut Vec<(u64, String)>) -> Vec<Us> {
+    let (count, fifth) = (scenario.nodes as u64, scenario.ms / 5);
+    let mut times = Vec::new();
+    for node in 0..scenario.nodes {
+        let at = fifth + 2 * fifth * (scenario.seed.wrapping_add(node as u64) % count) / count;
+        scenario
+            .faults
+            .push((at, Fault::Kill { node, down_ms: 50 }));
+        words.push((at, format!("n{} is upgraded", node + 1)));
+        times.push(at * 1_000);
+    }
+    scenario.faults.sort_by_key(|(at, _)| *at);
+    times
 }
 
 /// A fault, with its description unless the nodes record it themselves.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use kvd::machine::View;
 
 use super::finding::{Execution, Finding};
+use super::types::Types;
 use super::values::{Contents, Difference, differences};
 
 /// An encoded answer or rejection.
@@ -29,6 +30,7 @@ pub(super) struct Journal {
     pub(super) firsts: BTreeMap<u64, First>,
     /// The first mistake. Later ones follow from it.
     pub(super) finding: Option<Finding>,
+    pub(super) types: Types,
 }
 
 /// A journal that all instances write to.

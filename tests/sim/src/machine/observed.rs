@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvd::machine::{State, StateMachine, View};
+use kvd_store::machine::TypeUse;
 use kvd_store::machine::codec;
 
 use super::finding::{Execution, Finding};
@@ -25,6 +26,15 @@ pub(super) struct Observed<M> {
     /// The simulated time, in microseconds.
     pub(super) clock: Arc<AtomicU64>,
     pub(super) invariants: Vec<Invariant>,
+}
+
+impl<M> Observed<M> {
+    fn check_type(&self, used: TypeUse<'_>) {
+        let mismatch = self.journal.lock().types.note(used);
+        if let Some(why) = mismatch {
+            panic!("{why}");
+        }
+    }
 }
 
 impl<M> StateMachine for Observed<M>
@@ -49,10 +59,20 @@ where
             result: String::new(),
         };
         let applied = catch_unwind(AssertUnwindSafe(|| {
-            let result = self.machine.apply(state, command);
+            let result = self
+                .machine
+                .apply(&mut state.watched(&|it| self.check_type(it)), command);
             (encoded::<M>(&result), result)
         }));
         let (encoded, result) = applied.unwrap_or_else(|panic| {
+            // A refused value unwinds without a message. The replay reports its reason.
+            if panic.is::<()>() {
+                execution.result = "undone".into();
+                self.journal
+                    .lock()
+                    .note(execution.clone(), Err(Vec::new()), &state.view());
+                resume_unwind(panic);
+            }
             execution.result = text_of(panic.as_ref());
             self.journal
                 .lock()
@@ -71,7 +91,11 @@ where
     }
 
     fn query(&self, view: &View<'_>, (): ()) -> Option<String> {
-        let check = || self.invariants.iter().for_each(|invariant| invariant(view));
+        let check = || {
+            self.invariants
+                .iter()
+                .for_each(|invariant| invariant(&view.watched(&|it| self.check_type(it))))
+        };
         let checked = catch_unwind(AssertUnwindSafe(check));
         checked.err().map(|panic| text_of(panic.as_ref()))
     }

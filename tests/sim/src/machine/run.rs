@@ -1,5 +1,6 @@
 //! One run: a simulated cluster, and a later replay of its log.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,9 +30,31 @@ const COMMAND_BYTES_MAX: usize = 4 << 10;
 /// Draws a command.
 pub(super) type Generator<C> = Box<dyn Fn(&mut Random) -> C>;
 
+/// Puts a new instance of a machine under observation.
+pub(super) type Program = Rc<dyn Fn(Observed<()>) -> Machines>;
+
+pub(super) fn program<M>(machine: impl Fn() -> M + 'static) -> Program
+where
+    M: StateMachine<Command: Debug, Answer: Debug, Rejection: Debug>,
+{
+    Rc::new(move |it| {
+        Machines::from(Observed {
+            machine: machine(),
+            who: it.who,
+            journal: it.journal,
+            clock: it.clock,
+            invariants: it.invariants,
+        })
+        .checking_always()
+    })
+}
+
 /// What the user has given.
 pub(super) struct Subject<M: StateMachine> {
-    pub(super) machine: Rc<dyn Fn() -> M>,
+    pub(super) machine: Program,
+    /// The version that the nodes begin with, if they are upgraded.
+    pub(super) former: Option<Program>,
+    pub(super) same_types: BTreeSet<[&'static str; 2]>,
     pub(super) commands: Generator<M::Command>,
     pub(super) invariants: Vec<Invariant>,
 }
@@ -62,14 +85,28 @@ where
     /// Simulates the cluster of a seed for `ms` milliseconds.
     pub(super) fn simulate(&self, seed: u64, ms: u64) -> Result<Run, Failure> {
         let (journal, clock) = (SharedJournal::default(), Arc::new(AtomicU64::new(0)));
-        let instances = self.instances(&journal, &clock);
-        let for_nodes = Rc::clone(&instances);
+        journal.lock().types.same.clone_from(&self.same_types);
+        let instances = self.instances(&self.machine, &journal, &clock);
+        let (mut scenario, mut faults) = faults::draw(seed, ms);
+        let former = self.former.as_ref().map(|it| {
+            (
+                self.instances(it, &journal, &clock),
+                faults::add_upgrades(&mut scenario, &mut faults),
+            )
+        });
+        let (for_nodes, now) = (Rc::clone(&instances), Arc::clone(&clock));
+        let instance = move |place: Option<Place>| match former.as_ref().zip(place) {
+            Some(((former, upgrades), at)) if now.load(Ordering::Relaxed) < upgrades[at] => {
+                former(format!("{} before its upgrade", who(place)))
+            }
+            _ => for_nodes(who(place)),
+        };
         let guest = Guest {
-            instance: Box::new(move |place| for_nodes(who(place))),
+            instance: Box::new(instance),
             commands: self.draw_commands(seed, ms.div_ceil(COMMAND_MS))?,
             clock: Arc::clone(&clock),
         };
-        let (scenario, faults) = faults::draw(seed, ms);
+
         let (world, result) = run_guest(&scenario, guest);
         if let Err(violation) = result {
             journal.lock().report(Finding::Cluster(violation));
@@ -89,12 +126,17 @@ where
         run.check_cluster().map(|()| run)
     }
 
-    fn instances(&self, journal: &SharedJournal, clock: &Arc<AtomicU64>) -> Instances {
-        let (machine, invariants) = (Rc::clone(&self.machine), self.invariants.clone());
+    fn instances(
+        &self,
+        program: &Program,
+        journal: &SharedJournal,
+        clock: &Arc<AtomicU64>,
+    ) -> Instances {
+        let (program, invariants) = (Rc::clone(program), self.invariants.clone());
         let (journal, clock) = (journal.clone(), Arc::clone(clock));
         Rc::new(move |who| {
-            Machines::from(Observed {
-                machine: machine(),
+            program(Observed {
+                machine: (),
                 who,
                 journal: journal.clone(),
                 clock: Arc::clone(&clock),
@@ -122,8 +164,7 @@ fn who(place: Option<Place>) -> String {
 
 /// Encodes a command, and checks what a node would refuse: a client would only try again.
 fn custom<M: StateMachine>(command: &M::Command) -> Result<Command, String> {
-    let encoded = codec::encode(command).map_err(|error| error.to_string())?;
-    codec::decode::<M::Command>(&encoded).map_err(|error| error.to_string())?;
+    let encoded = codec::encode_checked(command).map_err(|error| error.to_string())?;
     let (bytes, version) = (encoded.len(), M::version_of(command));
     if bytes > COMMAND_BYTES_MAX {
         return Err(format!(

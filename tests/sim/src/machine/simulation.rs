@@ -1,5 +1,6 @@
 //! The test of a state machine: its settings, and the order of its runs.
 
+use std::any::type_name;
 use std::collections::VecDeque;
 use std::fmt::{self, Debug};
 use std::ops::RangeInclusive;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use kvd::machine::{StateMachine, View};
 use kvd_api::wording::counted;
 
-use super::run::{Run, Subject};
+use super::run::{Run, Subject, program};
 use super::{Failure, RUNS_VARIABLE, Random, SEED_VARIABLE};
 
 const RUNS_DEFAULT: u64 = 8;
@@ -30,8 +31,10 @@ const WAITING_MAX: usize = 64;
 /// commands and the faults. By default the seeds 0 to 7 run, each for five simulated seconds.
 ///
 /// ```
-/// use kvd::machine::{Never, State, StateMachine, View};
+/// use kvd::machine::{Key, Never, State, StateMachine, View};
 /// use kvd_sim::{FailureKind, Simulation};
+///
+/// const ITEMS: Key<i64> = Key::new("items");
 ///
 /// struct Stock;
 ///
@@ -45,12 +48,12 @@ const WAITING_MAX: usize = 64;
 ///
 ///     fn apply(&self, state: &mut State<'_>, change: i64) -> Result<i64, Never> {
 ///         let items = self.query(&state.view(), ()) + change; // It should check this.
-///         state.store("items", &items);
+///         state.write(&ITEMS, &items);
 ///         Ok(items)
 ///     }
 ///
 ///     fn query(&self, view: &View<'_>, (): ()) -> i64 {
-///         view.load("items").unwrap_or(0)
+///         view.read(&ITEMS).unwrap_or(0)
 ///     }
 /// }
 ///
@@ -140,7 +143,9 @@ where
     ) -> Simulation<M> {
         Simulation {
             subject: Subject {
-                machine: Rc::new(machine),
+                machine: program(machine),
+                former: None,
+                same_types: Default::default(),
                 commands: Box::new(commands),
                 invariants: Vec::new(),
             },
@@ -155,17 +160,41 @@ where
     /// does. See the [example](Simulation).
     ///
     /// ```
+    /// # const ITEMS: kvd::machine::Key<i64> = kvd::machine::Key::new("items");
     /// # use kvd::machine::StateMachine;
     /// # use kvd_sim::Simulation;
     /// # fn example<Stock>(simulation: Simulation<Stock>)
     /// # where Stock: StateMachine<Command = i64, Answer = i64, Rejection = String> + Default {
     /// simulation
-    ///     .invariant(|view| assert!(view.load::<i64>("items").unwrap_or(0) >= 0))
+    ///     .invariant(|view| assert!(view.read(&ITEMS).unwrap_or(0) >= 0))
     ///     .run();
     /// # }
     /// ```
     pub fn invariant(mut self, check: impl Fn(&View<'_>) + Send + Sync + 'static) -> Self {
         self.subject.invariants.push(Arc::new(check));
+        self
+    }
+
+    /// Starts the nodes with an earlier version of the machine, and upgrades them one by one during
+    /// each run. Both versions must give the same results for the commands that they share.
+    ///
+    /// # Panics
+    /// The earlier machine has another name.
+    #[track_caller]
+    pub fn upgraded_from<F>(mut self, former: impl Fn() -> F + 'static) -> Self
+    where
+        F: StateMachine<Command: Debug, Answer: Debug, Rejection: Debug>,
+    {
+        assert_eq!(F::NAME, M::NAME, "all versions of a machine have one name");
+        self.subject.former = Some(program(former));
+        self
+    }
+
+    /// Allows values that are stored as one type to be loaded as another, such as a renamed struct.
+    pub fn same_type<Stored: ?Sized, Loaded>(mut self) -> Self {
+        self.subject
+            .same_types
+            .insert([type_name::<Stored>(), type_name::<Loaded>()]);
         self
     }
 
@@ -256,6 +285,8 @@ where
             run.add_to(&mut summary);
             let is_last = seed == *seeds.end();
             if is_last && summary.accepted == 0 {
+                // It tells more if the commands were undone.
+                run.replay()?;
                 return Err(run.nothing_accepted());
             }
             waiting.push_back(run);

@@ -8,4 +8,5 @@ mod check;
 mod machines;
 mod newcomers;
 mod seeds;
+mod upgrades;
 mod why;

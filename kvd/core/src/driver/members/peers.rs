@@ -29,8 +29,10 @@ impl Peers {
         replica.links.insert(peer);
         replica.node.on_reachable(peer);
         memory::send_report([peer], replica);
+        replica.announce_machines(peer);
         let before = self.boots.insert(peer, boot_counter);
         if before.is_some_and(|before| before < boot_counter) {
+            replica.machines.remove(&peer);
             replica.node.on_peer_restarted(peer);
         }
     }

@@ -1,5 +1,6 @@
 //! The one form of all requests that read.
 
+use super::awaited::Awaited;
 use kvd_api::cause::Limit;
 use kvd_api::command::{Custom, KeyRange, RangeQuery};
 use kvd_api::limits::{self, CommandLimits};
@@ -15,6 +16,8 @@ pub(crate) enum Wanted {
     NextPage(RangeQuery),
     /// The reply of a state machine.
     Reply(Custom),
+    /// Whether a state machine has changed, or has a version.
+    Machine(Awaited),
     /// How much history the cluster keeps.
     HistoryLimits,
     /// The table of users, roles and denied clients.
@@ -61,6 +64,21 @@ impl Wanted {
                 query,
                 timeout_ms,
             } => (Wanted::FirstPage(query), consistency, timeout_ms),
+            Request::AwaitMachine {
+                machine,
+                version,
+                changed_from,
+                timeout_ms,
+            } => (
+                Wanted::Machine(Awaited {
+                    machine,
+                    version,
+                    changed_from,
+                    patience_ms: timeout_ms / 2,
+                }),
+                Linearizable,
+                timeout_ms / 2,
+            ),
             Request::ScanOn { query } => (Wanted::NextPage(query), Local, 0),
             Request::Ask {
                 consistency,
@@ -111,7 +129,9 @@ impl Wanted {
             | Wanted::FirstPage(query)
             | Wanted::NextPage(query)
             | Wanted::Past(_, query) => Some(&query.range),
-            Wanted::Everything | Wanted::View | Wanted::Reply(_) => Some(&KeyRange::All),
+            Wanted::Everything | Wanted::View | Wanted::Reply(_) | Wanted::Machine(_) => {
+                Some(&KeyRange::All)
+            }
             Wanted::Authored(key) => Some(key),
             Wanted::Rights
             | Wanted::Guard
@@ -134,10 +154,16 @@ impl Wanted {
                 Err(Limit::Question
                     .too_large(question.command.len() as u64, limits.value_bytes as u64))
             }
+            Wanted::Machine(it) if it.machine.len() > limits::MACHINE_NAME_BYTES_MAX => {
+                Err(Refusal::BadRequest {
+                    why: "the name of the state machine is too long".into(),
+                })
+            }
             // Each page is checked when it is read.
             Wanted::FirstPage(_)
             | Wanted::NextPage(_)
             | Wanted::Reply(_)
+            | Wanted::Machine(_)
             | Wanted::HistoryLimits
             | Wanted::Rights
             | Wanted::Guard

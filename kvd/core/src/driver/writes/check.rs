@@ -106,6 +106,7 @@ impl Writes {
         self.check_share(principal, write, replica)?;
         Ok(Traits {
             feature: Feature::BASE,
+            raises_version: false,
             is_grant: false,
             frees_space: false,
             cost: Cost {
@@ -161,6 +162,7 @@ impl Writes {
         let looks_up = !replica.node.quorum_has_room() && replica.has_applied_earlier_terms();
         Ok(Traits {
             feature: row.feature,
+            raises_version: matches!(&command, Command::Custom(it) if it.version > replica.store.machine_version(&it.machine)),
             is_grant,
             frees_space: replica.store.frees_space(&command, looks_up),
             cost: Cost {
@@ -168,6 +170,28 @@ impl Writes {
                 result: replica.store.result_bytes(&command),
             },
         })
+    }
+
+    /// Refuses the waiting commands of state machines that a member may lack. Returns false while a
+    /// new leader cannot tell: its log may have a command of that version.
+    pub(super) fn refuse_unknown_machines(&mut self, replica: &mut Replica) -> bool {
+        if !self.waiting.may_raise_version {
+            return true;
+        }
+        if !replica.has_applied_earlier_terms() {
+            return false;
+        }
+        for ticket in self.waiting.take_if(|it| it.traits.raises_version) {
+            let checked = match Command::decode(&ticket.write.command) {
+                Ok(Command::Custom(it)) => replica.check_machine(&it.machine, it.version),
+                _ => unreachable!("it was decoded when it was queued"),
+            };
+            match checked {
+                Ok(()) => self.waiting.push(ticket),
+                Err(refusal) => self.finish(ticket, Response::Refused(refusal), replica),
+            }
+        }
+        true
     }
 
     /// Refuses the waiting writes that an older member could not apply. Only the leader can tell,

@@ -23,6 +23,9 @@ const UNCOMMITTED_COUNT_MAX: u64 = 4096;
 impl Writes {
     /// Proposes as many of the waiting writes as the log and the core take.
     pub(super) fn propose(&mut self, replica: &mut Replica) {
+        if !self.refuse_unknown_machines(replica) {
+            return;
+        }
         if !replica.node.quorum_has_room() {
             return self.propose_without_room(replica);
         }

@@ -20,11 +20,15 @@ pub(super) struct Waiting {
     is_mixed: bool,
     /// No ticket needs a later feature. It spares a search of the queue in each turn.
     pub(super) latest_feature: Option<Feature>,
+    /// False only if no ticket raises the version of a state machine.
+    pub(super) may_raise_version: bool,
 }
 
 impl Waiting {
     pub(super) fn push(&mut self, ticket: Ticket) {
         self.is_mixed |= self.tickets.back().is_some_and(|last| last.id > ticket.id);
+        self.may_raise_version =
+            self.may_raise_version && !self.is_empty() || ticket.traits.raises_version;
         let feature = ticket.traits.feature;
         if self.is_empty() || self.latest_feature.is_none_or(|it| it.peer < feature.peer) {
             self.latest_feature = Some(feature);

@@ -34,6 +34,8 @@ pub(super) struct Ticket {
 pub(super) struct Traits {
     /// What all members must know before it is proposed.
     pub(super) feature: Feature,
+    /// It may be the first command of its version of a state machine.
+    pub(super) raises_version: bool,
     /// It creates a lease.
     pub(super) is_grant: bool,
     /// It is proposed even if no quorum has room.

@@ -132,6 +132,8 @@ pub enum PeerMessage {
     TimeOfDay(u64),
     /// A step of the tunnel with this number. Version 6.
     Tunnel(u64, TunnelStep),
+    /// The names and versions of the state machines that the sender has. Version 6.
+    Machines(Vec<(String, u32)>),
 }
 
 impl PeerMessage {
@@ -254,6 +256,7 @@ enum Head<'a> {
     Memory(MemoryReport),
     TimeOfDay(u64),
     Tunnel(u64, TunnelStep),
+    Machines(Vec<(String, u32)>),
 }
 
 impl Head<'_> {
@@ -270,6 +273,7 @@ impl Head<'_> {
             Head::UseReserve => Feature::RESERVE,
             Head::TimeOfDay(_) => Feature::NOTES,
             Head::Tunnel(..) => Feature::TUNNELS,
+            Head::Machines(_) => Feature::MACHINE_VERSIONS,
             Head::Memory(_) => Feature::MEMORY,
             Head::Vitals(_) => Feature::SURVEY,
             Head::Relay(_) | Head::RelayReply { .. } => Feature::RELAY,
@@ -330,6 +334,7 @@ pub fn encode(cluster: u32, message: &PeerMessage) -> Vec<Bytes> {
         PeerMessage::UseReserve => Head::UseReserve,
         PeerMessage::TimeOfDay(ms) => Head::TimeOfDay(*ms),
         PeerMessage::Tunnel(number, step) => Head::Tunnel(*number, step.clone()),
+        PeerMessage::Machines(all) => Head::Machines(all.clone()),
         PeerMessage::Memory(report) => Head::Memory(*report),
         PeerMessage::Vitals(vitals) => Head::Vitals(vitals.clone()),
         PeerMessage::RecordsAsk(ask) => Head::RecordsAsk(*ask),
@@ -430,6 +435,7 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
         Head::UseReserve => PeerMessage::UseReserve,
         Head::TimeOfDay(ms) => PeerMessage::TimeOfDay(ms),
         Head::Tunnel(number, step) => PeerMessage::Tunnel(number, step),
+        Head::Machines(all) => PeerMessage::Machines(all),
         Head::Memory(report) => PeerMessage::Memory(report),
         Head::Vitals(vitals) => PeerMessage::Vitals(vitals),
         Head::RecordsAsk(ask) => PeerMessage::RecordsAsk(ask),

@@ -125,10 +125,11 @@ impl World {
     fn note_link(&mut self, place: Place, peer: Place, present: Option<Incarnation>) {
         // Without watchers and operators the cluster keeps no past revisions, so its log has no
         // entry about them, and the runs of older seeds stay as they were.
-        let protocol = match self.has_actors() || !self.identity_is_instant() {
-            true => u16::from(PEER_VERSION),
-            false => LINEAGE_PROTOCOL,
-        };
+        let protocol =
+            match self.has_actors() || self.guest.is_some() || !self.identity_is_instant() {
+                true => u16::from(PEER_VERSION),
+                false => LINEAGE_PROTOCOL,
+            };
         let (peer, last) = (self.machine(peer).id().0, self.last_index(place));
         let Some(PeerAdmission { admission, .. }) = self.peers_mut(place) else {
             return;

@@ -204,6 +204,7 @@ fn samples() -> Vec<PeerMessage> {
         TunnelStep::End,
     ];
     samples.extend(steps.map(|step| PeerMessage::Tunnel(7, step)));
+    samples.push(PeerMessage::Machines(vec![("q".into(), 2)]));
     samples
 }
 
@@ -407,6 +408,7 @@ fn cut_extended_and_unknown_frames_are_refused() {
             | PeerMessage::Memory(_)
             | PeerMessage::TimeOfDay(_)
             | PeerMessage::Tunnel(..)
+            | PeerMessage::Machines(_)
             | PeerMessage::UseReserve => 0,
         };
         // A forwarded command extends to the end of the frame. The store checks its own checksum.
@@ -451,7 +453,7 @@ fn a_message_has_the_version_that_brought_its_kind() {
             | PeerMessage::Addresses(_)
             | PeerMessage::ReportAsk
             | PeerMessage::Report(_) => 3,
-            PeerMessage::TimeOfDay(_) | PeerMessage::Tunnel(..) => 6,
+            PeerMessage::TimeOfDay(_) | PeerMessage::Tunnel(..) | PeerMessage::Machines(_) => 6,
             PeerMessage::UseReserve
             | PeerMessage::Vitals(_)
             | PeerMessage::Memory(_)

@@ -244,6 +244,12 @@ fn named(name: &str, revision: u64) -> Request {
             key: KeyRange::All,
             timeout_ms,
         },
+        "AwaitMachine" => Request::AwaitMachine {
+            machine: machine().machine,
+            version: 0,
+            changed_from: 0,
+            timeout_ms,
+        },
         "Ask" => Request::Ask {
             consistency,
             question: machine(),

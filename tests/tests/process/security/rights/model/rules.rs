@@ -84,9 +84,8 @@ fn needs_of(request: &str) -> Needs {
         }
         "OpenSession" | "Write" | "Leases" | "HistoryLimits" => Needs::User,
         "KeepLease" => Needs::Writer,
-        "Read" | "Scan" | "ScanOn" | "ReadAt" | "Watch" | "WatchAuthors" | "Ask" | "Authored" => {
-            Needs::ReaderOfAll
-        }
+        "Read" | "Scan" | "ScanOn" | "ReadAt" | "Watch" | "WatchAuthors" | "Ask"
+        | "AwaitMachine" | "Authored" => Needs::ReaderOfAll,
         "DiscardLog" | "TransferLeader" | "ChangeMembers" | "RelayMemberChange" | "FindMembers"
         | "Scrub" | "Control" | "Backup" | "BackupOn" | "RenewCertificate" | "PrepareRenewal"
         | "Deny" | "DenyList" | "Trust" | "HasSeen" | "HasMet" | "Rights" | "Allow"

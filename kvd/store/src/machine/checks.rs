@@ -1,0 +1,49 @@
+//! Keeps a command from storing what cannot be read back.
+
+use std::any::type_name;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+
+use super::codec::faithful::{self, ReadBack};
+
+/// What the checks of one command have learned. Entries that a release applies run without them.
+#[derive(Debug, Default)]
+pub(crate) struct Checks {
+    /// `State::store` takes types that cannot be decoded at all, such as `str`. So it learns how
+    /// to read a type back from a `load` of the same command.
+    readers: RefCell<BTreeMap<&'static str, ReadBack>>,
+    /// Why the command is undone, whatever else it does.
+    pub(crate) refusal: OnceCell<String>,
+}
+
+/// A value that is stored or loaded, for the simulator.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct TypeUse<'a> {
+    pub key: &'a [u8],
+    pub value: &'a [u8],
+    pub type_name: &'static str,
+    pub is_stored: bool,
+}
+
+impl Checks {
+    pub(super) fn learn<T: DeserializeOwned>(&self) {
+        self.readers
+            .borrow_mut()
+            .insert(type_name::<T>(), faithful::is_readable::<T>);
+    }
+
+    pub(super) fn reader_of<T: ?Sized>(&self) -> Option<ReadBack> {
+        self.readers.borrow().get(type_name::<T>()).copied()
+    }
+
+    pub(super) fn refuse(&self, why: String) {
+        self.refusal.get_or_init(|| why);
+        // The rest of the command might wait for the value in a loop.
+        if cfg!(panic = "unwind") {
+            std::panic::resume_unwind(Box::new(()));
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Encodes only what can be read back as it was.
+//!
+//! The messages become results of commands, which replicas compare. So they are part of the format,
+//! and contain no text of the compiler or of a library.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::CodecError;
+use super::shape::Shape;
+
+const NEEDS_NAMES: &str = "#[serde(tag)], #[serde(untagged)] and serde_json::Value need Json<T>";
+const NEEDS_LENGTH: &str = "#[serde(flatten)] and sequences of unknown length need Json<T>";
+const ALTERED: &str = "it would be read back as another value; look for #[serde(skip)] on a \
+    variant, skip_serializing, skip_serializing_if, skip_deserializing or serialize_with";
+
+/// Checks that bytes are read as a value of this shape.
+pub(crate) type ReadBack = fn(&[u8], Shape) -> Result<(), CodecError>;
+
+/// Encodes a value, and checks that it is read back as it is.
+///
+/// # Errors
+/// The encoding cannot carry the value. The message names the attributes that cause this.
+pub fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, CodecError> {
+    encode_for(value, Some(is_same::<T>))
+}
+
+/// Encodes a value without a gap, with the best check that the caller has for its type.
+pub(crate) fn encode_for<T: Serialize + ?Sized>(
+    value: &T,
+    check: Option<ReadBack>,
+) -> Result<Vec<u8>, CodecError> {
+    let shape = Shape::of(value).map_err(refused)?;
+    if let Some(field) = shape.skipped {
+        return Err(refused(format_args!(
+            "#[serde(skip_serializing_if)] on the field {field} needs Json<T>"
+        )));
+    }
+    let bytes = super::encode(value).map_err(|_| refused(NEEDS_LENGTH))?;
+    check.map_or(Ok(()), |check| check(&bytes, shape))?;
+    Ok(bytes)
+}
+
+/// The check for a type that may not implement `Serialize`.
+pub(crate) fn is_readable<T: DeserializeOwned>(bytes: &[u8], _: Shape) -> Result<(), CodecError> {
+    read_back::<T>(bytes).map(drop)
+}
+
+pub(crate) fn is_same<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    shape: Shape,
+) -> Result<(), CodecError> {
+    match Shape::of(&read_back::<T>(bytes)?) {
+        Ok(read) if read == shape => Ok(()),
+        _ => Err(refused(ALTERED)),
+    }
+}
+
+/// Why a type cannot be read, if that is its own fault and not that of the bytes.
+pub(crate) fn fault_of_type<T: DeserializeOwned>(bytes: &[u8]) -> Option<&'static str> {
+    matches!(
+        postcard::from_bytes::<T>(bytes),
+        Err(postcard::Error::WontImplement)
+    )
+    .then_some(NEEDS_NAMES)
+}
+
+fn read_back<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    super::decode(bytes).map_err(|_| refused(fault_of_type::<T>(bytes).unwrap_or(ALTERED)))
+}
+
+fn refused(why: impl ToString) -> CodecError {
+    CodecError::Encode(why.to_string())
+}

@@ -1,0 +1,230 @@
+//! What a machine writes is read back as it was, or refused.
+
+use std::collections::{HashMap, HashSet};
+use std::fmt::Debug;
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use serde::Deserialize;
+
+use super::*;
+
+/// Accepts only a command that is equal to its value, and that it reads back after a write.
+struct Expects<T>(T);
+
+impl<T: Serialize + DeserializeOwned + PartialEq + Send + Sync + 'static> StateMachine
+    for Expects<T>
+{
+    const NAME: &'static str = "expects";
+    type Command = T;
+    type Answer = bool;
+    type Rejection = Never;
+    type Question = ();
+    type Reply = ();
+
+    fn apply(&self, state: &mut State<'_>, command: T) -> Result<bool, Never> {
+        let key = Key::new("k");
+        state.write(&key, &command);
+        Ok(command == self.0 && state.read(&key) == Some(command))
+    }
+
+    fn query(&self, _: &View<'_>, (): ()) {}
+}
+
+macro_rules! types {
+    ($($item:item)*) => {$(#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)] $item)*};
+}
+
+types! {
+    /// Each variant is a serde type around further ones, so a tree stands for a composed type.
+    enum Tree {
+        Number(u64),
+        Float(f64),
+        Text(String),
+        Set(HashSet<u8>),
+        Twice(Option<Option<u8>>),
+        List(Vec<Tree>),
+        Map(HashMap<u8, Tree>),
+        Json(Json<Box<Tree>>),
+        Tagged(Tagged),
+        Untagged(Untagged),
+        Flat(Flat),
+        Shifted(Shifted),
+        Gap {
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            fee: Option<u64>,
+            rest: Box<Tree>,
+        },
+        Unread {
+            #[serde(skip_deserializing)]
+            fee: u64,
+            rest: Box<Tree>,
+        },
+        Pair(
+            #[serde(skip_serializing_if = "Option::is_none")] Option<u64>,
+            Box<Tree>,
+        ),
+    }
+    #[serde(tag = "type")]
+    enum Tagged { One { rest: Box<Tree> } }
+    #[serde(untagged)]
+    enum Untagged { Small(u8), Large(u64) }
+    struct Flat { #[serde(flatten)] inner: HashMap<String, Tree> }
+    #[expect(dead_code, reason = "it shifts the numbers of the other variants")]
+    enum Shifted { #[serde(skip)] Hidden, Debit, Credit }
+}
+
+fn trees() -> impl Strategy<Value = Tree> {
+    let leaf = prop_oneof![
+        (0..4u64).prop_map(Tree::Number),
+        prop_oneof![any::<f64>(), Just(f64::INFINITY)].prop_map(Tree::Float),
+        ".{0,3}".prop_map(Tree::Text),
+        any::<HashSet<u8>>().prop_map(Tree::Set),
+        any::<Option<Option<u8>>>().prop_map(Tree::Twice),
+        (0..512u64).prop_map(|it| Tree::Untagged(Untagged::Large(it))),
+        Just(Tree::Shifted(Shifted::Debit)),
+    ];
+    leaf.prop_recursive(4, 16, 2, |inner| {
+        (0..8, prop::option::of(0..3u64), inner.clone(), inner).prop_map(
+            |(kind, fee, one, other)| {
+                let rest = Box::new(one);
+                match kind {
+                    0 => Tree::List(vec![*rest, other]),
+                    1 => Tree::Map([(1, *rest), (2, other)].into()),
+                    2 => Tree::Json(Json(rest)),
+                    3 => Tree::Tagged(Tagged::One { rest }),
+                    4 => Tree::Flat(Flat {
+                        inner: [("a".into(), other)].into(),
+                    }),
+                    5 => Tree::Gap { fee, rest },
+                    6 => Tree::Unread {
+                        fee: fee.unwrap_or(0),
+                        rest,
+                    },
+                    _ => Tree::Pair(fee, rest),
+                }
+            },
+        )
+    })
+}
+
+/// Returns whether the command was taken.
+fn arrives_or_is_refused<T>(command: &T) -> bool
+where
+    T: Serialize + DeserializeOwned + PartialEq + Clone + Debug + Send + Sync + 'static,
+{
+    let is_taken = codec::encode_checked(command).is_ok();
+    assert!(
+        !is_taken || Alone::new(Expects(command.clone())).submit(command) == Ok(true),
+        "{command:?}"
+    );
+    is_taken
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(1),
+        ..ProptestConfig::with_cases(2_000)
+    })]
+
+    #[test]
+    fn command_is_refused_or_apply_gets_an_equal_one(tree in trees()) {
+        arrives_or_is_refused(&tree);
+        arrives_or_is_refused(&Json(tree));
+    }
+}
+
+#[test]
+fn refusal_names_the_attribute_and_json_carries_the_type() {
+    let rest = || Box::new(Tree::Set((0..50).collect()));
+    assert!(arrives_or_is_refused(&Tree::Map(
+        (0..50).map(|it| (it, *rest())).collect()
+    )));
+    for (tree, attribute) in [
+        (
+            Tree::Gap {
+                fee: None,
+                rest: rest(),
+            },
+            "(skip_serializing_if)] on the field fee",
+        ),
+        (Tree::Tagged(Tagged::One { rest: rest() }), "(tag)"),
+        (Tree::Untagged(Untagged::Small(1)), "(untagged)"),
+        (
+            Tree::Flat(Flat {
+                inner: HashMap::new(),
+            }),
+            "(flatten)",
+        ),
+        (Tree::Shifted(Shifted::Debit), "(skip)"),
+    ] {
+        let error = codec::encode_checked(&tree).unwrap_err().to_string();
+        assert!(error.contains(attribute), "{error}");
+        assert!(arrives_or_is_refused(&Json(tree)));
+    }
+}
+
+/// Runs a function as its only command.
+struct Runs(fn(&mut State<'_>));
+
+impl StateMachine for Runs {
+    const NAME: &'static str = "runs";
+    type Command = ();
+    type Answer = ();
+    type Rejection = Never;
+    type Question = ();
+    type Reply = ();
+
+    fn apply(&self, state: &mut State<'_>, (): ()) -> Result<(), Never> {
+        self.0(state);
+        Ok(())
+    }
+
+    fn query(&self, _: &View<'_>, (): ()) {}
+}
+
+#[test]
+fn entry_before_the_guard_stores_what_a_release_stores() {
+    let gap = Runs(|state| {
+        state.store(
+            "k",
+            &Tree::Gap {
+                fee: None,
+                rest: Tree::Number(7).into(),
+            },
+        );
+        assert_eq!(state.get("k").unwrap()[..], [12, 0, 7]);
+    });
+    let mut alone = Alone::new(Runs(gap.0));
+    alone.store = alone.store.with_machines(gap.into());
+    assert_eq!(alone.submit(&()), Ok(()));
+}
+
+#[test]
+#[should_panic(expected = "the command is undone")]
+fn load_of_an_unreadable_type_stops_no_node() {
+    let blind = Runs(|state| {
+        state.store("k", &Untagged::Small(1));
+        state.load::<Untagged>("k").unwrap();
+    });
+    Alone::new(blind).submit(&()).unwrap();
+}
+
+#[test]
+fn prefix_is_read_from_both_ends_and_deleted_alone() {
+    const JOBS: Prefix<u32> = Prefix::new("job/");
+    let machine = Runs(|state| {
+        ["job", "job0"]
+            .into_iter()
+            .for_each(|key| state.put(key, "x"));
+        (0..300u32).for_each(|it| state.write(&JOBS.key(it.to_be_bytes()), &it));
+        let mut jobs = state.read_all(&JOBS).map(|(_, job)| job);
+        assert_eq!((jobs.next_back(), jobs.next()), (Some(299), Some(0)));
+        assert!(jobs.rev().eq((1..299).rev()));
+        assert_eq!(
+            (state.delete_prefix("job/"), state.count(&KeyRange::All)),
+            (300, 2)
+        );
+    });
+    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+}

@@ -1,0 +1,102 @@
+//! Common serde types come back as they were, or are refused. None stops the node.
+
+use kvd::machine::{Json, Never, State, StateMachine, SubmitError, View};
+use kvd::node::Node;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::support::PATIENCE;
+
+/// Stores the given value or one of its own, with the untyped calls.
+struct Cell<T>(fn() -> T);
+
+impl<T: Serialize + DeserializeOwned + 'static> StateMachine for Cell<T> {
+    const NAME: &'static str = "cell";
+    type Command = Option<T>;
+    type Answer = ();
+    type Rejection = Never;
+    type Question = ();
+    type Reply = Option<T>;
+
+    fn apply(&self, state: &mut State<'_>, given: Option<T>) -> Result<(), Never> {
+        let _previous: Option<T> = state.load("cell");
+        state.store("cell", &given.unwrap_or_else(self.0));
+        Ok(())
+    }
+
+    fn query(&self, view: &View<'_>, (): ()) -> Option<T> {
+        view.load("cell")
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Tagged {
+    Push { text: String },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Payment {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fee: Option<u64>,
+    account: u64,
+    amounts: Vec<u64>,
+}
+
+fn payment() -> Payment {
+    Payment {
+        fee: None,
+        account: 1,
+        amounts: vec![500, 1, 9],
+    }
+}
+
+async fn is_refused<T: Serialize + DeserializeOwned + 'static>(make: fn() -> T, cause: &str) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = Node::open_with(dir.path(), Cell(make)).expect("it starts");
+    let cell = node.client(PATIENCE).machine::<Cell<T>>();
+    assert!(
+        matches!(cell.submit(&Some(make())).await, Err(SubmitError::Unencodable(why)) if why.contains(cause))
+    );
+    assert!(
+        matches!(cell.submit(&None).await, Err(SubmitError::Undone(why)) if why.contains(cause))
+    );
+    assert!(matches!(cell.ask(&()).await, Ok(None)));
+    node.stop().expect("it has not failed");
+}
+
+#[tokio::test]
+async fn types_that_the_encoding_cannot_carry_are_never_written() {
+    is_refused(|| serde_json::json!({ "to": "ops" }), "serde_json::Value").await;
+    is_refused(|| Tagged::Push { text: "x".into() }, "(tag)").await;
+    is_refused(payment, "skip_serializing_if").await;
+}
+
+#[tokio::test]
+async fn field_with_a_default_can_be_added_inside_json() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Later {
+        account: u64,
+        #[serde(default)]
+        retries: u32,
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open_with(dir.path(), Cell(|| Json(payment()))).unwrap();
+    node.client(PATIENCE)
+        .machine::<Cell<_>>()
+        .submit(&Some(Json(payment())))
+        .await
+        .unwrap();
+    node.stop().unwrap();
+    let node = Node::open_with(dir.path(), Cell(Json::<Later>::default)).unwrap();
+    let Json(read): Json<Later> = node
+        .client(PATIENCE)
+        .machine::<Cell<_>>()
+        .ask(&())
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!((read.account, read.retries), (1, 0));
+    node.stop().unwrap();
+}
