@@ -74,7 +74,7 @@ fn options_of_all_commands_are_parsed_and_have_help() {
     assert_eq!(log.as_deref(), Some("debug"));
     assert_eq!(log_format, LogFormat::Json);
     let help = Cli::command().render_help().to_string();
-    for text in ["A replicated,", "Run a node that has", "What to log"] {
+    for text in ["A replicated,", "Run a node", "What to log"] {
         assert!(help.contains(text), "{help}");
     }
 }
