@@ -48,7 +48,8 @@ pub(crate) fn run(dir: &Path) -> Result<(), Box<dyn Error>> {
 
     let (wal, opened) = Wal::open(&OsFs, dir, BINDING, options)?;
     assert_eq!((opened.first_index, opened.last_index), (2, last));
-    for entry in wal.reader().entries(2..last + 1, u64::MAX)? {
+    for entry in wal.reader().replay(..) {
+        let entry = entry?;
         println!(
             "{}: {}",
             entry.index,

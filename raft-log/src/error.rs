@@ -1,7 +1,7 @@
 //! Errors, one type for each operation that a caller can tell apart.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use thiserror::Error;
 
@@ -9,7 +9,7 @@ use crate::format::{BlockError, Check, Fault};
 use crate::options::{Binding, OptionsError};
 
 /// A call to the file system that failed.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[error("{operation} {}: {source}", file.display())]
 pub struct IoFault {
     /// The file or directory.
@@ -92,7 +92,7 @@ impl Corruption {
 }
 
 /// Why a log could not be created.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum CreateError {
     /// The directory already holds a complete log, of this or of another node.
@@ -122,7 +122,7 @@ pub enum CreateError {
 }
 
 /// Why a log or a mirrored file could not be opened.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum OpenError {
     /// Another process uses the directory.
@@ -200,7 +200,7 @@ impl OpenError {
 }
 
 /// Why a snapshot could not be loaded.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
     /// The file cannot be read, is damaged, or belongs to another log.
@@ -220,7 +220,7 @@ pub enum SnapshotError {
 }
 
 /// Why a change of the log was refused or failed.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum WalError {
     /// An earlier write or sync failed, so it is not known what the disk holds. The process must
@@ -313,7 +313,7 @@ pub enum WalError {
 }
 
 /// Why entries could not be read.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum ReadError {
     /// The first requested entry was purged or replaced by a snapshot.
@@ -337,7 +337,7 @@ pub enum ReadError {
 }
 
 /// Why a mirrored file could not be created or written.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum MirroredFileError {
     /// The file exists already.
@@ -366,3 +366,26 @@ pub enum MirroredFileError {
     #[error(transparent)]
     Io(#[from] IoFault),
 }
+
+/// A `main` that returns an error prints it with `Debug`, so that gives the sentence too.
+macro_rules! debug_as_display {
+    ($($error:ty),*) => {$(
+        impl fmt::Debug for $error {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                fmt::Display::fmt(self, f)
+            }
+        }
+    )*};
+}
+
+debug_as_display!(
+    CreateError,
+    crate::GroupError,
+    IoFault,
+    MirroredFileError,
+    OpenError,
+    OptionsError,
+    ReadError,
+    SnapshotError,
+    WalError
+);

@@ -60,7 +60,7 @@ impl Default for GroupOptions {
 }
 
 /// Why an append to a group failed.
-#[derive(Clone, Debug, Error)]
+#[derive(Clone, Error)]
 #[non_exhaustive]
 pub enum GroupError {
     /// Definite: no entry of this append was taken, now or later.

@@ -71,8 +71,9 @@
 //!
 //! let (wal, opened) = Wal::open_or_create(&OsFs, &dir, binding, options)?;
 //! assert_eq!((opened.term, opened.vote, opened.last_index), (1, Some(1), 1));
-//! let entries = wal.reader().entries(1..2, u64::MAX)?;
-//! assert_eq!(&entries[0].payload[..], payload);
+//! for entry in wal.reader().replay(..) {
+//!     assert_eq!(&entry?.payload[..], payload);
+//! }
 //! # Ok(())
 //! # }
 //! ```
@@ -115,6 +116,7 @@ mod reader;
 pub mod record;
 mod recovery;
 mod repair_files;
+mod replay;
 mod scrub;
 mod seal;
 mod segment;
@@ -134,6 +136,7 @@ pub use mmap::exit_on_unreadable_pages;
 pub use options::{Binding, Options, OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 pub use preparer_thread::PreparerThread;
 pub use reader::{Held, Reader, StoredEntry};
+pub use replay::Replay;
 pub use scrub::{Scrub, Scrubbed};
 pub use segment::Preparer;
 pub use terms::Terms;

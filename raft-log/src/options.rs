@@ -63,7 +63,7 @@ impl Default for Options {
 }
 
 /// Options that cannot work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OptionsError {
     /// The segment size is out of bounds or not a multiple of 4096.

@@ -52,7 +52,8 @@ pub struct Held<F: Fs> {
 
 impl<F: Fs> Reader<F> {
     /// Reads entries from the start of `range` on: as many as have at most `max_bytes` stored
-    /// bytes, but at least one. The result ends before a damaged entry.
+    /// bytes, but at least one. The result ends before a damaged entry, so it may be shorter than
+    /// the range whatever `max_bytes` is. To read a whole range, use [`replay`](Reader::replay).
     ///
     /// Every checksum is verified on the copy that is returned.
     ///

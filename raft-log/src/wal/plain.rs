@@ -23,7 +23,7 @@ impl<F: Fs> Wal<F> {
     /// let last = wal.append_payload(b"set y 2")?;
     /// wal.sync()?; // Both are durable, with one sync.
     ///
-    /// let entries = wal.reader().entries(first..last + 1, u64::MAX)?;
+    /// let entries = wal.reader().replay(first..=last).collect::<Result<Vec<_>, _>>()?;
     /// assert_eq!(entries[1].payload, "set y 2");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

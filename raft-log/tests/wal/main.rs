@@ -21,6 +21,7 @@ mod nonce;
 mod preparer_thread;
 mod random;
 mod repair;
+mod replay;
 mod reserve;
 mod scrub;
 mod seal;
