@@ -108,6 +108,9 @@ mod open;
 pub use compat::*;
 #[doc(inline)]
 pub use kvd_client::{backup, bootstrap, contexts};
+#[cfg(feature = "node")]
+#[doc(no_inline)]
+pub use node::Node;
 
 /// The secret file with which one node joins a cluster.
 pub mod bundle {

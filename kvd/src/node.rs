@@ -21,6 +21,7 @@ mod http;
 mod inbox;
 mod intake;
 mod known_problems;
+mod leaders;
 mod links;
 mod lobby;
 mod logins;
@@ -34,9 +35,11 @@ mod tls;
 mod tunnels;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::RecvTimeoutError;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -47,6 +50,8 @@ use tokio::sync::{mpsc, oneshot};
 use self::control::{Control, Crash};
 #[doc(hidden)]
 pub use self::gate::Proof;
+use self::leaders::Herald;
+pub use self::leaders::{Leader, Leaders};
 pub use self::memory::Allocator;
 use crate::config::Config;
 use crate::exit::Failure;
@@ -55,6 +60,9 @@ pub use asker::Asker;
 pub use control::PendingOrder;
 #[doc(hidden)]
 pub use observe::names::name_ids;
+
+/// How long dropping a node waits for its end. A paused node or a stalled disk may take for ever.
+const DROP_PATIENCE: Duration = Duration::from_secs(5);
 
 /// A running node: its threads, and a way to talk to it in the same process.
 ///
@@ -66,6 +74,7 @@ pub use observe::names::name_ids;
 /// ```
 ///
 /// Dropping the handle stops the node as a crash would: nothing is flushed and no peer is informed.
+/// It blocks until the directory can be opened again, for at most 5 s.
 /// [`Node::stop`] hands leadership over first.
 pub struct Node {
     name: String,
@@ -81,10 +90,17 @@ pub struct Node {
     etcd: Option<SocketAddr>,
     /// Closed when the thread ends.
     ended: mpsc::Receiver<()>,
+    leaders: Leaders,
+    /// Must be dropped after `_controls`.
+    _end: AwaitedEnd,
 }
+
+/// Dropping it waits until the thread of the node has closed this channel.
+struct AwaitedEnd(parking_lot::Mutex<std::sync::mpsc::Receiver<()>>);
 
 /// A paused node, see [`Node::pause`]. It resumes when this is dropped.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct Paused {
     crash: std::sync::mpsc::Sender<Crash>,
 }
@@ -122,17 +138,20 @@ impl Node {
         let removed = Arc::new(AtomicBool::new(false));
         let (ready, started) = std::sync::mpsc::channel();
         let (alive, ended) = mpsc::channel(1);
+        let (running, end) = std::sync::mpsc::channel();
+        let (herald, leaders) = Herald::new();
         let inputs = event_loop::Inputs {
             controls: inbox,
             orders: ordered,
             removed: removed.clone(),
+            herald,
         };
         let own = controls.downgrade();
         let name = config.node.name.clone();
         let thread = std::thread::Builder::new()
             .name(format!("kvd-{}", config.node.name))
             .spawn(move || {
-                let _alive = alive;
+                let _alive = (alive, running);
                 event_loop::run(&config, machines, own, inputs, ready)
             })
             .map_err(|error| Failure::start("a thread", &error))?;
@@ -148,6 +167,8 @@ impl Node {
                 http: bound.http,
                 etcd: bound.etcd,
                 ended,
+                leaders,
+                _end: AwaitedEnd(end.into()),
             }),
             Err(_) => match thread.join().expect("a node's thread does not panic") {
                 Ok(()) => Err(Failure::start("the node", &"it stopped before it served")),
@@ -182,7 +203,8 @@ impl Node {
     }
 
     /// A client of the cluster that connects through this node, without a certificate and without
-    /// the network. It has all rights.
+    /// the network. It has all rights. Every call works on any node: one that needs the leader or
+    /// another member goes over the links of this node.
     ///
     /// Each call takes at most `timeout`, including retries. Clones share one session, so make one
     /// client and clone it.
@@ -200,6 +222,21 @@ impl Node {
     #[must_use]
     pub fn client(&self, timeout: Duration) -> Client {
         clients::embedded::client(self.asker.connector.clone(), timeout)
+    }
+
+    /// Follows the leader of the cluster, as this node sees it.
+    ///
+    /// ```no_run
+    /// # async fn example(node: kvd::Node) {
+    /// let mut leaders = node.leaders();
+    /// while let Some(leader) = leaders.next().await {
+    ///     println!("this node leads: {}", leader == kvd::node::Leader::ThisNode);
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn leaders(&self) -> Leaders {
+        self.leaders.clone()
     }
 
     /// Tells the node that its memory budget is that of the whole process. It then measures the
@@ -274,11 +311,13 @@ impl Node {
     /// nodes[0].crash(); // The other two go on.
     /// # Ok::<(), kvd::exit::Failure>(())
     /// ```
+    #[doc(hidden)]
     pub fn crash(&self) {
         let _ = self.orders.send(Control::Crash);
     }
 
     /// Drops or delays datagrams between this node and these addresses, until the next call.
+    #[doc(hidden)]
     pub fn impair(&self, paths: BTreeMap<SocketAddr, raft_net::Path>) {
         let _ = self.orders.send(Control::Impair(paths));
     }
@@ -286,6 +325,7 @@ impl Node {
     /// Pauses the node as SIGSTOP pauses a process: it neither receives nor sends, and does not
     /// notice that time passes. The log thread still writes what it already has. Blocks until the
     /// pause has begun; `None` if the node has ended.
+    #[doc(hidden)]
     pub fn pause(&self) -> Option<Paused> {
         let (crash, resume) = std::sync::mpsc::channel();
         let (paused, has_paused) = std::sync::mpsc::channel();
@@ -297,6 +337,7 @@ impl Node {
 
     /// Slows the disk of the log: each write and sync waits this long before it begins, until the
     /// next call. [`Duration::ZERO`] ends that at once. Snapshots and reads are not slowed.
+    #[doc(hidden)]
     pub fn slow_disk(&self, delay: Duration) {
         let _ = self.orders.send(Control::SlowDisk(delay));
     }
@@ -313,5 +354,22 @@ impl Node {
     /// The reason, if the node stopped by itself.
     pub fn join(self) -> Result<(), Failure> {
         self.thread.join().expect("a node's thread does not panic")
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node")
+            .field("name", &self.name)
+            .field("address", &self.address)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Drop for AwaitedEnd {
+    fn drop(&mut self) {
+        if self.0.get_mut().recv_timeout(DROP_PATIENCE) == Err(RecvTimeoutError::Timeout) {
+            tracing::warn!("a dropped node has not ended yet, and still holds its directory");
+        }
     }
 }

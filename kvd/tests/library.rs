@@ -5,8 +5,11 @@
     reason = "each example brings the bank along, as it does when it is built alone"
 )]
 
+mod any_node;
 mod asker;
+mod dropped;
 mod examples;
+mod first_attempts;
 mod nodes;
 mod opening;
 mod restored;

@@ -34,10 +34,13 @@ mod detour;
 mod dial;
 mod dial_attempts;
 mod direct;
+mod embedded;
 mod engine;
+mod errands;
 mod error;
 mod events;
 mod find_members;
+mod grant;
 mod health;
 mod keeper;
 mod keys;
@@ -52,6 +55,7 @@ mod requests;
 mod rights;
 mod routes;
 mod seeds;
+mod sync_future;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -101,6 +105,7 @@ use address_book::AddressBook;
 use detour::Detour;
 use dial::{Network, is_socket};
 use engine::{Engine, EngineOptions, EngineRequest, FailedCall, Reply};
+use errands::Errands;
 use requests::{Call, CallError};
 
 /// The most writes that may be unanswered at the same time. The cluster keeps the results of twice
@@ -165,7 +170,7 @@ pub struct Client {
     window: Arc<Semaphore>,
     watchers: Arc<watch::Connections>,
     beginnings: Arc<watch::Beginnings>,
-    revocations: Arc<keeper::Revocations>,
+    errands: Arc<Errands>,
 }
 
 impl std::fmt::Debug for Client {
@@ -250,7 +255,10 @@ impl Client {
             seeds: seeds.clone(),
             watches_for,
         };
-        let addresses = [seeds.addresses(), options.endpoints.clone()].concat();
+        let addresses = match options.is_embedded() {
+            true => options.endpoints.clone(),
+            false => [seeds.addresses(), options.endpoints.clone()].concat(),
+        };
         let addresses = AddressBook::new(&addresses, options.pinned);
         tokio::spawn(Engine::new(dial.clone(), inbox, addresses, engine_options).run());
         Client {
@@ -261,7 +269,7 @@ impl Client {
             window: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             watchers: Arc::default(),
             beginnings: Arc::default(),
-            revocations: Arc::default(),
+            errands: Arc::new(Errands::new()),
         }
     }
 
@@ -288,6 +296,10 @@ impl Client {
     /// # Errors
     /// There is no such context, or its files cannot be read.
     pub fn from_context(name: &str) -> Result<Client, ContextError> {
+        Client::from_context_with_timeout(name, ClientOptions::default().timeout)
+    }
+
+    fn from_context_with_timeout(name: &str, timeout: Duration) -> Result<Client, ContextError> {
         let file = contexts::default_file().ok_or(ContextError::NoPlace)?;
         let known = contexts::read_known(&file)?.contexts.remove(name);
         let known = known.ok_or_else(|| ContextError::Unknown { name: name.into() })?;
@@ -296,6 +308,7 @@ impl Client {
         let files = CertificateFiles { ca, cert, key };
         let options = ClientOptions {
             credentials: Some(files.load()?),
+            timeout,
             ..ClientOptions::default()
         };
         Ok(Client::with_certificate_files(options, seeds, files))
@@ -482,7 +495,7 @@ impl Client {
             dry_run,
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
         };
-        let answer = self.request(Call::Other(request)).await?;
+        let answer = self.for_leader().request(Call::Other(request)).await?;
         let Response::MembersChanged { before, after } = answer else {
             return Err(unexpected());
         };
@@ -507,7 +520,7 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn transfer_leader(&self, to: Option<String>) -> Result<(), ClientError> {
-        self.done(Request::TransferLeader { to }).await
+        self.for_leader().done(Request::TransferLeader { to }).await
     }
 
     /// Takes a snapshot on the connected node and discards the log before it.

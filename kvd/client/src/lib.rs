@@ -27,10 +27,13 @@ pub mod bootstrap;
 pub mod bundle;
 pub mod client;
 pub mod contexts;
+#[doc(hidden)]
 pub mod durable_file;
 pub mod events;
+#[doc(hidden)]
 pub mod key_pair;
 pub mod machine;
+#[doc(hidden)]
 pub mod node_dir;
 pub mod text;
 

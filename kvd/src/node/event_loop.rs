@@ -33,6 +33,7 @@ use super::etcd;
 use super::farewell::Farewell;
 use super::gate::Gate;
 use super::inbox::{Inbox, Queued};
+use super::leaders::Herald;
 use super::links::Links;
 use super::links::knocks::Handshake;
 use super::logins::Logins;
@@ -65,12 +66,13 @@ pub(super) struct Bound {
     pub(super) asker: Asker,
 }
 
-/// What the owner of the node sends to the loop, and how it learns that the node was removed.
+/// What the owner of the node sends to the loop, and what it learns from it.
 pub(super) struct Inputs {
     pub(super) controls: mpsc::Receiver<Control>,
     pub(super) orders: mpsc::UnboundedReceiver<Control>,
     /// Set when the node ends because it was removed.
     pub(super) removed: Arc<AtomicBool>,
+    pub(super) herald: Herald,
 }
 
 /// Runs a node on this thread until it is stopped or fails.
@@ -181,6 +183,7 @@ impl EventLoop {
             self.shared.endpoint.close(Phrase::Stopping.text()).await;
         }
         let ended = self.disk.end(matches!(end, Ok(End::Stopped))).await;
+        self.links.settle().await;
         end?;
         self.outgrown.map_or(ended, Err)
     }
@@ -213,6 +216,7 @@ impl EventLoop {
                 return Ok(end);
             }
             self.disk.facts.note_turn(begun.elapsed());
+            inputs.herald.follow(&self.shared.driver);
             self.stop_if_outgrown();
             if self.has_left() && self.stopping.is_none() {
                 tracing::info!("this node was removed from the cluster, and stops");

@@ -103,6 +103,11 @@ impl Links {
         self.gate.file.close(lineage).await
     }
 
+    /// See [`IdentityFile::settle`].
+    pub(super) async fn settle(&self) {
+        self.gate.file.settle().await;
+    }
+
     /// Carries out what the admission has decided, see [`Gate::follow`].
     pub(super) fn follow_admission(&mut self, shared: &mut Shared) -> Result<(), Failure> {
         self.gate.follow(shared, &mut self.knocks)

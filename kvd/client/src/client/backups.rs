@@ -7,7 +7,7 @@ use kvd_api::protocol::{BACKUP_PROTOCOL, Consistency, Refusal, Request, Response
 
 use super::dial::ask;
 use super::link::Link;
-use super::pages::reach_held;
+use super::pages::{cut, reach_held};
 use super::{Client, ClientError, Evidence, unexpected};
 
 /// The bytes of a backup file, in order. Created by [`Client::backup`].
@@ -16,6 +16,8 @@ pub struct BackupStream {
     link: Option<Link>,
     /// The piece from the first response.
     first: Option<Bytes>,
+    /// The last piece has not been returned or kept in `first`.
+    more: bool,
 }
 
 impl Client {
@@ -44,6 +46,7 @@ impl Client {
                     client: self.clone(),
                     link: more.then_some(link),
                     first: Some(piece),
+                    more,
                 });
             }
             Ok(Ok(Response::Refused(refusal))) => refusal,
@@ -73,14 +76,14 @@ impl BackupStream {
     /// Returns the next piece; `None` after the last one.
     ///
     /// # Errors
-    /// [`ClientError::Interrupted`]: the node has stopped or discarded the state. Start another
-    /// backup.
+    /// [`ClientError::Interrupted`]: the node has stopped or discarded the state, or an earlier
+    /// call was dropped. Start another backup.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));
         }
         let Some(mut link) = self.link.take() else {
-            return Ok(None);
+            return if self.more { Err(cut()) } else { Ok(None) };
         };
         let timeout = self.client.options.timeout;
         let answer = tokio::time::timeout(timeout, ask(&mut link, Request::BackupOn)).await;
@@ -97,6 +100,7 @@ impl BackupStream {
         } else {
             link.close().await;
         }
+        self.more = more;
         Ok(Some(piece))
     }
 }

@@ -137,13 +137,19 @@ async fn follow(network: Arc<Network>, route: Route) -> Dialled {
         cluster,
         member,
     } = route;
-    let no_way = |through: &str, why: String| Reachability::NoWay {
-        through: through.to_owned(),
-        why,
-    };
     let reached = reach(&*network, through.clone(), Some(cluster)).await;
-    let (mut link, Greeting { node, node_id, .. }) =
-        reached.map_err(|found| no_way(&through.address, found.to_string()))?;
+    let (link, greeting) = reached.map_err(|found| no_way(&through.address, found.to_string()))?;
+    tunnel(link, greeting, member).await
+}
+
+fn no_way(through: &str, why: String) -> Reachability {
+    let through = through.to_owned();
+    Reachability::NoWay { through, why }
+}
+
+/// Turns a link to the node that has greeted into one to a member.
+pub(super) async fn tunnel(mut link: Link, greeting: Greeting, member: u64) -> Dialled {
+    let Greeting { node, node_id, .. } = greeting;
     if node_id == member {
         return Ok(link);
     }

@@ -21,9 +21,12 @@ use super::link::Link;
 /// Prefix of endpoints that name an admin socket instead of a host.
 const SOCKET_PREFIX: &str = "unix:";
 
-/// Whether an endpoint is an admin socket.
+/// The endpoint of a node in the same process. No host can have this name.
+pub(super) const EMBEDDED: &str = "this process";
+
+/// Whether an endpoint is an admin socket, or the way into an embedded node, which works like one.
 pub(super) fn is_socket(address: &str) -> bool {
-    address.starts_with(SOCKET_PREFIX)
+    address.starts_with(SOCKET_PREFIX) || address == EMBEDDED
 }
 
 /// How long closing a connection may take. Only one packet is sent, so waiting longer has no use.

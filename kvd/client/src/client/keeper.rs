@@ -1,13 +1,13 @@
 //! Renews a lease in the background, and knows how long it lasts.
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kvd_api::protocol::Refusal;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::grant::Grant;
 use super::pause::{PAUSE_MIN, is_final};
 use super::{Client, ClientError};
 
@@ -28,36 +28,24 @@ pub(super) struct Keeper {
     renewals: watch::Sender<u32>,
     /// The refusal message, if the client has lost its right to the key or the lease.
     refusal: Arc<OnceLock<String>>,
-    /// It moves to `revocations` when the keeper is dropped.
-    task: Option<JoinHandle<()>>,
-    revocations: Arc<Revocations>,
-}
-
-/// The tasks of a client's dropped keepers. Each ends when it has revoked its lease.
-#[derive(Debug, Default)]
-pub(super) struct Revocations {
-    tasks: Mutex<Vec<JoinHandle<()>>>,
-    /// Held by the caller that has taken the tasks, so that others wait for them too.
-    finishing: tokio::sync::Mutex<()>,
+    _grant: Grant,
 }
 
 impl Keeper {
-    /// `asked`: when the grant of the lease was sent. The renewals end when `gone` completes.
+    /// The renewals end when `gone` completes.
     pub(super) fn start(
-        client: Client,
-        lease: u64,
-        ttl: Duration,
-        asked: Instant,
+        grant: Grant,
         gone: impl Future<Output = Option<ClientError>> + Send + 'static,
     ) -> Keeper {
+        let Grant { id, ttl, asked, .. } = grant;
+        let client = grant.client.clone();
         let (report, held_until) = watch::channel(Some(asked + ttl));
         let (renewals, mut owned) = watch::channel(WAITER_RENEWALS_PER_TTL);
         let refusal = Arc::<OnceLock<String>>::default();
         let reason = refusal.clone();
-        let revocations = client.revocations.clone();
-        let task = tokio::spawn(async move {
+        tokio::spawn(async move {
             let error = tokio::select! {
-                error = renew(&client, lease, ttl, asked, owned.clone(), &report) => error,
+                error = renew(&client, id, ttl, asked, owned.clone(), &report) => error,
                 error = gone => error,
                 () = until_dropped(&mut owned) => None,
             };
@@ -65,17 +53,12 @@ impl Keeper {
                 reason.get_or_init(|| why);
             }
             report.send_replace(None);
-            // The owner revokes the lease itself, or drops the keeper.
-            until_dropped(&mut owned).await;
-            // If this fails, the lease ends by itself.
-            let _ = client.revoke_lease(lease).await;
         });
         Keeper {
             held_until,
             renewals,
             refusal,
-            task: Some(task),
-            revocations,
+            _grant: grant,
         }
     }
 
@@ -120,33 +103,6 @@ impl Keeper {
         let is_known = |until: &Option<Instant>| until.is_none_or(|it| it >= Instant::now() + time);
         let known = held_until.wait_for(is_known).await;
         known.is_ok_and(|until| until.is_some())
-    }
-}
-
-impl Revocations {
-    /// Waits for the revocations that have begun.
-    pub(super) async fn finish(&self) {
-        let _finishing = self.finishing.lock().await;
-        let tasks = std::mem::take(&mut *self.tasks());
-        for task in tasks {
-            // A task that did not complete leaves its lease to end by itself.
-            let _ = task.await;
-        }
-    }
-
-    fn tasks(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Keeper {
-    fn drop(&mut self) {
-        let mut tasks = self.revocations.tasks();
-        // Only before the vector grows, so that dropping many keepers takes linear time.
-        if tasks.len() == tasks.capacity() {
-            tasks.retain(|task| !task.is_finished());
-        }
-        tasks.extend(self.task.take());
     }
 }
 

@@ -131,7 +131,7 @@ impl Client {
     }
 }
 
-fn checked(result: CommandResult) -> Result<CommandResult, ClientError> {
+pub(super) fn checked(result: CommandResult) -> Result<CommandResult, ClientError> {
     match result.refusal() {
         Some(refusal) => Err(ClientError::Refused(refusal)),
         None => Ok(result),

@@ -13,6 +13,8 @@ mod snapshot;
 mod transaction;
 mod watches;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kvd_api::command::KeyRange;
 
@@ -46,6 +48,12 @@ pub use watches::Change;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # Cancellation
+/// Each future may be dropped at any point, for example by a timeout. A write then takes effect
+/// as a whole or not at all. A lease, a lock or a place in a queue that the call has got is given
+/// back in the background; [`close`](Kv::close) waits for that. What an outage keeps from being
+/// given back ends after its time to live.
 ///
 /// # Errors
 /// Each call that asks the cluster can fail with [`Error::Client`]. A write that fails has had no
@@ -89,6 +97,12 @@ impl Kv {
     pub fn from_context(name: &str) -> Result<Kv, Error> {
         check_runtime()?;
         Ok(Client::from_context(name)?.kv())
+    }
+
+    /// Like [`Kv::from_context`], but a call may take `timeout` instead of 5 s, including retries.
+    pub fn from_context_with_timeout(name: &str, timeout: Duration) -> Result<Kv, Error> {
+        check_runtime()?;
+        Ok(Client::from_context_with_timeout(name, timeout)?.kv())
     }
 
     /// A client for the cluster at these endpoints. It connects with its first call.
@@ -161,7 +175,7 @@ impl Kv {
     /// ```
     pub async fn close(&self) {
         // What is not revoked in time ends after its time to live.
-        let _ = tokio::time::timeout(LEAVE_MAX, self.client.revocations.finish()).await;
+        let _ = tokio::time::timeout(LEAVE_MAX, self.client.errands.finish()).await;
         self.client.close().await;
     }
 }

@@ -18,9 +18,10 @@ use kvd_api::lease::{LEASE_TTL_MS_MIN, LeaseInfo};
 use kvd_api::lock::{Participant, lease_named};
 use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::rights::Level;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use self::presence::until_gone;
+use super::grant::Grant;
 use super::keeper::Keeper;
 use super::pause::{Pause, is_final};
 use super::{Client, ClientError};
@@ -82,6 +83,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`]. The lock is not held then.
+    #[doc(hidden)]
     pub async fn lock_unless(
         &self,
         name: &str,
@@ -108,6 +110,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`]. The lock is not held then.
+    #[doc(hidden)]
     pub async fn try_lock_unless(
         &self,
         name: &str,
@@ -229,8 +232,8 @@ impl Client {
         value: Bytes,
         ttl: Duration,
     ) -> Result<Option<Lock>, ClientError> {
-        let asked = Instant::now();
-        let lease = self.grant_lease(ttl).await?;
+        let grant = Grant::new(self, ttl).await?;
+        let lease = grant.id;
         let key = Bytes::from(format!("{prefix}{lease:x}"));
         let create = self
             .txn()
@@ -238,14 +241,13 @@ impl Client {
             .put_leased(key.clone(), value, lease);
         let fence = match create.run().await {
             Ok(created) if created.succeeded => created.revision,
-            // The lease has no key, and ends by itself.
             Ok(_) | Err(ClientError::Refused(Refusal::NoSuchLease { .. })) => return Ok(None),
             Err(error) => return Err(error),
         };
         let own = Participant::new(key, lease, fence);
         let gone = until_gone(self.clone(), own.clone());
         Ok(Some(Lock {
-            keeper: Keeper::start(self.clone(), lease, ttl, asked, gone),
+            keeper: Keeper::start(grant, gone),
             client: self.clone(),
             own,
         }))
@@ -401,13 +403,13 @@ impl Lock {
         )
     }
 
-    /// Releases the lock.
+    /// Releases the lock, so that the next client in the queue holds it. `?` turns the error into
+    /// the [`Error`](super::Error) of the other calls:
     ///
     /// ```
-    /// # async fn example(lock: kvd_client::Lock) -> Result<(), kvd_client::Error> {
-    /// lock.release().await?; // The next client in the queue holds it.
-    /// # Ok(())
-    /// # }
+    /// async fn finish(lock: kvd_client::Lock) -> Result<(), kvd_client::Error> {
+    ///     Ok(lock.release().await?)
+    /// }
     /// ```
     ///
     /// # Errors

@@ -28,6 +28,8 @@ enum Source {
     /// The node belongs to a release that cannot keep a state. Each page shows the state at its own
     /// time.
     Loose,
+    /// A call has failed or was dropped, so the rest is missing.
+    Cut,
     End,
 }
 
@@ -58,13 +60,18 @@ impl Pages {
     ///
     /// # Errors
     /// See [`ClientError`]. [`ClientError::Interrupted`]: the node that kept the state is gone. The
-    /// pages so far are valid, but to read the remaining keys you must start again.
+    /// pages so far are valid, but to read the remaining keys you must start again. That is also
+    /// the error after a call that has failed or was dropped.
     pub async fn next(&mut self) -> Result<Option<ReadAnswer>, ClientError> {
         self.query.limit = self
             .left
             .map_or(0, |left| u32::try_from(left).unwrap_or(u32::MAX));
-        let page = match std::mem::replace(&mut self.source, Source::End) {
-            Source::End => return Ok(None),
+        let page = match std::mem::replace(&mut self.source, Source::Cut) {
+            Source::End => {
+                self.source = Source::End;
+                return Ok(None);
+            }
+            Source::Cut => return Err(cut()),
             Source::Start => self.first().await?,
             Source::Loose => {
                 self.source = Source::Loose;
@@ -137,6 +144,12 @@ impl Pages {
         }
         read_answer(answer)
     }
+}
+
+/// The error of a reader that cannot go on.
+pub(super) fn cut() -> ClientError {
+    let why = "an earlier call has failed or was dropped".to_owned();
+    ClientError::Interrupted { why }
 }
 
 /// Opens a separate link for requests whose state the node keeps. It prefers the connected node.

@@ -20,6 +20,7 @@ use kvd_api::protocol::{Consistency, Refusal, Response};
 
 use self::beginnings::Beginning;
 use super::requests::Call;
+use super::sync_future::SyncFuture;
 use super::{Client, ClientError, ClientOptions, unexpected};
 
 pub(super) use self::beginnings::Beginnings;
@@ -77,7 +78,7 @@ pub struct Watch {
 /// `None`: the revision at which the watch ends was reached.
 type Outcome = Result<Option<Revision>, ClientError>;
 
-type Answer = Pin<Box<dyn Future<Output = Result<Authored, ClientError>> + Send>>;
+type Answer = SyncFuture<Result<Authored, ClientError>>;
 
 /// Changes, and the author of each one if the node has named them.
 type Authored = (Changes, Vec<Option<Authorship>>);
@@ -266,7 +267,7 @@ impl Watch {
                 },
             };
             let asked = self.asked.insert(asked);
-            let answer = ready!(asked.answer.as_mut().poll(context));
+            let answer = ready!(Pin::new(&mut asked.answer).poll(context));
             self.asked = None;
             self.take(answer?);
         }
@@ -276,11 +277,11 @@ impl Watch {
         let client = self.client.clone();
         let query = self.query.clone();
         if let Some(beginning) = &self.beginning {
-            return Box::pin(present(client, beginning.clone()));
+            return SyncFuture::new(present(client, beginning.clone()));
         }
         let wait = until.map_or(POLL, |_| PAST_POLL);
         let (has_begun, mut with_authors) = (self.has_begun, self.with_authors);
-        Box::pin(async move {
+        SyncFuture::new(async move {
             loop {
                 match poll_node(&client, query.clone(), wait, with_authors).await {
                     // The node is older. The next request may reach a newer one, and asks again.

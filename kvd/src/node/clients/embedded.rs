@@ -6,33 +6,23 @@ use std::time::Duration;
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{RequestFrame, ResponseFrame};
-use kvd_client::client::{Client, ClientOptions, Dial, Link, Pending, Reachability, Seeds, Target};
+use kvd_client::client::{Client, Dial, Link, Pending, Reachability, Target};
 use tokio::sync::mpsc;
 
 use super::connection::{Connector, RequestSender, ResponseReceiver};
 
-/// The address that stands for the node itself.
+/// The name of the caller.
 const OWN: &str = "embedded";
 
-/// Makes a client that talks to this node only. The node forwards requests to the leader.
+/// Makes a client whose requests all enter the cluster at this node.
 pub(in crate::node) fn client(connector: Connector, timeout: Duration) -> Client {
-    let options = ClientOptions {
-        endpoints: vec![OWN.to_owned()],
-        timeout,
-        pinned: true,
-        retry_overloaded: true,
-        ..ClientOptions::default()
-    };
-    Client::over(Arc::new(connector), options, Seeds::default())
+    Client::embedded(Arc::new(connector), timeout)
 }
 
 impl Dial for Connector {
-    fn dial(&self, target: Target) -> Pending<Result<Link, Reachability>> {
+    fn dial(&self, _: Target) -> Pending<Result<Link, Reachability>> {
         let connector = self.clone();
         Box::pin(async move {
-            if target.address != OWN {
-                return Err(Reachability::NotAsked);
-            }
             if connector.has_stopped() {
                 return Err(Reachability::Ended);
             }

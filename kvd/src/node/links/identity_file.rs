@@ -75,6 +75,11 @@ impl IdentityFile {
         Ok(recorded.await.expect("recording starts does not panic")?)
     }
 
+    /// Waits for the writes that have begun. They hold the lock of the data directory.
+    pub(crate) async fn settle(&self) {
+        drop(self.identity.lock().await);
+    }
+
     fn write(
         &self,
         number: Option<u64>,

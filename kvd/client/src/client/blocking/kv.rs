@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use super::background::Driven;
 use super::{Election, Entries, Lease, Lock, Mirror, Watch};
 use crate::client::{
-    self, CertificateFiles, ClientOptions, Entry, Error, KeyRange, KvTransaction, TransactionResult,
+    self, Bytes, CertificateFiles, Client, ClientOptions, Entry, Error, KeyRange, KvTransaction,
+    TransactionResult,
 };
 
 /// A blocking client for the keys of a cluster. Clones share one connection and one thread, and
@@ -41,6 +42,11 @@ impl Kv {
         Driven::start(|| client::Kv::from_context(name)).map(Kv)
     }
 
+    /// Like [`Kv::from_context`], but a call may take `timeout` instead of 5 s, including retries.
+    pub fn from_context_with_timeout(name: &str, timeout: Duration) -> Result<Kv, Error> {
+        Driven::start(|| client::Kv::from_context_with_timeout(name, timeout)).map(Kv)
+    }
+
     /// A client for the cluster at these endpoints. See [`new`](client::Kv::new).
     pub fn new(options: ClientOptions) -> Result<Kv, Error> {
         Driven::start(|| client::Kv::new(options)).map(Kv)
@@ -58,6 +64,11 @@ impl Kv {
     /// Returns a key with its value and versions. See [`get`](client::Kv::get).
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Error> {
         self.0.wait(self.0.inner.get(key))
+    }
+
+    /// Asks only the connected node for a key. See [`get_local`](client::Kv::get_local).
+    pub fn get_local(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Error> {
+        self.0.wait(self.0.inner.get_local(key))
     }
 
     /// Returns a value as text. See [`get_text`](client::Kv::get_text).
@@ -104,6 +115,11 @@ impl Kv {
         self.0.wait(self.0.inner.put_with_ttl(key, value, ttl))
     }
 
+    /// Whether a key belongs to a lease. See [`has_lease`](client::Kv::has_lease).
+    pub fn has_lease(&self, key: impl AsRef<[u8]>, lease: u64) -> Result<bool, Error> {
+        self.0.wait(self.0.inner.has_lease(key, lease))
+    }
+
     /// Sets a key unless it exists. See [`put_if_absent`](client::Kv::put_if_absent).
     pub fn put_if_absent(
         &self,
@@ -148,6 +164,16 @@ impl Kv {
     /// Iterates over a range of keys. See [`scan_range`](client::Kv::scan_range).
     pub fn scan_range(&self, range: KeyRange) -> Entries {
         Entries(self.0.with(self.0.inner.scan_range(range)))
+    }
+
+    /// Returns the keys with a prefix, without values. See [`keys`](client::Kv::keys).
+    pub fn keys(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<Bytes>, Error> {
+        self.0.wait(self.0.inner.keys(prefix))
+    }
+
+    /// Returns the highest key with a prefix. See [`last_key`](client::Kv::last_key).
+    pub fn last_key(&self, prefix: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
+        self.0.wait(self.0.inner.last_key(prefix))
     }
 
     /// Counts the keys with a prefix. See [`count`](client::Kv::count).
@@ -242,6 +268,28 @@ impl Kv {
             client: self.clone(),
             draft: self.0.inner.txn().draft,
         }
+    }
+
+    /// State machines and the administrative calls, over the same connection.
+    /// [`block_on`](Kv::block_on) runs them.
+    #[must_use]
+    pub fn client(&self) -> &Client {
+        self.0.inner.client()
+    }
+
+    /// Waits for an asynchronous call of [`client`](Kv::client), or of a state machine.
+    ///
+    /// ```
+    /// # use kvd_client::machine::{AskError, StateMachine};
+    /// # fn example<Counter>(kv: kvd_client::blocking::Kv) -> Result<(), AskError>
+    /// # where Counter: StateMachine<Question = (), Reply = u64> {
+    /// let counter = kv.client().machine::<Counter>();
+    /// println!("the sum is {}", kv.block_on(counter.ask(&()))?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn block_on<F: Future>(&self, call: F) -> F::Output {
+        self.0.wait(call)
     }
 
     /// Closes the connection of this client and its clones, which ends the calls that wait.

@@ -1,7 +1,6 @@
 //! Elections: a lock whose holder is the leader, and whose value others observe.
 
 use std::fmt;
-use std::pin::Pin;
 use std::time::Duration;
 
 use kvd_api::lock::Participant;
@@ -9,6 +8,7 @@ use kvd_api::lock::Participant;
 use super::locks::checked_name;
 use super::{Entry, Error, Kv};
 use crate::client::pause::{Pause, is_final};
+use crate::client::sync_future::SyncFuture;
 use crate::client::{ClientError, Lock, Watch};
 
 /// An election among programs. It is the same election as that of `kvctl elect NAME`.
@@ -37,7 +37,7 @@ pub struct Observer {
     /// The changes that can end that result. `None`: the leader must be looked up.
     watch: Option<Watch>,
     /// The look in progress. It outlives a cancelled call, so that short calls make progress.
-    looking: Option<Pin<Box<dyn Future<Output = Looked> + Send>>>,
+    looking: Option<SyncFuture<Looked>>,
 }
 
 /// The leader, and the changes that can end its leadership.
@@ -177,7 +177,7 @@ impl Observer {
     }
 
     async fn look(&mut self) -> Result<Option<Entry>, ClientError> {
-        let begin = || Box::pin(self.election.clone().look()) as _;
+        let begin = || SyncFuture::new(self.election.clone().look());
         let looked = self.looking.get_or_insert_with(begin).await;
         self.looking = None;
         let (leader, watch) = looked?;

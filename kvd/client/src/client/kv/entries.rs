@@ -10,6 +10,7 @@ use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::protocol::Consistency;
 
 use super::{Entry, Error};
+use crate::client::sync_future::SyncFuture;
 use crate::client::{Client, ClientError, Pages};
 
 /// Keys in order, all at one revision. [`Kv::scan`](super::Kv::scan) creates it and has an example.
@@ -26,7 +27,7 @@ pub struct Entries {
 }
 
 /// It owns the reader, so a cancelled call of `next` loses nothing.
-type Reading = Pin<Box<dyn Future<Output = (Reader, Page)> + Send>>;
+type Reading = SyncFuture<(Reader, Page)>;
 
 /// `None` after the last page.
 type Page = Result<Option<Vec<KeyValue>>, ClientError>;
@@ -82,7 +83,16 @@ impl Entries {
 
 impl Reader {
     pub(super) fn new(client: &Client, range: KeyRange) -> Reader {
-        let query = RangeQuery::new(range);
+        Reader::of(client, RangeQuery::new(range))
+    }
+
+    pub(super) fn without_values(client: &Client, range: KeyRange) -> Reader {
+        let mut query = RangeQuery::new(range);
+        query.keys_only = true;
+        Reader::of(client, query)
+    }
+
+    fn of(client: &Client, query: RangeQuery) -> Reader {
         let pages = client.pages(query.clone(), Consistency::Linearizable, None);
         Reader {
             client: client.clone(),
@@ -93,7 +103,7 @@ impl Reader {
     }
 
     fn into_reading(mut self) -> Reading {
-        Box::pin(async move {
+        SyncFuture::new(async move {
             let page = self.next_page().await;
             (self, page)
         })
@@ -146,7 +156,7 @@ impl Stream for Entries {
             let Some(reading) = &mut self.reading else {
                 return Poll::Ready(None);
             };
-            let (reader, page) = ready!(reading.as_mut().poll(context));
+            let (reader, page) = ready!(Pin::new(reading).poll(context));
             self.reading = None;
             self.revision = reader.revision;
             self.failure = page.as_ref().err().cloned();

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::Error;
 
-/// A key with its value and versions.
+/// A key with its value and versions. [`Kv::has_lease`](super::Kv::has_lease) tests its lease.
 ///
 /// ```no_run
 /// # async fn example(kv: kvd_client::Kv) -> Result<(), kvd_client::Error> {

@@ -1,6 +1,7 @@
 //! Calls for one key.
 
-use kvd_api::command::{Op, OpResult};
+use kvd_api::command::{Op, OpResult, RangeQuery};
+use kvd_api::protocol::Consistency;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -21,6 +22,14 @@ impl Kv {
     /// ```
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Error> {
         Ok(self.client.get(owned(key)).await?.map(Entry::from))
+    }
+
+    /// Like [`get`](Kv::get), but asks only the connected node. This works without a quorum, and
+    /// the answer may be stale.
+    pub async fn get_local(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Error> {
+        let query = RangeQuery::key(owned(key));
+        let mut read = self.client.read(query, Consistency::Local).await?;
+        Ok(read.result.items.pop().map(Entry::from))
     }
 
     /// Returns the value of a key as text. A value that is not UTF-8 is an [`Error::Data`].

@@ -3,12 +3,15 @@
 use std::future::pending;
 use std::time::Duration;
 
+use kvd_api::command::{CmpOp, Command};
 use kvd_api::lease::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN};
 use kvd_api::protocol::Refusal;
-use tokio::time::Instant;
+use kvd_api::transaction::{Condition, Step, Transaction};
 
-use super::{Error, Kv};
+use super::{Error, Kv, owned};
+use crate::client::grant::Grant;
 use crate::client::keeper::Keeper;
+use crate::client::keys::checked;
 use crate::client::{Client, ClientError};
 
 /// A lease that is renewed in the background, ten times in each time to live. [`Kv::lease`] creates
@@ -38,15 +41,15 @@ impl Kv {
     /// # }
     /// ```
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
-        let (ttl, asked) = (within_limits(ttl), Instant::now());
-        let client = self.client.clone();
-        let id = client.grant_lease(ttl).await?;
-        let keeper = Keeper::start(client.clone(), id, ttl, asked, pending());
+        let grant = Grant::new(&self.client, within_limits(ttl)).await?;
+        let (id, client) = (grant.id, self.client.clone());
+        let keeper = Keeper::start(grant, pending());
         keeper.hold();
         Ok(Lease { id, client, keeper })
     }
 
-    /// Sets a key that is deleted when a lease ends. Returns the revision of the write.
+    /// Sets a key that is deleted when the lease with this [id](Lease::id) ends. Returns the
+    /// revision of the write.
     ///
     /// ```no_run
     /// # use kvd_client::{Error, Kv, Lease};
@@ -73,15 +76,37 @@ impl Kv {
         value: impl AsRef<[u8]>,
         ttl: Duration,
     ) -> Result<u64, Error> {
-        let lease = self.client.grant_lease(within_limits(ttl)).await?;
-        let written = self.put_leased(key, value, lease).await;
-        if let Err(Error::Client(ClientError::Refused(_) | ClientError::NotAuthorised { .. })) =
+        let grant = Grant::new(&self.client, within_limits(ttl)).await?;
+        let mut put = Transaction::default();
+        put.then.push(Step::PutLeased {
+            key: owned(key),
+            value: owned(value),
+            lease: grant.id,
+            want_previous: false,
+        });
+        let sent = self.client.submit(Command::strict(put)).await;
+        // The outcome decides about the lease: revoking it after the write would delete the key.
+        let settling = async move {
+            let written = async { checked(sent?.result().await?) }.await;
+            match written {
+                Ok(_) | Err(ClientError::Unknown { .. }) => grant.disown(),
+                Err(ClientError::Refused(_) | ClientError::NotAuthorised { .. }) => {
+                    grant.revoke().await
+                }
+                // The caller should not wait for the outage a second time.
+                Err(_) => drop(grant),
+            }
             written
-        {
-            // If this fails too, the lease ends after its time to live.
-            let _ = self.client.revoke_lease(lease).await;
-        }
-        written
+        };
+        Ok(self.client.errands.run(settling).await?.revision)
+    }
+
+    /// Whether a key belongs to this lease. 0 stands for no lease, which an absent key has too.
+    /// Reads do not tell the lease of a key, so this costs as much as a write.
+    pub async fn has_lease(&self, key: impl AsRef<[u8]>, lease: u64) -> Result<bool, Error> {
+        let (key, op) = (owned(key), CmpOp::Equal);
+        let check = self.txn().when(Condition::Lease { key, op, lease });
+        Ok(check.run().await?.succeeded)
     }
 }
 

@@ -1,8 +1,10 @@
 //! Calls for all keys with a prefix.
 
+use bytes::Bytes;
 use kvd_api::command::{KeyRange, Op, OpResult, RangeQuery};
 use kvd_api::protocol::Consistency;
 
+use super::entries::Reader;
 use super::{Entries, Entry, Error, Kv, owned, with_prefix};
 use crate::client::unexpected;
 
@@ -45,6 +47,27 @@ impl Kv {
     /// Like [`scan`](Kv::scan), for any range of keys.
     pub fn scan_range(&self, range: KeyRange) -> Entries {
         Entries::new(&self.client, range)
+    }
+
+    /// Like [`get_prefix`](Kv::get_prefix), without reading the values.
+    pub async fn keys(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<Bytes>, Error> {
+        let mut reader = Reader::without_values(&self.client, with_prefix(prefix));
+        let mut keys = Vec::new();
+        while let Some(page) = reader.next_page().await? {
+            keys.extend(page.into_iter().map(|item| item.key));
+        }
+        Ok(keys)
+    }
+
+    /// Returns the highest key with this prefix. Nodes list keys only upwards, so this takes as long
+    /// as [`keys`](Kv::keys), with one page in memory at a time.
+    pub async fn last_key(&self, prefix: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
+        let mut reader = Reader::without_values(&self.client, with_prefix(prefix));
+        let mut last = None;
+        while let Some(mut page) = reader.next_page().await? {
+            last = page.pop().or(last);
+        }
+        Ok(last.map(|item| item.key))
     }
 
     /// Returns the number of keys with this prefix, without reading them.
