@@ -82,6 +82,8 @@ pub(crate) struct Backup {
     pub(crate) keys: u64,
     /// The size of the keys and values.
     pub(crate) data_bytes: u64,
+    /// The names of the state machines in it.
+    pub(crate) machines: Vec<String>,
     /// The number of client sessions.
     pub(crate) sessions: u64,
     /// The size of the file.

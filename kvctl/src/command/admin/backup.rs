@@ -162,6 +162,7 @@ fn facts(file: &Path, summary: &BackupSummary) -> Value {
         index: snapshot.header.index,
         keys: snapshot.keys,
         data_bytes: snapshot.data_bytes,
+        machines: snapshot.machines.clone(),
         sessions: snapshot.sessions,
         bytes: summary.bytes,
         format: snapshot.version,
@@ -181,7 +182,13 @@ impl View for Saved {
         } = &self.summary;
         let (keys, revision) = (counted(snapshot.keys, "key"), snapshot.header.revision);
         let file = self.file.display();
-        format!("Saved {keys} at revision {revision} in {file}, {bytes} bytes\n").into_bytes()
+        let machines = match &snapshot.machines[..] {
+            [] => String::new(),
+            [one] => format!(" and the state machine {one}"),
+            all => format!(" and the state machines {}", all.join(", ")),
+        };
+        format!("Saved {keys}{machines} at revision {revision} in {file}, {bytes} bytes\n")
+            .into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {
@@ -207,7 +214,7 @@ impl Inspected {
             ..
         } = &self.summary;
         let cluster = format!("{} ({:08x})", header.cluster_name, snapshot.header.cluster);
-        vec![
+        let mut fields = vec![
             ("cluster", cluster),
             ("made", made(&self.summary)),
             ("by", format!("{}, kvd {}", header.node, header.program)),
@@ -216,7 +223,14 @@ impl Inspected {
             ("sessions", snapshot.sessions.to_string()),
             ("bytes", bytes.to_string()),
             ("format", snapshot.version.to_string()),
-        ]
+        ];
+        fields.extend(
+            snapshot
+                .machines
+                .iter()
+                .map(|name| ("machine", name.clone())),
+        );
+        fields
     }
 }
 

@@ -1,13 +1,14 @@
 //! Checks a snapshot without building a store from it.
 
 use super::blocks::{Block, Blocks};
-use super::{BlockKind, End, LeasedItem, SnapshotError, SnapshotHeader, StoredItem};
+use super::{
+    BlockKind, End, LeasedItem, MachineElement, SnapshotError, SnapshotHeader, StoredItem,
+};
 use crate::mark::Mark;
 
 /// Checks the bytes of a snapshot and counts its elements. It holds one block in memory.
 ///
-/// It compares every checksum and reads every key, but does not read the contents of sessions and
-/// state machines.
+/// It compares every checksum and reads every key, but does not read the contents of sessions.
 #[derive(Debug)]
 pub struct SnapshotScan {
     blocks: Blocks,
@@ -22,6 +23,7 @@ struct Counts {
     data_bytes: u64,
     last_key: Vec<u8>,
     sessions: u64,
+    machines: Vec<String>,
 }
 
 /// The contents of a snapshot.
@@ -38,6 +40,8 @@ pub struct SnapshotSummary {
     pub data_bytes: u64,
     /// The number of sessions.
     pub sessions: u64,
+    /// The names of the state machines, in order. Their keys are not counted above.
+    pub machines: Vec<String>,
 }
 
 impl Default for SnapshotScan {
@@ -82,6 +86,7 @@ impl SnapshotScan {
             keys,
             data_bytes,
             sessions,
+            machines,
             ..
         } = self.counts;
         Ok(SnapshotSummary {
@@ -90,6 +95,7 @@ impl SnapshotScan {
             keys,
             data_bytes,
             sessions,
+            machines,
         })
     }
 }
@@ -101,7 +107,6 @@ impl Counts {
             // Only their checksums are compared.
             BlockKind::Members
             | BlockKind::Sessions
-            | BlockKind::Machines
             | BlockKind::Leases
             | BlockKind::History
             | BlockKind::Past
@@ -113,6 +118,13 @@ impl Counts {
             | BlockKind::Notes
             | BlockKind::Guard
             | BlockKind::Authors => {}
+            BlockKind::Machines => {
+                for element in block.elements() {
+                    if let MachineElement::Machine { name, .. } = element? {
+                        self.machines.push(name);
+                    }
+                }
+            }
             BlockKind::MarkedData => {
                 let elements = block.elements::<(LeasedItem<'_>, Mark)>();
                 self.take_data(block, elements.map(|element| Ok(element?.0.item)))?;

@@ -4,7 +4,6 @@ use std::any::type_name;
 use std::collections::VecDeque;
 use std::fmt::{self, Debug};
 use std::ops::RangeInclusive;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
