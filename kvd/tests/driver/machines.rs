@@ -271,6 +271,7 @@ fn machine_shrinks_while_the_memory_or_the_disks_are_full() {
     let mut world = crate::driver::history::cluster();
     for id in world.ids() {
         world.node_mut(id).driver.set_machines(Queue.into());
+        announce(&mut world, id);
     }
     let run = |world: &mut World, kib| {
         let write = world.write(2, Write::bare(count(kib)));

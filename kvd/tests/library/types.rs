@@ -1,7 +1,9 @@
 //! Common serde types come back as they were, or are refused. None stops the node.
 
+use kvd::client::Consistency;
 use kvd::machine::{Json, Never, State, StateMachine, SubmitError, View};
 use kvd::node::Node;
+use kvd_client::backup::BackupScan;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -99,4 +101,18 @@ async fn field_with_a_default_can_be_added_inside_json() {
         .unwrap();
     assert_eq!((read.account, read.retries), (1, 0));
     node.stop().unwrap();
+}
+
+#[tokio::test]
+async fn summary_of_a_backup_names_the_machine() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open_with(dir.path(), Cell(|| 7_u8)).unwrap();
+    let client = node.client(PATIENCE);
+    client.machine::<Cell<u8>>().submit(&None).await.unwrap();
+    let mut backup = client.backup(Consistency::Local).await.unwrap();
+    let mut scan = BackupScan::default();
+    while let Some(piece) = backup.next().await.unwrap() {
+        scan.push(&piece).unwrap();
+    }
+    assert_eq!(scan.finish().unwrap().snapshot.machines, ["cell"]);
 }
