@@ -165,7 +165,7 @@ pub struct ReadAnswer {
 pub struct Client {
     engine: mpsc::UnboundedSender<EngineRequest>,
     dial: Arc<dyn Dial>,
-    options: Arc<ClientOptions>,
+    pub(crate) options: Arc<ClientOptions>,
     seeds: Seeds,
     window: Arc<Semaphore>,
     watchers: Arc<watch::Connections>,

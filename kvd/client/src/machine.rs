@@ -32,7 +32,8 @@ pub enum SubmitError<R> {
     #[error("rejected: {0}")]
     Rejected(R),
     /// The command was undone because its answer or its writes exceeded a limit, or could not be
-    /// read back. Nothing was written.
+    /// read back. Nothing was written. The command is in the log, so a version that mends the cause
+    /// must keep the old code for older commands: see [`State::version`].
     #[error("undone: {0}")]
     Undone(String),
     /// The command had no effect and never will.
@@ -157,13 +158,15 @@ impl<M: StateMachine> Handle<M> {
         command: Command,
         name: Option<u128>,
     ) -> Result<M::Answer, SubmitError<M::Rejection>> {
+        let began = tokio::time::Instant::now();
+        let is_in_time = |pause: &Duration| began.elapsed() + *pause < self.client.options.timeout;
         let mut pauses = PAUSES_MS.into_iter().map(Duration::from_millis);
         loop {
             let written = match name {
                 Some(name) => self.client.write_named(command.clone(), name).await,
                 None => self.client.write(command.clone()).await,
             };
-            match (written, pauses.next()) {
+            match (written, pauses.next().filter(is_in_time)) {
                 (Err(ClientError::Refused(Refusal::OlderMembers { .. })), Some(pause)) => {
                     tokio::time::sleep(pause).await
                 }
@@ -178,11 +181,13 @@ impl<M: StateMachine> Handle<M> {
     /// # Errors
     /// There was no quorum for the timeout of the client, or the node is older than kvd 0.1.2.
     pub async fn wait_for_version(&self, version: u32) -> Result<(), ClientError> {
-        self.wait(version, 0).await
+        while !self.client.await_machine(M::NAME, version, 0).await? {}
+        Ok(())
     }
 
     /// Asks again after each change of the state machine, until `accepts` takes the reply. Changes
-    /// that follow each other closely may be seen as one.
+    /// that follow each other closely may be seen as one. Without a change it asks again after half
+    /// the timeout of the client, for replies that depend on the time.
     ///
     /// ```
     /// # use kvd_client::machine::{AskError, Handle, StateMachine};
@@ -205,17 +210,9 @@ impl<M: StateMachine> Handle<M> {
             if accepts(&reply) {
                 return Ok(reply);
             }
-            self.wait(0, applied + 1).await.map_err(AskError::Failed)?;
+            let changed = self.client.await_machine(M::NAME, 0, applied + 1);
+            changed.await.map_err(AskError::Failed)?;
         }
-    }
-
-    async fn wait(&self, version: u32, changed_from: u64) -> Result<(), ClientError> {
-        while !self
-            .client
-            .await_machine(M::NAME, version, changed_from)
-            .await?
-        {}
-        Ok(())
     }
 
     /// Queries the state machine. The reply includes the effect of every command that was answered

@@ -114,6 +114,11 @@ pub(super) fn run(
         &custom.command,
     );
     if let Some(why) = checks.and_then(|it| it.refusal.into_inner()) {
+        // Otherwise a replay would give this entry another result.
+        let why = format!(
+            "{why}; change this only for commands above version {}",
+            custom.version
+        );
         return Ok(tree.finish(OpResult::WriteRefused { why }));
     }
     match outcome {

@@ -74,7 +74,8 @@
 //!   variants to enums, and never change or remove one. Add fields only inside [`Json`].
 //! - **Increase [`VERSION`](StateMachine::VERSION) with each change of behaviour.** The leader takes
 //!   a command once all members have its version. After that, an older program stops at it.
-//!   [`State::version`] is the version of the command; `apply` must treat an older one as before.
+//!   [`State::version`] is the version of the command; `apply` must treat an older one as before,
+//!   also one that it has rejected or that was undone.
 //! - **Reject commands instead of panicking.** A panic stops every node that applies the command,
 //!   with a message and exit code 70, so that half a command never becomes part of the state. The
 //!   cluster then has no quorum until the nodes run a program that does not panic at the command.
@@ -84,10 +85,12 @@
 //! The encoding is [postcard](https://docs.rs/postcard), which has no names of fields. Types with
 //! `#[serde(tag)]`, `untagged`, `flatten`, `skip_serializing_if` or a `serde_json::Value` need
 //! [`Json`]. Without it, such a command is refused before it is sent. Such a value or answer undoes
-//! its command, once all members have run kvd 0.1.2 or later.
+//! its command, once all members have run kvd 0.1.2 or later. The untyped [`State::store`] checks
+//! less than [`State::write`].
 //!
 //! No check sees what `Serialize` does not show: a field with `#[serde(skip)]` arrives as its
-//! default, and of two untagged variants with the same content the first one arrives.
+//! default, of two untagged variants with the same content the first one arrives, and a gap in a
+//! tuple moves to its end.
 
 pub mod codec;
 mod state;

@@ -176,6 +176,18 @@ fn bytes_that_are_no_command_are_refused_before_anything_is_proposed() {
 }
 
 #[test]
+fn announcement_of_an_absent_member_does_not_count() {
+    let mut world = world(&[1, 2, 3]);
+    let peer = raft_core::NodeId(3);
+    world.handle(1, kvd::driver::Input::PeerDown { peer });
+    let first = world.write(1, Write::bare(count(7)));
+    assert!(matches!(
+        world.refusal_at_once(1, first),
+        Refusal::OlderMembers { .. }
+    ));
+}
+
+#[test]
 fn replica_without_the_machine_halts_before_it_applies() {
     let mut world = world(&[1, 2]);
     let early = world.write(1, Write::bare(count(7)));

@@ -43,6 +43,8 @@ impl Replica {
         let suffices = |(it, known): (&str, u32)| it == name && known >= version;
         let lacks = |id: &NodeId| match self.machines.get(id) {
             _ if *id == self.id => !self.store.machine_programs().any(suffices),
+            // It may be on its way back to an older program.
+            _ if !self.links.contains(id) => true,
             all => !all
                 .into_iter()
                 .flatten()
@@ -59,7 +61,7 @@ impl Replica {
             return Ok(());
         }
         let older = format!(
-            "version {version} of state machine {name} was not announced by {}",
+            "version {version} of state machine {name} is not running on {}",
             self.names_of(lacking)
         );
         Err(Refusal::OlderMembers { older })

@@ -7,7 +7,8 @@ use super::codec::shape::{OPAQUE, Shape};
 
 /// Replicas compare this message, so it has no text of the library.
 const ALTERED: &str = "JSON would not give it back as it is; look for NaN, an infinite number, \
-    Some(None), Some(()), a map with compound keys, or more than 127 levels";
+    Some(None), Some(()), a map whose keys are no text, 128 bits in a tagged enum, \
+    deserialize_with, or more than 127 levels";
 
 /// Encodes its content as JSON, with the names of its fields.
 ///

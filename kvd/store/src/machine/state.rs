@@ -299,8 +299,9 @@ impl<'a> State<'a> {
     /// # }
     /// ```
     ///
-    /// Prefer [`State::write`], which checks every value. This call reads a value back only if the
-    /// command has loaded its type before.
+    /// This call only checks that a value can be decoded, and only if the command has loaded its
+    /// type before. Use [`State::write`] for new commands: it refuses every value that would come
+    /// back changed.
     pub fn store<T: Serialize + ?Sized>(&mut self, key: impl AsRef<[u8]>, value: &T) {
         self.store_for(
             key.as_ref(),

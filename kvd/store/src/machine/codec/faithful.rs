@@ -12,7 +12,8 @@ use super::shape::Shape;
 const NEEDS_NAMES: &str = "#[serde(tag)], #[serde(untagged)] and serde_json::Value need Json<T>";
 const NEEDS_LENGTH: &str = "#[serde(flatten)] and sequences of unknown length need Json<T>";
 const ALTERED: &str = "it would be read back as another value; look for #[serde(skip)] on a \
-    variant, skip_serializing, skip_serializing_if, skip_deserializing or serialize_with";
+    variant, skip_serializing, skip_serializing_if, skip_deserializing, serialize_with, \
+    deserialize_with or from";
 
 /// Checks that bytes are read as a value of this shape.
 pub(crate) type ReadBack = fn(&[u8], Shape) -> Result<(), CodecError>;
