@@ -186,8 +186,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Asks again after each change of the state machine, until `accepts` takes the reply. Changes
-    /// that follow each other closely may be seen as one. Without a change it asks again after half
-    /// the timeout of the client, for replies that depend on the time.
+    /// that follow each other closely may be seen as one. Without a change it asks again every few
+    /// seconds, because any write moves [`View::log_time_ms`] on.
     ///
     /// ```
     /// # use kvd_client::machine::{AskError, Handle, StateMachine};

@@ -116,7 +116,7 @@ pub(super) fn run(
     if let Some(why) = checks.and_then(|it| it.refusal.into_inner()) {
         // Otherwise a replay would give this entry another result.
         let why = format!(
-            "{why}; change this only for commands above version {}",
+            "{why}; change this only where version_of and State::version exceed {}",
             custom.version
         );
         return Ok(tree.finish(OpResult::WriteRefused { why }));

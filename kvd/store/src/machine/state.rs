@@ -181,7 +181,8 @@ impl<'a> View<'a> {
         self.context.index
     }
 
-    /// The time of the log in milliseconds. See [`State::log_time_ms`].
+    /// The time of the last applied entry; it stands still between writes. See
+    /// [`State::log_time_ms`].
     #[must_use]
     pub fn log_time_ms(&self) -> u64 {
         self.context.log_time_ms
@@ -300,8 +301,8 @@ impl<'a> State<'a> {
     /// ```
     ///
     /// This call only checks that a value can be decoded, and only if the command has loaded its
-    /// type before. Use [`State::write`] for new commands: it refuses every value that would come
-    /// back changed.
+    /// type before. Use [`State::write`] for new commands: it reads every value back, and
+    /// compares it.
     pub fn store<T: Serialize + ?Sized>(&mut self, key: impl AsRef<[u8]>, value: &T) {
         self.store_for(
             key.as_ref(),
