@@ -216,8 +216,9 @@ fn replica_without_the_machine_halts_before_it_applies() {
 #[test]
 fn machines_stay_when_a_snapshot_takes_the_place_of_the_store() {
     let mut world = world(&[1, 2, 3]);
-    world.isolate(3);
     let write = world.write(1, Write::bare(count(7)));
+    world.turn(1);
+    world.isolate(3);
     world.settle();
     world.written(write);
     world.ask_as(
