@@ -127,6 +127,20 @@ impl<S: Storage> Node<S> {
         self.apply_next(next);
     }
 
+    /// The number of ticks after which a heartbeat or an election is due; at least 1. An idle driver
+    /// may sleep that long. When it wakes, it first gives the ticks that have passed.
+    pub fn ticks_to_deadline(&self) -> u32 {
+        let (limit, elapsed) = match &self.role {
+            RoleState::Leader(leader) => {
+                (self.core.config.heartbeat_ticks, leader.heartbeat_elapsed)
+            }
+            RoleState::Follower(_) | RoleState::PreCandidate(_) | RoleState::Candidate(_) => {
+                (self.core.timer.timeout, self.core.timer.elapsed)
+            }
+        };
+        limit.saturating_sub(elapsed).max(1)
+    }
+
     /// Reports the age, in ticks, of the oldest persist part that was handed out and is not on disk
     /// yet; 0 if there is none. Call it before each [`tick`](Node::tick). Without it the disk
     /// counts as healthy.

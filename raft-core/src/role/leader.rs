@@ -25,7 +25,7 @@ pub(crate) struct Leader {
     pub(super) peers: Peers,
     /// The first entry of this term, a no-op. When it is committed, all entries before it are too.
     pub(super) first_of_term: EntryId,
-    heartbeat_elapsed: u32,
+    pub(crate) heartbeat_elapsed: u32,
     pub(super) transfer: Option<Transfer>,
     /// Set while this node's own log is damaged.
     pub(super) own_damage: Option<OwnDamage>,
@@ -376,16 +376,24 @@ impl Leader {
         Ok(())
     }
 
+    /// The request shows that its sender was in this term after its reads began, as the answer to a
+    /// heartbeat would. If the two nodes are a quorum, no later leader had been elected by then.
     fn handle_read_index<S: Storage>(
         &mut self,
-        core: &Core<S>,
+        core: &mut Core<S>,
         from: NodeId,
         request: ReadIndex,
     ) -> Result<(), Rejected> {
         if self.peers.get(from).is_none() {
             return Err(Rejected::UnknownSender { from });
         }
-        self.read_index(core, Reader::Peer(from, request.id))
+        let reader = Reader::Peer(from, request.id);
+        let confirms = |voter| voter == from || voter == core.id();
+        if self.own_term_committed(core) && core.membership.quorum().is_met_by(confirms) {
+            answer_reader(core, reader, core.log.committed());
+            return Ok(());
+        }
+        self.read_index(core, reader)
             .map_err(|_| Rejected::Overloaded)
     }
 
