@@ -647,7 +647,7 @@ fn open(
     server: quinn::ServerConfig,
     impairer: &Arc<Impairer>,
 ) -> io::Result<quinn::Endpoint> {
-    let runtime = Arc::new(quinn::TokioRuntime);
+    let runtime = Arc::new(crate::runtime::Runtime);
     let socket = socket::bind_server(options.listen, options.socket_buffer_bytes)?;
     let socket = runtime.wrap_udp_socket(socket)?;
     socket::warn_without_offload(socket.max_transmit_segments());

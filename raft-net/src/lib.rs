@@ -96,6 +96,7 @@ mod question;
 mod renewal;
 mod retirement;
 mod revoked;
+mod runtime;
 mod seen;
 mod snapshot_stream;
 mod socket;

@@ -98,6 +98,10 @@ pub const SOCKET_BUFFER_BYTES: usize = 8 << 20;
 /// to copy than to chain.
 pub(crate) const CHAIN_BYTES_MIN: usize = 16 << 10;
 
+/// The largest packet on a path with jumbo frames. quinn passes ten packets to the kernel at once,
+/// which takes 64 KiB at most.
+pub(crate) const PACKET_BYTES_MAX: u16 = 6_500;
+
 /// Memory that is allocated at once for reading, in bytes.
 pub(crate) const READ_BYTES: usize = 64 << 10;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn::{IdleTimeout, TransportConfig, VarInt};
+use quinn::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use ring::{hkdf, hmac};
 use rustls::client::Resumption;
 use rustls::server::{ClientCertVerifierBuilder, NoServerSessionStorage, WebPkiClientVerifier};
@@ -314,7 +314,7 @@ fn varint(value: u64) -> VarInt {
 /// client. A peer gets larger ones once it is admitted. The smaller idle timeout of the two sides
 /// counts, and it is the dialler's.
 fn accept_transport(options: &EndpointOptions) -> TransportConfig {
-    let mut config = TransportConfig::default();
+    let mut config = node_transport();
     config
         .max_idle_timeout(idle(
             options.client_idle_timeout.max(options.peer_idle_timeout),
@@ -333,9 +333,23 @@ fn accept_transport(options: &EndpointOptions) -> TransportConfig {
     config
 }
 
+/// What both ends of a link do to need few packets.
+fn node_transport() -> TransportConfig {
+    let mut discovery = MtuDiscoveryConfig::default();
+    discovery.upper_bound(crate::limits::PACKET_BYTES_MAX);
+    // A follower gets two packets for each one that it sends. Its answer can acknowledge both.
+    let mut acks = AckFrequencyConfig::default();
+    acks.ack_eliciting_threshold(2_u32.into());
+    let mut config = TransportConfig::default();
+    config
+        .mtu_discovery_config(Some(discovery))
+        .ack_frequency_config(Some(acks));
+    config
+}
+
 /// Limits of links that we dial.
 fn peer_transport(options: &EndpointOptions) -> TransportConfig {
-    let mut config = TransportConfig::default();
+    let mut config = node_transport();
     config
         .max_idle_timeout(idle(options.peer_idle_timeout))
         .keep_alive_interval(Some(options.peer_keep_alive))
@@ -375,6 +389,9 @@ pub(crate) fn endpoint_config(credentials: &Credentials) -> quinn::EndpointConfi
     let id_key = connection_id_key(credentials);
     let mut config =
         quinn::EndpointConfig::new(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, reset.as_ref())));
+    config
+        .max_udp_payload_size(crate::limits::PACKET_BYTES_MAX)
+        .expect("QUIC allows this size");
     config.cid_generator(move || {
         Box::new(quinn_proto::HashedConnectionIdGenerator::from_key(id_key))
     });

@@ -45,14 +45,12 @@ pub enum FrameError {
 
 /// Splits received bytes into frames.
 ///
-/// Memory is allocated as bytes arrive, never because a length was declared. A prefix of 4 GiB is
+/// Memory is allocated as bytes arrive, not because a client has declared a length. A prefix of 4 GiB is
 /// an error, and one of the allowed maximum costs nothing until the bytes are there.
 #[derive(Debug)]
 pub struct FrameBuffer {
     bytes: BytesMut,
     limit: usize,
-    /// A long frame has made the buffer grow.
-    has_grown: bool,
 }
 
 impl FrameBuffer {
@@ -61,7 +59,7 @@ impl FrameBuffer {
     pub fn new(limit: usize) -> FrameBuffer {
         FrameBuffer {
             bytes: BytesMut::new(),
-            has_grown: false,
+
             limit,
         }
     }
@@ -72,7 +70,7 @@ impl FrameBuffer {
     pub fn space(&mut self) -> &mut BytesMut {
         if self.bytes.capacity() - self.bytes.len() < SPARE_BYTES_MIN {
             let have = self.bytes.len();
-            self.has_grown |= have > 2 * READ_BYTES;
+
             self.bytes.reserve(READ_BYTES.max(self.missing().min(have)));
         }
         &mut self.bytes
@@ -107,13 +105,22 @@ impl FrameBuffer {
     pub(crate) fn shrink(&mut self) {
         if self.bytes.len() <= READ_BYTES {
             self.bytes = BytesMut::from(&self.bytes[..]);
-            self.has_grown = false;
         }
     }
 
-    /// Gives up a grown buffer once the frames are short again.
+    /// Gives a long frame that has begun all its memory at once. Only peers are trusted with that.
+    pub(crate) fn fit_long_frame(&mut self) -> Result<(), FrameError> {
+        let room = self.len() + self.missing() + SPARE_BYTES_MIN;
+        if self.next_length()? > Some(READ_BYTES) && self.bytes.capacity() < room {
+            let begun = std::mem::replace(&mut self.bytes, BytesMut::with_capacity(room));
+            self.bytes.extend_from_slice(&begun);
+        }
+        Ok(())
+    }
+
+    /// Leaves the memory of a long frame to that frame.
     pub(crate) fn shrink_after(&mut self, frame: &Bytes) {
-        if self.has_grown && frame.len() < READ_BYTES && self.is_empty() {
+        if frame.len() > READ_BYTES {
             self.shrink();
         }
     }
@@ -217,6 +224,23 @@ mod tests {
         }
         buffer.check_end()?;
         Ok(frames)
+    }
+
+    #[test]
+    fn long_frame_of_a_peer_has_its_memory_to_itself() {
+        let frames = [vec![1; 4 * READ_BYTES].into(), "next".into()];
+        let mut sent = BytesMut::new();
+        encode_frames(&frames, usize::MAX, &mut sent).unwrap();
+        let mut buffer = FrameBuffer::new(usize::MAX);
+        for piece in sent.chunks(1_000) {
+            buffer.fit_long_frame().unwrap();
+            buffer.space().extend_from_slice(piece);
+        }
+        assert!(buffer.bytes.capacity() <= sent.len() + SPARE_BYTES_MIN);
+        let long = buffer.next_frame().unwrap().unwrap();
+        buffer.shrink_after(&long);
+        assert!(long.is_unique());
+        assert_eq!([long, buffer.next_frame().unwrap().unwrap()], frames);
     }
 
     #[test]

@@ -101,6 +101,7 @@ impl<R: AsyncRead + Unpin> FrameReceiver<R> {
     /// Reads once, as much as there is, and appends the complete frames to `frames`. Returns false
     /// at the end of the stream. After an error, `frames` still holds the frames before it.
     pub(crate) async fn drain(&mut self, frames: &mut Vec<Bytes>) -> Result<bool, FrameError> {
+        self.buffer.fit_long_frame()?;
         let more = self.fill().await?;
         while let Some(frame) = self.buffer.next_frame()? {
             self.buffer.shrink_after(&frame);

@@ -48,6 +48,10 @@ pub const CALL_PROTOCOL: u16 = Feature::CALLS.peer as u16;
 /// A shorter payload is cheaper to copy than to send as a part of its own.
 const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 
+/// Received entries stay in the cache of the log, where a short frame would keep the whole receive
+/// buffer alive. A longer one has its memory to itself.
+const COPIED_RECORDS_BYTES_MAX: usize = 64 << 10;
+
 /// The command version that a node knows at least, by the protocol that it announces.
 pub fn command_version(protocol: u16) -> u8 {
     // State machines came without a new protocol, so none proves their version.
@@ -395,7 +399,12 @@ pub fn decode(cluster: u32, frame: Bytes) -> Result<PeerMessage, WireError> {
     }
     let message = match head {
         Head::Raft(head) => {
-            let entries = decode_entries(cluster, tail, head.entry_count())?;
+            let records = if tail.len() > COPIED_RECORDS_BYTES_MAX {
+                frame.slice_ref(tail)
+            } else {
+                Bytes::copy_from_slice(tail)
+            };
+            let entries = decode_entries(cluster, &records, head.entry_count())?;
             return Ok(PeerMessage::Raft(head.into_envelope(entries)?));
         }
         Head::Forward {
@@ -459,11 +468,7 @@ fn no_tail(tail: &[u8]) -> Result<(), DecodeError> {
 }
 
 /// The memory that this allocates is bounded by the size of the frame, whatever `count` says.
-///
-/// The entries share one copy of `tail`. They stay in the cache of the log, where a slice of the
-/// frame would keep the whole receive buffer alive, with the large answers around it.
-fn decode_entries(cluster: u32, tail: &[u8], count: u32) -> Result<Vec<Entry>, WireError> {
-    let records = Bytes::copy_from_slice(tail);
+fn decode_entries(cluster: u32, records: &Bytes, count: u32) -> Result<Vec<Entry>, WireError> {
     let mut tail = &records[..];
     let mut entries = Vec::with_capacity((count as usize).min(tail.len() / record::HEADER_BYTES));
     for position in 0..count {
