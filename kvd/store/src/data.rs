@@ -130,8 +130,7 @@ fn tag_of(key: &[u8]) -> Tag {
 }
 
 fn position(leaf: &Leaf<Key, Tag>, key: &[u8], tag: Tag) -> Option<usize> {
-    let mut elements = leaf.values.iter().zip(&leaf.keys);
-    elements.position(|(its_tag, its_key)| *its_tag == tag && its_key.as_slice() == key)
+    memchr::memchr_iter(tag, &leaf.values).find(|at| leaf.keys[*at].as_slice() == key)
 }
 
 /// The place of a new key. One pass over every eighth key finds its group, and a second pass finds

@@ -152,8 +152,8 @@ impl LeaseTable {
 
     /// Adds the new record of a key, if it has a lease.
     pub(crate) fn attach(&mut self, key: &Key) {
-        let numbers = key.record().numbers();
-        if numbers.lease != 0 {
+        if key.record().has_lease() {
+            let numbers = key.record().numbers();
             let separator = |(number, key): &(u64, Key)| (*number, key.to_bare());
             let [leased, created] =
                 [numbers.lease, numbers.create_revision].map(|number| (number, key.clone()));
@@ -164,8 +164,8 @@ impl LeaseTable {
 
     /// Removes the previous record of a key.
     pub(crate) fn detach(&mut self, key: &Key) {
-        let numbers = key.record().numbers();
-        if numbers.lease != 0 {
+        if key.record().has_lease() {
+            let numbers = key.record().numbers();
             self.keys.remove_entry(&(numbers.lease, key.clone()));
             self.created
                 .remove_entry(&(numbers.create_revision, key.clone()));

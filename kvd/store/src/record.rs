@@ -29,11 +29,12 @@ const SHARING_BYTES: usize = 24;
 /// The versions, the lease and the author of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Numbers {
+    /// The lease that deletes the key when it ends; 0 for none. [`Record::has_lease`] needs it first.
+    pub(crate) lease: u64,
     pub(crate) create_revision: u64,
     pub(crate) mod_revision: u64,
     pub(crate) version: u64,
-    /// The lease that deletes the key when it ends; 0 for none.
-    pub(crate) lease: u64,
+
     /// Snapshots keep it only for present values.
     pub(crate) mark: Mark,
 }
@@ -45,11 +46,15 @@ impl Numbers {
 
     /// The numbers of a key after a write at this revision.
     pub(crate) fn after(old: Option<&Record>, revision: u64, lease: u64, mark: Mark) -> Numbers {
-        let old = old.map(Record::numbers);
+        // The mark comes last, and would take as long to decode as all the others.
+        let front = |old: &Record| {
+            postcard::from_bytes(old.after_key()).expect("the numbers follow the key")
+        };
+        let [_, create_revision, _, version] = old.map_or([0, revision, 0, 0], front);
         Numbers {
-            create_revision: old.map_or(revision, |old| old.create_revision),
+            create_revision,
             mod_revision: revision,
-            version: old.map_or(1, |old| old.version + 1),
+            version: version + 1,
             lease,
             mark,
         }
@@ -127,11 +132,18 @@ impl Record {
     }
 
     pub(crate) fn numbers(&self) -> Numbers {
-        let after_key = match &self.0 {
+        postcard::from_bytes(self.after_key()).expect("the numbers follow the key")
+    }
+
+    pub(crate) fn has_lease(&self) -> bool {
+        self.after_key()[0] != 0
+    }
+
+    fn after_key(&self) -> &[u8] {
+        match &self.0 {
             Layout::Packed(packed) => &packed[key_end(packed)..],
             Layout::Apart(parts) => &parts.head[parts.key_bytes..],
-        };
-        postcard::from_bytes(after_key).expect("the numbers follow the key")
+        }
     }
 
     /// The value, if it has an allocation of its own.

@@ -390,6 +390,9 @@ impl SessionTable {
         // This session has the most recent use, so it is removed last. If it was removed, there was
         // still not enough room.
         let limit = limits.total_result_bytes as u64;
+        if self.kept_bytes < limit {
+            return Ok(Decision::Run);
+        }
         let roomy = self.make_room(now_ms, limits, |table| table.kept_bytes >= limit);
         if !roomy || self.by_id.get(&id).is_none() {
             return Err(ApplyRefusal::SessionsFull { limit });

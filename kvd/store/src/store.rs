@@ -190,6 +190,23 @@ pub enum Applied {
     Refused(ApplyRefusal),
 }
 
+/// The payload of an entry with its envelope, which is decoded once for the estimate and the work.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Opened<'a> {
+    payload: &'a [u8],
+    pub(crate) envelope: Result<CommandEnvelope<'a>, DecodeError>,
+}
+
+impl<'a> Opened<'a> {
+    pub fn new(payload: &'a [u8]) -> Opened<'a> {
+        Opened {
+            payload,
+            envelope: CommandEnvelope::decode(payload),
+        }
+    }
+}
+
 /// The session and the result of an entry, as in [`Applied`].
 type Ran = Result<(u64, Outcome), ApplyRefusal>;
 
@@ -276,13 +293,19 @@ impl Store {
     /// # Panics
     /// `index` does not follow [`Store::applied_index`].
     pub fn apply(&mut self, index: u64, payload: &Bytes) -> Applied {
-        match self.apply_entry(index, payload) {
-            Ok((session, outcome)) => Applied::Done {
-                session,
-                result: outcome.into_result(),
-            },
-            Err(refusal) => Applied::Refused(refusal),
-        }
+        applied(self.apply_entry(index, &Opened::new(payload)))
+    }
+
+    /// As [`Store::apply`]. Returns `None` for a success that nobody awaits.
+    #[doc(hidden)]
+    pub fn apply_opened(
+        &mut self,
+        index: u64,
+        opened: &Opened<'_>,
+        is_awaited: bool,
+    ) -> Option<Applied> {
+        let ran = self.apply_entry(index, opened);
+        (is_awaited || ran.is_err()).then(|| applied(ran))
     }
 
     /// As [`Store::apply`], for a replica that answers nobody. It saves an allocation for a put.
@@ -293,14 +316,14 @@ impl Store {
     /// # Panics
     /// `index` does not follow [`Store::applied_index`].
     pub fn apply_unanswered(&mut self, index: u64, payload: &[u8]) -> Result<(), ApplyRefusal> {
-        self.apply_entry(index, payload).map(drop)
+        self.apply_entry(index, &Opened::new(payload)).map(drop)
     }
 
-    fn apply_entry(&mut self, index: u64, payload: &[u8]) -> Ran {
+    fn apply_entry(&mut self, index: u64, opened: &Opened<'_>) -> Ran {
         self.advance(index);
         self.machine_digest = 0;
-        let ran = self.apply_payload(index, payload);
-        self.note(index, payload, &ran);
+        let ran = self.apply_payload(index, opened);
+        self.note(index, opened.payload, &ran);
         ran
     }
 
@@ -336,20 +359,20 @@ impl Store {
         self.applied = index;
     }
 
-    fn apply_payload(&mut self, index: u64, payload: &[u8]) -> Ran {
-        let envelope = self.open_envelope(payload)?;
+    fn apply_payload(&mut self, index: u64, opened: &Opened<'_>) -> Ran {
+        let envelope = self.open_envelope(opened)?;
         match Command::peek_put(envelope.command) {
             Some(put) if !put.want_previous => self.apply_put(index, &envelope, put),
             _ => self.apply_command(index, &envelope),
         }
     }
 
-    /// Decodes an envelope, advances log time to it, and compares the checksum of its command.
+    /// Advances log time to an envelope, and compares the checksum of its command.
     fn open_envelope<'a>(
         &mut self,
-        payload: &'a [u8],
+        opened: &Opened<'a>,
     ) -> Result<CommandEnvelope<'a>, ApplyRefusal> {
-        let envelope = CommandEnvelope::decode(payload)?;
+        let envelope = opened.envelope?;
         // Leaders guarantee that log time does not decrease. If one fails to, sessions must not
         // become younger.
         self.log_time_ms = self.log_time_ms.max(envelope.log_time_ms);
@@ -704,6 +727,16 @@ impl Store {
     /// The sessions.
     pub fn sessions(&self) -> &SessionTable {
         &self.sessions
+    }
+}
+
+fn applied(ran: Ran) -> Applied {
+    match ran {
+        Ok((session, outcome)) => Applied::Done {
+            session,
+            result: outcome.into_result(),
+        },
+        Err(refusal) => Applied::Refused(refusal),
     }
 }
 

@@ -9,7 +9,7 @@ use kvd_api::command::Command;
 use kvd_api::command::parts::Part;
 use kvd_api::envelope::CommandEnvelope;
 
-use crate::store::Store;
+use crate::store::{Opened, Store};
 use crate::transaction::count;
 
 impl Store {
@@ -18,7 +18,12 @@ impl Store {
     ///
     /// A command of a state machine counts as one key, because its work is unknown.
     pub fn work_of(&self, payload: &[u8], ceiling: u64) -> u64 {
-        let Ok(CommandEnvelope { command, .. }) = CommandEnvelope::decode(payload) else {
+        self.work_of_opened(&Opened::new(payload), ceiling)
+    }
+
+    #[doc(hidden)]
+    pub fn work_of_opened(&self, opened: &Opened<'_>, ceiling: u64) -> u64 {
+        let Ok(CommandEnvelope { command, .. }) = opened.envelope else {
             return 1;
         };
         if Command::peek_one_key(command) {

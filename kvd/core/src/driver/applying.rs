@@ -12,7 +12,7 @@ pub(super) mod heavy;
 use std::collections::VecDeque;
 
 use kvd_api::command::HashAt;
-use kvd_store::store::Applied;
+use kvd_store::store::{Applied, Opened};
 use raft_core::{Entry, EntryKind, LogIndex};
 
 use super::memory::Budgets;
@@ -111,20 +111,13 @@ impl Driver {
             self.skip(entry);
             return true;
         }
-        match self.place_of(entry) {
+        let opened = Opened::new(&entry.payload);
+        match self.place_of(&opened) {
             Place::ThisTurn => {
                 let store = &mut self.replica.store;
                 let agreed = store.agreed();
-                let index = entry.index.0;
-                let payload = &entry.payload;
-                let applied = if self.writes.awaits(entry.index) {
-                    Some(store.apply(index, payload))
-                } else {
-                    store
-                        .apply_unanswered(index, payload)
-                        .err()
-                        .map(Applied::Refused)
-                };
+                let is_awaited = self.writes.awaits(entry.index);
+                let applied = store.apply_opened(entry.index.0, &opened, is_awaited);
                 self.follow_command(entry, applied, agreed);
                 true
             }
@@ -137,14 +130,14 @@ impl Driver {
     }
 
     /// Counts the work of a command against the portion of this turn.
-    fn place_of(&mut self, entry: &Entry) -> Place {
+    fn place_of(&mut self, opened: &Opened<'_>) -> Place {
         let Some(keys_max) = self.replica.helper.turn_keys else {
             return Place::ThisTurn;
         };
         if self.applying.turn_keys > keys_max {
             return Place::LaterTurn;
         }
-        let keys = self.replica.store.work_of(&entry.payload, keys_max);
+        let keys = self.replica.store.work_of_opened(opened, keys_max);
         if keys > keys_max {
             return Place::Helper;
         }

@@ -40,14 +40,12 @@ impl Store {
         self.revision += 1;
         self.data.writes += 1;
         let revision = self.revision;
+        let mut version = 0;
         let (old, new) = self.data.write(put.key, |old| {
-            Record::new(
-                put.key,
-                put.value,
-                Numbers::after(old, revision, 0, self.authors.mark),
-            )
+            let numbers = Numbers::after(old, revision, 0, self.authors.mark);
+            version = numbers.version;
+            Record::new(put.key, put.value, numbers)
         });
-        let version = new.record().numbers().version;
         self.follow_write(old, new);
         Outcome::Put { revision, version }
     }
