@@ -19,6 +19,11 @@ pub trait Node: Send + Sync + 'static {
     /// The node's latest standing. It is never older than an answer or a view that has arrived.
     fn standing(&self) -> Standing;
 
+    /// Waits until the leader or [`Standing::is_drained`] may have changed since the last call.
+    fn change_of_standing(&self) -> BoxFuture<'_, ()> {
+        Box::pin(tokio::time::sleep(Duration::from_millis(50)))
+    }
+
     /// The most bytes of unfinished requests, on all connections together.
     fn receiving_bytes_max(&self) -> usize {
         usize::MAX

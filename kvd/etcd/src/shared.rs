@@ -15,6 +15,7 @@ use crate::hub::Hub;
 use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::phase::Phase;
+use crate::service::watch::Recent;
 use crate::views::Views;
 use crate::writer::Writer;
 
@@ -29,6 +30,7 @@ pub(crate) struct Shared {
     pub(crate) linearizable: Views,
     pub(crate) local: Views,
     pub(crate) counts: Counts,
+    pub(crate) recent_events: Recent,
     pub(crate) hub: Arc<Hub>,
     pub(crate) metrics: Arc<Metrics>,
     /// Whether the node has been without a leader for longer than an election takes.
@@ -51,6 +53,7 @@ impl Shared {
             linearizable: Views::new(Freshness::Linearizable),
             local: Views::new(Freshness::Local),
             counts: Counts::default(),
+            recent_events: Recent::default(),
             hub: Arc::new(Hub::new(node.clone())),
             metrics: Arc::default(),
             is_cut_off: watch::Sender::new(false),

@@ -56,15 +56,16 @@ async fn try_to_publish(shared: &Shared, url: &str) -> Result<(), Status> {
 
 /// Keeps [`Shared::is_cut_off`] and [`Shared::is_drained`] up to date. It never returns.
 pub(crate) async fn watch_leader(shared: &Shared) {
-    let mut led_at = Instant::now();
+    let (mut led_at, mut was_led) = (Instant::now(), false);
     loop {
         let standing = shared.node.standing();
-        if standing.leader.is_some() {
+        let is_led = standing.leader.is_some();
+        if std::mem::replace(&mut was_led, is_led) || is_led {
             led_at = Instant::now();
         }
         let patience = LEADERLESS_MIN.max(standing.election_timeout * LEADERLESS_TIMEOUTS);
         // A node may name a leader from which it gets nothing.
-        let is_stalled = standing.leader.is_some() && shared.hub.is_stalled_for(patience);
+        let is_stalled = is_led && shared.hub.is_stalled_for(patience);
         let is_cut_off = is_stalled || led_at.elapsed() > patience;
         for (flag, is) in [
             (&shared.is_cut_off, is_cut_off),
@@ -72,7 +73,11 @@ pub(crate) async fn watch_leader(shared: &Shared) {
         ] {
             flag.send_if_modified(|was| std::mem::replace(was, is) != is);
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        let is_well = is_led && !shared.hub.is_stalled_for(Duration::ZERO);
+        tokio::select! {
+            () = shared.node.change_of_standing() => {}
+            () = tokio::time::sleep(if is_well { LEADERLESS_MIN } else { LOOK_PAUSE }) => {}
+        }
     }
 }
 

@@ -29,7 +29,7 @@ use crate::shared::Shared;
 pub(crate) use answer::Answer;
 pub(crate) use body::Body;
 pub(crate) use incoming::Incoming;
-pub(crate) use list::{List, Lister, Out, SHORT_BYTES};
+pub(crate) use list::{List, Listed, Lister, Out, SHORT_BYTES};
 pub(crate) use response::{json, refusal, stream, text, typed, unary, wrong_method};
 pub(crate) use sink::{Sink, unless_ended};
 pub(crate) use windows::Windows;

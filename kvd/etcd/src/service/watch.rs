@@ -4,6 +4,7 @@
 //! events up to that revision and none after it. Progress is reported only between rounds, so it is
 //! neither above an event that is still to come nor below one that was sent.
 
+mod recent;
 mod watcher;
 
 use std::collections::{HashMap, VecDeque};
@@ -15,6 +16,7 @@ use kvd_etcd_proto::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResp
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
+pub(crate) use self::recent::Recent;
 use self::watcher::{Served, Watcher};
 use crate::call::Call;
 use crate::hub::{Subscription, WatcherId};
@@ -111,6 +113,7 @@ impl Stream<'_> {
             return self.serve(id).await;
         }
         self.report_progress().await?;
+        self.sink.flush().await?;
         if self.begin_round()? || self.is_over() {
             return Ok(());
         }
@@ -275,7 +278,7 @@ impl Stream<'_> {
     }
 
     async fn send(&mut self, response: WatchResponse) -> Result<(), Status> {
-        self.sink.send(self.call.answer(&response)).await
+        self.sink.queue(self.call.answer(&response)).await
     }
 }
 

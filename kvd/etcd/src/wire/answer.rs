@@ -141,7 +141,7 @@ impl Answer {
 
 /// A flag for compression, and the length.
 #[expect(clippy::big_endian_bytes, reason = "gRPC prescribes it")]
-fn grpc_prefix(bytes: usize) -> [u8; 5] {
+pub(super) fn grpc_prefix(bytes: usize) -> [u8; 5] {
     let [a, b, c, d] = u32::try_from(bytes).expect("it was checked").to_be_bytes();
     [0, a, b, c, d]
 }

@@ -156,9 +156,22 @@ pub(crate) struct Listed {
 }
 
 pub(super) enum Content {
-    Encoded(Vec<u8>),
+    Encoded(Bytes),
     /// The list, and its size in protobuf.
     Measured(Box<dyn List>, usize),
+}
+
+impl Listed {
+    /// The same list for another answer, if it is encoded.
+    pub(crate) fn share(&self) -> Option<Listed> {
+        let Content::Encoded(bytes) = &self.content else {
+            return None;
+        };
+        Some(Listed {
+            content: Content::Encoded(bytes.clone()),
+            ..*self
+        })
+    }
 }
 
 impl Lister {
@@ -182,7 +195,7 @@ impl Lister {
         let Out { count, bytes, .. } = out;
         let content = match out.target {
             Target::Count => Content::Measured(Box::new(list), bytes),
-            _ => Content::Encoded(encoded),
+            _ => Content::Encoded(encoded.into()),
         };
         self.pace.step().await;
         Ok(Listed {

@@ -10,6 +10,7 @@ use kvd_account::{Charge, Holder, Kind};
 use tokio::sync::mpsc;
 use tonic::Status;
 
+use super::answer::grpc_prefix;
 use super::body::Piece;
 use super::list::{SHORT_BYTES, Target};
 use super::{Answer, Bounds, Encoding, Out, PIECE_BYTES};
@@ -31,6 +32,9 @@ pub(crate) struct Sink {
     reserved: Option<Charge>,
     /// The memory of sorted keys that wait to be sent.
     pub(super) batch: Charge,
+    /// Whole messages that leave as one piece, and their memory.
+    queued: Vec<u8>,
+    queued_charge: Charge,
     /// Only a part of a message was sent, so nothing can follow.
     is_torn: bool,
     /// Each message should be one piece, and so one chunk of HTTP/1.1. Some clients of the gateway
@@ -44,6 +48,8 @@ impl Sink {
         Sink {
             pieces,
             batch: holder.charge(Kind::Answer, 0),
+            queued: Vec::new(),
+            queued_charge: holder.charge(Kind::Answer, 0),
             holder,
             bounds,
             reserved: None,
@@ -53,7 +59,10 @@ impl Sink {
     }
 
     /// Waits until the next short message can be sent at once. Call it before taking a view.
-    pub(crate) async fn ready(&self) -> Result<(), Status> {
+    pub(crate) async fn ready(&mut self) -> Result<(), Status> {
+        if !self.has_room() {
+            self.flush().await?;
+        }
         drop(self.pieces.reserve().await.map_err(|_| gone())?);
         if self.holder.held(Kind::Answer) > SHORT_BYTES && !self.has_room() {
             drop(self.holder.reserve(0).await);
@@ -61,7 +70,7 @@ impl Sink {
         Ok(())
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.holder.may_take(Kind::Answer, 0)
     }
 
@@ -86,8 +95,36 @@ impl Sink {
         Ok(())
     }
 
+    /// As [`Sink::send`], but short messages share a piece. Call [`Sink::flush`] before a wait.
+    pub(crate) async fn queue(&mut self, answer: Answer) -> Result<(), Status> {
+        if answer.encoding == Encoding::Json
+            || !answer.lists.is_empty()
+            || answer.len() > SHORT_BYTES
+        {
+            return self.send(answer).await;
+        }
+        self.queued.extend_from_slice(&grpc_prefix(answer.len()));
+        self.queued.extend_from_slice(&answer.tail);
+        self.queued_charge.resize(self.queued.capacity());
+        if self.queued.len() >= SHORT_BYTES {
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the queued messages.
+    pub(crate) async fn flush(&mut self) -> Result<(), Status> {
+        if self.queued.is_empty() {
+            return Ok(());
+        }
+        self.queued_charge.resize(0);
+        let piece = std::mem::take(&mut self.queued).into_boxed_slice();
+        self.send_piece(piece).await
+    }
+
     /// Sends a message of a stream.
     pub(crate) async fn send(&mut self, answer: Answer) -> Result<(), Status> {
+        self.flush().await?;
         let framed = answer.framed(true)?;
         self.wants_whole = framed.encoding == Encoding::Json;
         if !framed.lists.is_empty() {
@@ -154,7 +191,7 @@ impl Sink {
     pub(crate) async fn end(mut self, ended: Result<(), Status>) {
         self.reserved = None;
         self.batch.resize(0);
-        if !self.is_torn {
+        if !self.is_torn && self.flush().await.is_ok() {
             // The send fails if the client has left.
             let _ = self.pieces.send(Piece::End(ended)).await;
         }

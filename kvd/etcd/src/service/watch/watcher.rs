@@ -16,6 +16,7 @@ use prost::Message;
 use tonic::{Code, Status};
 
 use super::reason;
+use super::recent::Asked;
 use crate::call::Call;
 use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
@@ -50,8 +51,8 @@ pub(super) struct Watcher {
 }
 
 /// The events that a watcher wants, and their form.
-#[derive(Clone, Copy)]
-struct Wanted {
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Wanted {
     puts: bool,
     deletes: bool,
     previous: bool,
@@ -139,34 +140,66 @@ impl Watcher {
         if self.is_too_late || self.next < view.store.oldest_held_change() {
             return Ok(Served::Ended(self.compacted(call, &view)));
         }
-        let mut events = Events {
-            view,
-            span: self.span.clone(),
-            revisions: self.next..=last,
-            wanted: self.wanted,
-        };
-        let Some(bytes) = events.shorten_to_message().await? else {
+        let Some(through) = self.send_events(call, view, last, sink).await? else {
             self.next = self.next.max(last + 1);
             return Ok(Served::Wholly);
         };
-        let through = *events.revisions.end();
-        let head = WatchResponse {
-            header: call.header(through),
-            watch_id: self.name,
-            ..WatchResponse::default()
-        };
-        if self.may_fragment && bytes > FRAGMENT_BYTES {
-            events.send_fragments(call, head, sink).await?;
-        } else {
-            let listed = call.lister().list(EVENTS, events).await?;
-            sink.send(call.answer(&head).with_list(listed)).await?;
-        }
         (self.next, self.is_quiet) = (through + 1, false);
         Ok(if through < last {
             Served::Partly
         } else {
             Served::Wholly
         })
+    }
+
+    /// Returns the last revision that the message covers; `None` if there is no event.
+    async fn send_events(
+        &self,
+        call: &Call,
+        view: Arc<View>,
+        last: u64,
+        sink: &mut Sink,
+    ) -> Result<Option<u64>, Status> {
+        let head = |through| WatchResponse {
+            header: call.header(through),
+            watch_id: self.name,
+            ..WatchResponse::default()
+        };
+        let asked = Asked {
+            view: Arc::downgrade(&view),
+            span: self.span.clone(),
+            revisions: self.next..=last,
+            wanted: self.wanted,
+            encoding: call.encoding,
+        };
+        let recent = &call.shared.recent_events;
+        // While memory is short, the lister decides how much is encoded ahead.
+        let found = recent.find(&asked).filter(|_| sink.has_room());
+        let (through, listed) = if let Some(found) = found {
+            drop(view);
+            found
+        } else {
+            let mut events = Events {
+                view,
+                span: self.span.clone(),
+                revisions: self.next..=last,
+                wanted: self.wanted,
+            };
+            let Some(bytes) = events.shorten_to_message().await? else {
+                return Ok(None);
+            };
+            let through = *events.revisions.end();
+            if self.may_fragment && bytes > FRAGMENT_BYTES {
+                events.send_fragments(call, head(through), sink).await?;
+                return Ok(Some(through));
+            }
+            let listed = call.lister().list(EVENTS, events).await?;
+            recent.keep(asked, through, &listed);
+            (through, listed)
+        };
+        sink.queue(call.answer(&head(through)).with_list(listed))
+            .await?;
+        Ok(Some(through))
     }
 
     /// The header has the last revision that the watcher has had, because a client may go on from
@@ -261,6 +294,7 @@ impl Events {
     ) -> Result<(), Status> {
         let (mut pace, mut bytes) = (Pace::new(), 0);
         let _view = sink.holder.keep_view();
+        sink.flush().await?;
         part.fragment = true;
         for (_, event) in self.visits()? {
             pace.step().await;
