@@ -1,0 +1,117 @@
+"""Three nodes of kvd or etcd on loopback, with mutual TLS."""
+
+import os
+import shlex
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+NODES = (1, 2, 3)
+CLIENT_PORTS = {node: 20379 + 1000 * node for node in NODES}
+CLIENT = {node: f"127.0.0.1:{port}" for node, port in CLIENT_PORTS.items()}
+PEER = {node: f"127.0.0.1:{port + 1}" for node, port in CLIENT_PORTS.items()}
+START_SECONDS = 30
+
+
+class Failure(Exception):
+    """Why nothing can be measured."""
+
+
+def run(home: Path, program: Path | str, words: str) -> str:
+    command = [program, *shlex.split(words)]
+    done = subprocess.run(
+        command, cwd=home, capture_output=True, text=True, timeout=240, stdin=subprocess.DEVNULL
+    )
+    if done.returncode != 0:
+        raise Failure(f"{program} {words}\n{done.stderr[-1000:]}")
+    return done.stdout
+
+
+def make_certificates(home: Path) -> None:
+    signed = (
+        "-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE"
+        " -addext subjectAltName=IP:127.0.0.1 -addext extendedKeyUsage=serverAuth,clientAuth"
+    )
+    for name, more in (("ca", ""), ("server", signed), ("client", signed)):
+        key = f"-newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -keyout {name}.key"
+        run(home, "openssl", f"req -x509 {key} -subj /CN={name} -out {name}.pem {more}")
+
+
+def kvd_arguments(home: Path, programs: Path) -> Iterator[str]:
+    members = " ".join(f"n{node}={PEER[node]}" for node in NODES)
+    run(home, programs / "kvctl", f"init bench {members} --dir init --no-context")
+    for node in NODES:
+        run(home, programs / "kvd", f"join init/n{node}.kvd --dir n{node}")
+        yield (
+            f"run --config n{node}/kvd.toml --http-listen= --node-socket= --etcd-listen={CLIENT[node]}"
+            " --etcd-cert=server.pem --etcd-key=server.key --etcd-client-ca=ca.pem"
+        )
+
+
+def etcd_arguments() -> Iterator[str]:
+    flags = "cert-file=server.pem key-file=server.key trusted-ca-file=ca.pem client-cert-auth"
+    tls = " ".join(f"--{side}{flag}" for side in ("", "peer-") for flag in flags.split())
+    members = ",".join(f"n{node}=https://{PEER[node]}" for node in NODES)
+    for node in NODES:
+        client, peer = f"https://{CLIENT[node]}", f"https://{PEER[node]}"
+        yield (
+            f"--name=n{node} --data-dir=n{node} --initial-cluster={members} --log-level=error {tls}"
+            f" --listen-client-urls={client} --advertise-client-urls={client}"
+            f" --listen-peer-urls={peer} --initial-advertise-peer-urls={peer}"
+        )
+
+
+class Nodes:
+    def __init__(self, home: Path, tools: Path) -> None:
+        self.home, self.tools = home, tools
+        self.processes: list[subprocess.Popen[bytes]] = []
+
+    def client(self, program: str, words: str) -> str:
+        urls = ",".join(f"https://{address}" for address in CLIENT.values())
+        flags = f"--endpoints {urls} --cacert ca.pem --cert client.pem --key client.key"
+        return run(self.home, self.tools / program, f"{flags} {words}")
+
+    def wait_for_a_write(self) -> None:
+        deadline = time.monotonic() + START_SECONDS
+        while True:
+            self.check()
+            try:
+                self.client("etcdctl", "--command-timeout=1s put one " + "x" * 256)
+                return
+            except Failure:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.1)
+
+    def check(self) -> None:
+        if any(process.poll() is not None for process in self.processes):
+            raise Failure("a node has ended:\n" + (self.home / "log").read_text()[-2000:])
+
+    def processor_seconds(self) -> float:
+        self.check()
+        stats = (Path(f"/proc/{process.pid}/stat").read_text() for process in self.processes)
+        ticks = sum(int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+
+@contextmanager
+def started(store: str, programs: dict[str, Path], work: Path) -> Iterator[Nodes]:
+    for port in CLIENT_PORTS.values():
+        socket.create_server(("127.0.0.1", port)).close()  # Fails if another program has it.
+    with ExitStack() as stack:
+        home = Path(stack.enter_context(TemporaryDirectory(dir=work)))
+        log = stack.enter_context(open(home / "log", "ab"))
+        make_certificates(home)
+        nodes = Nodes(home, programs["etcd"])
+        for words in kvd_arguments(home, programs[store]) if store == "kvd" else etcd_arguments():
+            command = [programs[store] / store, *words.split()]
+            process = subprocess.Popen(command, cwd=home, stdout=log, stderr=log)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            nodes.processes.append(process)
+        nodes.wait_for_a_write()
+        yield nodes
