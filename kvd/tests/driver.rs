@@ -37,6 +37,7 @@ mod requests;
 mod rights;
 mod sessions;
 mod sizes;
+mod sleep;
 mod slow_disk;
 mod snapshots;
 mod space;

@@ -23,9 +23,9 @@ use crate::options::{Binding, Options};
 use crate::seal::seal_next;
 use crate::view::Shared;
 
-/// Zeros are written in large pieces: after small writes the kernel would track small pieces from
-/// then on.
-const ZERO_BYTES: usize = 1 << 20;
+/// The kernel keeps a file in the pieces in which it was first written. Each sync walks through a
+/// whole piece, and large appends pay for each piece.
+const ZERO_BYTES: usize = 64 << 10;
 /// Bytes between two syncs while a spare is zeroed, so that the appends of the log thread never
 /// wait for a whole segment.
 const ZERO_SYNC_BYTES: u64 = 8 << 20;

@@ -35,6 +35,7 @@ mod replay;
 mod replica;
 mod requests;
 mod shutdown;
+mod sleep;
 mod snapshots;
 mod space;
 mod status;
@@ -148,6 +149,8 @@ pub struct Driver {
     durable_floor: LogIndex,
     /// [`Output::Halt`] was returned; the driver does nothing more.
     halted: bool,
+    /// Requests were open at the last tick. They may be slow, and must time out on time.
+    had_requests: bool,
 }
 
 impl Driver {
@@ -187,6 +190,7 @@ impl Driver {
             backup_failure: None,
             durable_floor: log.floor.index,
             halted: false,
+            had_requests: false,
             replica: replica::Replica::new(options, node, store, log),
         };
         if let Some(suspect) = diverged {
@@ -528,6 +532,7 @@ impl Driver {
         self.members.expire(replica);
         self.members.tokens.tick(replica);
         self.checkpoints.watch_reports(replica);
+        self.had_requests = !self.writes.is_idle() || !self.reads.is_idle();
         self.outbox.note_commit(replica);
     }
 

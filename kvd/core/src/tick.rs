@@ -2,8 +2,7 @@
 
 /// Time between two ticks, in milliseconds.
 ///
-/// Timeouts are checked at ticks, so this is also their resolution; at 10 ms an idle node wakes a
-/// hundred times a second.
+/// Timeouts are checked at ticks, so this is also their resolution.
 pub const TICK_MS: u64 = 10;
 
 /// The most that counts against leases of a time in which the leader does not run, in milliseconds.

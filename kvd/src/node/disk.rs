@@ -123,7 +123,7 @@ impl Disk {
     }
 
     /// Lets the log take space from the reserve. It first learns what the snapshots need of that.
-    pub(super) fn use_reserve(&self, driver: &Driver) {
+    pub(super) fn use_reserve(&mut self, driver: &Driver) {
         self.follow_room(driver);
         self.log.use_reserve();
     }

@@ -9,6 +9,7 @@ mod effects;
 mod network;
 mod start;
 mod tick;
+mod ticker;
 mod turn;
 
 use std::net::SocketAddr;
@@ -21,6 +22,7 @@ use kvd_store::machine::Machines;
 use raft_net::NetEvent;
 use tokio::sync::mpsc;
 
+use self::ticker::Ticker;
 use super::asker::Asker;
 use super::backup::Backups;
 use super::clients::Clients;
@@ -141,14 +143,13 @@ struct Queues {
 /// What woke the loop.
 enum Woken {
     Report(FromLog),
-    Tick,
     Network(NetEvent),
     Knock(Handshake),
     Event(Queued),
     Socket(SocketClient),
     /// `None`: no handle on the node exists any more.
     Control(Option<Control>),
-    /// The driver has work left over from the last turn, or a commit notice is due.
+    /// The driver has work left over from the last turn, or a tick or a commit notice is due.
     More,
 }
 
@@ -189,15 +190,12 @@ impl EventLoop {
     }
 
     async fn serve(&mut self, inputs: &mut Inputs) -> Result<End, Failure> {
-        let mut clock = tokio::time::interval(Duration::from_millis(TICK_MS));
-        // Missed ticks are skipped after a pause: a burst of them would look like an election
-        // timeout.
-        clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        let mut ticker = Ticker::new(Instant::now().into());
         loop {
             let woken = tokio::select! {
                 biased;
                 Some(report) = self.queues.reports.recv() => Woken::Report(report),
-                _ = clock.tick() => Woken::Tick,
+                () = ticker.alarm() => Woken::More,
                 Some(handshake) = self.links.knocks.next() => Woken::Knock(handshake),
                 Some(event) = self.queues.network.recv() => Woken::Network(event),
                 // Before the inbox, which may never be empty. Every turn reads it anyway.
@@ -212,6 +210,11 @@ impl EventLoop {
             let begun = Instant::now();
             self.shared.tell_time();
             self.observer.record_pause(&self.shared);
+            for _ in 0..ticker.take_due(begun.into()) {
+                self.tick();
+                // Without a reading of the clock, the driver takes a tick for the time.
+                self.shared.tell_time();
+            }
             if let Some(end) = self.run_turn(woken)? {
                 return Ok(end);
             }
@@ -223,6 +226,12 @@ impl EventLoop {
                 inputs.removed.store(true, Ordering::Relaxed);
                 self.handle_control(Some(Control::Shutdown));
             }
+            let may_sleep = self.memory.is_plenty() && self.stopping.is_none();
+            ticker.wake_at(if may_sleep {
+                self.shared.driver.next_needed_tick()
+            } else {
+                1
+            });
         }
     }
 

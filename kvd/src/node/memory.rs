@@ -80,6 +80,10 @@ impl Memory {
         self.found.budget
     }
 
+    pub(super) fn is_plenty(&self) -> bool {
+        self.used_bytes + PLENTY_BYTES <= self.found.budget.0
+    }
+
     /// See [`Node::own_process`](super::Node::own_process).
     pub(super) fn own_process(&mut self, allocator: Allocator) {
         self.meter.allocator = Some(allocator);
@@ -110,7 +114,7 @@ impl Memory {
             self.warn(driver);
         }
         let budget = self.found.budget;
-        if ticks.is_multiple_of(ROUND_TICKS) || self.used_bytes + PLENTY_BYTES > budget.0 {
+        if ticks.is_multiple_of(ROUND_TICKS) || !self.is_plenty() {
             self.used_bytes = self.meter.used_bytes(budget, driver, &self.account);
             self.relief
                 .act(self.used_bytes, budget, &self.account, driver, backups);

@@ -111,6 +111,11 @@ impl Reads {
         }
     }
 
+    /// Whether reads wait for a tick.
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty() || !self.parked.is_empty()
+    }
+
     /// Whether nothing waits.
     pub(super) fn is_idle(&self) -> bool {
         self.count == 0

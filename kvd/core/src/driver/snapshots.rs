@@ -82,6 +82,8 @@ pub(crate) struct Snapshots {
     wants_room: bool,
     /// The state has shrunk, and no disk was known to be full since then.
     has_shrunk: bool,
+    /// The period of [`RETRY_TICKS`] in which the size was last watched.
+    period: u64,
     /// The largest size of the state since it last shrank.
     peak_bytes: u64,
     /// The most memory that the state took since the newest snapshot, that one included.
@@ -176,7 +178,9 @@ impl Snapshots {
             self.peak_bytes = bytes;
             self.has_shrunk = true;
         }
-        let looks = shrinks || self.has_shrunk && replica.now.0.is_multiple_of(RETRY_TICKS);
+        let period = replica.now.0 / RETRY_TICKS;
+        let is_time = std::mem::replace(&mut self.period, period) != period;
+        let looks = shrinks || self.has_shrunk && is_time;
         if looks && space::knows_of_a_full_disk(replica) {
             self.has_shrunk = false;
             self.wanted = Some(Kind::ReplaceAll);

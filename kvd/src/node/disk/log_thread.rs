@@ -25,8 +25,12 @@ const FULL_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Time between two looks at the free space while there is enough of it.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The same while fewer than [`LIGHT_BYTES`] were written.
+const LIGHT_INTERVAL: Duration = Duration::from_millis(100);
+const LIGHT_BYTES: u64 = 32 << 10;
+
 enum Order {
-    Job(LogJob),
+    Jobs(Vec<LogJob>),
     /// Take the space that should stay free.
     UseReserve,
     /// A segment was prepared: report how much space there is.
@@ -62,6 +66,8 @@ enum End {
 /// A handle on the threads. It must be ended with [`LogThread::close`] or [`LogThread::abandon`]:
 /// the threads hold the lock of the data directory.
 pub(crate) struct LogThread {
+    /// The jobs that were not handed over yet.
+    jobs: Vec<LogJob>,
     orders: Sender<Order>,
     delay: DiskDelay,
     thread: JoinHandle<Result<(), Failure>>,
@@ -101,6 +107,7 @@ impl LogThread {
                 result
             })?;
         Ok(LogThread {
+            jobs: Vec::new(),
             orders,
             delay,
             thread,
@@ -112,19 +119,37 @@ impl LogThread {
         self.delay.set(delay);
     }
 
-    pub(crate) fn push(&self, job: LogJob) {
-        // A log thread that has ended has reported the reason, and the loop acts on that.
-        let _ = self.orders.send(Order::Job(job));
+    /// Queues a job for the next hand-over.
+    pub(crate) fn push(&mut self, job: LogJob) {
+        self.jobs.push(job);
+    }
+
+    /// Hands the jobs over, unless they are only commit indexes. Those are worth no wake-up.
+    pub(crate) fn end_turn(&mut self) {
+        if self.jobs.iter().any(is_write) {
+            self.hand_over();
+        }
+    }
+
+    pub(crate) fn hand_over(&mut self) {
+        if !self.jobs.is_empty() {
+            // A log thread that has ended has reported the reason, and the loop acts on that.
+            let _ = self
+                .orders
+                .send(Order::Jobs(std::mem::take(&mut self.jobs)));
+        }
     }
 
     /// Lets the next work take the space that should stay free.
-    pub(crate) fn use_reserve(&self) {
+    pub(crate) fn use_reserve(&mut self) {
+        self.hand_over();
         // A log thread that has ended has reported the reason, and the loop acts on that.
         let _ = self.orders.send(Order::UseReserve);
     }
 
     /// Finishes all pushed jobs, syncs everything and closes the log. Blocks.
-    pub(crate) fn close(self) -> Result<(), Failure> {
+    pub(crate) fn close(mut self) -> Result<(), Failure> {
+        self.hand_over();
         self.end(Order::Close)
     }
 
@@ -160,8 +185,8 @@ struct Loop<F: Fs> {
     delay: DiskDelay,
     /// Whether the next work may take the space that should stay free.
     uses_reserve: bool,
-    /// When the free space was measured last, if there was enough of it.
-    had_space_at: Option<Instant>,
+    /// When the free space was measured last, if there was enough, and the prepared bytes then.
+    had_space_at: Option<(Instant, u64)>,
 }
 
 impl<F: Fs> Loop<F> {
@@ -225,9 +250,9 @@ impl<F: Fs> Loop<F> {
         let mut next = Some(first);
         while let Some(order) = next {
             match order {
-                Order::Job(job) => {
-                    *writes |= !matches!(job, LogJob::NoteCommit(_));
-                    self.worker.push(job);
+                Order::Jobs(jobs) => {
+                    *writes |= jobs.iter().any(is_write);
+                    jobs.into_iter().for_each(|job| self.worker.push(job));
                 }
                 Order::UseReserve => self.uses_reserve = true,
                 Order::Look => {}
@@ -246,7 +271,7 @@ impl<F: Fs> Loop<F> {
             false => self.worker.work()?,
         };
         report.sync_us = Some(micros_since(begun));
-        report.full |= self.lacks_free_space()?;
+        report.full |= self.lacks_free_space(report.prepared_bytes)?;
         let full = report.full;
         self.spares.top_up(report.prepared_bytes);
         let _ = self.reports.send(FromLog::Report(report));
@@ -255,15 +280,21 @@ impl<F: Fs> Loop<F> {
 
     /// The state grows with the entries in segments that are allocated already. So the room for its
     /// snapshot may be gone before the next allocation fails.
-    fn lacks_free_space(&mut self) -> Result<bool, WalError> {
-        if self
-            .had_space_at
-            .is_some_and(|at| at.elapsed() < MEASURE_INTERVAL)
-        {
+    fn lacks_free_space(&mut self, prepared_bytes: u64) -> Result<bool, WalError> {
+        let is_recent = |(at, bytes): (Instant, u64)| {
+            let is_light = bytes.abs_diff(prepared_bytes) < LIGHT_BYTES;
+            at.elapsed()
+                < if is_light {
+                    LIGHT_INTERVAL
+                } else {
+                    MEASURE_INTERVAL
+                }
+        };
+        if self.had_space_at.is_some_and(is_recent) {
             return Ok(false);
         }
         let lacks = self.worker.lacks_free_space()?;
-        self.had_space_at = (!lacks).then(Instant::now);
+        self.had_space_at = (!lacks).then(|| (Instant::now(), prepared_bytes));
         Ok(lacks)
     }
 }
@@ -305,6 +336,10 @@ fn start_preparer<F: Fs>(
             let _ = orders.send(Order::Look);
         }
     })
+}
+
+fn is_write(job: &LogJob) -> bool {
+    !matches!(job, LogJob::NoteCommit(_))
 }
 
 fn micros_since(begun: Instant) -> u32 {
@@ -458,9 +493,10 @@ mod tests {
         let disk = SimFs::new(5);
         let worker = LogWorker::new(simulated(&disk));
         let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
-        let thread = LogThread::start(worker, sender).unwrap();
+        let mut thread = LogThread::start(worker, sender).unwrap();
         thread.slow_down(ever);
         thread.push(part(1));
+        thread.end_turn();
         thread.slow_down(Duration::ZERO);
         wait_persisted(&mut reports, 1);
         thread.slow_down(ever);
@@ -468,6 +504,7 @@ mod tests {
             // Enough jobs that a thread which does not wait would write some of them before it is
             // stopped.
             thread.push(part(id));
+            thread.end_turn();
             std::thread::yield_now();
         }
         thread.abandon().unwrap();
@@ -486,9 +523,10 @@ mod tests {
     fn slow_sync_of_an_idle_log_is_reported() {
         let worker = LogWorker::new(simulated(&SimFs::new(6)));
         let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
-        let thread = LogThread::start(worker, sender).unwrap();
+        let mut thread = LogThread::start(worker, sender).unwrap();
         thread.slow_down(Duration::from_millis(20));
         thread.push(part(1));
+        thread.end_turn();
         wait_for("slow sync", || {
             matches!(reports.try_recv(), Ok(FromLog::IdleSync(20_000..))).then_some(())
         });
@@ -499,9 +537,11 @@ mod tests {
     fn log_thread_that_panics_is_a_failure_of_the_node() {
         let worker = LogWorker::new(simulated(&SimFs::new(4)));
         let (sender, reports) = tokio::sync::mpsc::unbounded_channel();
-        let thread = LogThread::start(worker, sender).unwrap();
+        let mut thread = LogThread::start(worker, sender).unwrap();
         thread.push(part(2));
+        thread.end_turn();
         thread.push(part(1));
+        thread.end_turn();
         failure(reports);
         assert!(thread.abandon().is_err());
     }

@@ -19,6 +19,9 @@ const STEP_BYTES: u64 = 256 << 10;
 /// GiB is read three to four times an hour, at one hundredth of the speed of a slow disk.
 const STEP_PAUSE: Duration = Duration::from_millis(250);
 
+/// Pauses between two rounds, so that a short log is not read several times a second.
+const ROUND_PAUSES: u32 = 8;
+
 /// How long to wait after the file system failed in another way than by not returning bytes.
 const FAILED_PAUSE: Duration = Duration::from_secs(60);
 
@@ -53,6 +56,9 @@ fn run(
             Ok(found) => {
                 if !report(&found, inbox) {
                     return;
+                }
+                if found.is_round_done {
+                    wait *= ROUND_PAUSES;
                 }
             }
             Err(error) => {

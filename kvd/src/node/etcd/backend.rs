@@ -16,6 +16,7 @@ use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
 use parking_lot::Mutex;
 use raft_net::Endpoint;
+use tokio::sync::Notify;
 
 use crate::config::Budget;
 use crate::node::asker::Asker;
@@ -42,6 +43,7 @@ pub(in crate::node) struct Backend {
 #[derive(Clone, Default)]
 pub(in crate::node) struct Board {
     standing: Arc<Mutex<Standing>>,
+    change: Arc<Notify>,
     /// The watchers of the etcd API, which it posts for the loop.
     watchers: Arc<AtomicUsize>,
 }
@@ -60,6 +62,7 @@ impl Board {
                 .is_some_and(|it| it.alarms().any(|(_, alarm)| alarm == kind))
         };
         let mut standing = self.standing.lock();
+        let before = (standing.leader, standing.is_drained);
         // Clients take 0 for "not set".
         standing.cluster = u64::from(cluster).max(1);
         standing.member = driver.node().id().0;
@@ -77,12 +80,19 @@ impl Board {
         standing.watchers_max = driver.watchers_max().saturating_sub(driver.watcher_count());
         standing.limits = driver.command_limits();
         standing.is_store_prepared = store.etcd().is_some();
+        if before != (standing.leader, standing.is_drained) {
+            self.change.notify_one();
+        }
     }
 }
 
 impl kvd_etcd::Node for Backend {
     fn standing(&self) -> Standing {
         *self.board.standing.lock()
+    }
+
+    fn change_of_standing(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.board.change.notified())
     }
 
     fn receiving_bytes_max(&self) -> usize {

@@ -65,6 +65,7 @@ impl EventLoop {
             }
         }
         self.send_due(now);
+        self.disk.log.end_turn();
         Ok(stopped)
     }
 

@@ -64,6 +64,7 @@ impl EventLoop {
     /// Writes out what the parts have gathered, and tells the driver how they are doing.
     fn pass_on_changes(&mut self) {
         let shared = &mut self.shared;
+        self.disk.log.hand_over();
         self.disk.freshness.follow(shared);
         // A node that replays its log passes through changes that were undone later.
         if shared.had_quorum_within(UP_TO_DATE) {

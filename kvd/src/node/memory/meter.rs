@@ -13,9 +13,9 @@ use crate::node::observe::process::anonymous_bytes;
 /// Ticks between two returns of freed memory, while there is plenty.
 const RELEASE_TICKS: u64 = 1_000 / TICK_MS;
 
-/// A node that applies more entries between two such returns would soon ask for the memory again,
+/// A node that has more turnover between two such returns would soon ask for the memory again,
 /// and pay a page fault for each page. The allocator returns what stays unused.
-const BUSY_ENTRIES: u64 = 1_000;
+const BUSY_BYTES: u64 = 1 << 20;
 
 /// What a node asks of the allocator of its program.
 #[doc(hidden)]
@@ -43,8 +43,8 @@ pub(super) struct Meter {
     /// `memory.stat` of the control group that sets the budget.
     pub(super) statistics: Option<PathBuf>,
     socket_bytes: u64,
-    /// The applied index when a return of memory was last due.
-    applied: u64,
+    /// The turnover when a return of memory was last due.
+    turnover: u64,
 }
 
 impl Meter {
@@ -81,10 +81,10 @@ impl Meter {
         process + others
     }
 
-    /// Whether few entries were applied since the last call.
+    /// Whether little was written since the last call.
     fn was_calm(&mut self, driver: &Driver) -> bool {
-        let applied = driver.store().applied_index();
-        applied.saturating_sub(std::mem::replace(&mut self.applied, applied)) <= BUSY_ENTRIES
+        let before = std::mem::replace(&mut self.turnover, driver.turnover());
+        self.turnover - before <= BUSY_BYTES
     }
 }
 
