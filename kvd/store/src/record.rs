@@ -34,7 +34,6 @@ pub(crate) struct Numbers {
     pub(crate) create_revision: u64,
     pub(crate) mod_revision: u64,
     pub(crate) version: u64,
-
     /// Snapshots keep it only for present values.
     pub(crate) mark: Mark,
 }

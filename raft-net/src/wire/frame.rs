@@ -59,7 +59,6 @@ impl FrameBuffer {
     pub fn new(limit: usize) -> FrameBuffer {
         FrameBuffer {
             bytes: BytesMut::new(),
-
             limit,
         }
     }
@@ -70,7 +69,6 @@ impl FrameBuffer {
     pub fn space(&mut self) -> &mut BytesMut {
         if self.bytes.capacity() - self.bytes.len() < SPARE_BYTES_MIN {
             let have = self.bytes.len();
-
             self.bytes.reserve(READ_BYTES.max(self.missing().min(have)));
         }
         &mut self.bytes

@@ -84,14 +84,15 @@ def parse() -> argparse.Namespace:
         parser.error(f"there is no load {unknown[0]}")
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    if options.svg and not options.svg.parent.is_dir():
-        parser.error(f"{options.svg.parent} is not a folder")
+    if options.svg:
+        options.svg.open("a").close()  # Fails before the measuring if it cannot be written.
     return options
 
 
 def main() -> None:
     options = parse()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The nodes must end too.
+    for ending in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(ending, signal.default_int_handler)  # The nodes must end too.
     print("| load | work, etcd / kvd | rate, kvd / etcd | per second: kvd, etcd | p99, ms |")
     print("|---|---|---|---|---|")
     rows = []

@@ -24,7 +24,6 @@ impl EventLoop {
     pub(super) fn run_turn(&mut self, woken: Woken) -> Result<Option<End>, Failure> {
         match woken {
             Woken::Report(report) => self.handle_report(report)?,
-
             Woken::Network(event) => self.handle_network(event)?,
             Woken::Knock(handshake) => self.links.knocks.handle(&mut self.shared, handshake),
             Woken::Event(event) => self.handle_event(event),

@@ -217,7 +217,7 @@ fn prefix_is_read_from_both_ends_and_deleted_alone() {
         ["job", "job0"]
             .into_iter()
             .for_each(|key| state.put(key, "x"));
-        (0..300u32).for_each(|it| state.write(&JOBS.key(it.to_be_bytes()), &it));
+        (0..300u32).for_each(|it| state.write(&JOBS.key(format!("{it:03}")), &it));
         let mut jobs = state.read_all(&JOBS).map(|(_, job)| job);
         assert_eq!((jobs.next_back(), jobs.next()), (Some(299), Some(0)));
         assert!(jobs.rev().eq((1..299).rev()));

@@ -35,7 +35,7 @@ fn watchers_that_are_served_together_each_get_their_own_events() {
         ("a", false, true, "a=1 a=3 a="),
         ("a", true, true, "a=1 a=3<1 a=<3"),
         ("a", false, false, "a="),
-        ("", false, true, "a=1 b=2 a=3 a="),
+        ("", false, true, "a=1 b=2 a=3 a= b="),
     ];
     with_cluster(1, async |cluster| {
         let client = cluster.etcd_client(0);
@@ -54,7 +54,7 @@ fn watchers_that_are_served_together_each_get_their_own_events() {
         for (key, value) in [("/a", "1"), ("/b", "2"), ("/a", "3")] {
             put(&client, key, value).await;
         }
-        delete(&client, "/a").await;
+        delete(&client, "/").await;
         while expected.iter_mut().any(|it| it.peek().is_some()) {
             let answer = stream.next().await;
             for event in answer.events {

@@ -9,7 +9,7 @@ use super::*;
 fn apply_decoded(store: &mut Store, payload: &[u8]) -> Ran {
     let index = store.applied_index() + 1;
     store.advance(index);
-    let envelope = store.open_envelope(&crate::store::Opened::new(payload));
+    let envelope = store.open_envelope(&Opened::new(payload));
     let ran = envelope.and_then(|envelope| store.apply_command(index, &envelope));
     store.note(index, payload, &ran);
     ran
