@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use super::codec::faithful;
 use super::{State, View};
 
-/// A key whose value is a `T`. The bytes are those of [`State::store`].
+/// A key whose value is a `T`. It uses the same encoding as [`State::store`].
 ///
 /// ```
 /// use kvd_store::machine::{Key, State};
