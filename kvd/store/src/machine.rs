@@ -107,7 +107,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use alone::Alone;
-pub use checks::TypeUse;
+pub use checks::{Access, TypeUse};
+pub use codec::outline::Outline;
 pub use erased::Machines;
 pub use json::Json;
 pub use kvd_api::command::KeyRange;

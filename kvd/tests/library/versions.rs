@@ -3,6 +3,9 @@
 #[path = "../../examples/upgrade.rs"]
 mod example;
 
+use std::cell::Cell;
+use std::time::Duration;
+
 use kvd::machine::{Key, Never, State, StateMachine, SubmitError, View};
 use kvd::node::Node;
 
@@ -76,4 +79,19 @@ async fn version_is_refused_until_all_have_it_and_then_stays_allowed() {
     let rest = [n1, n2].map(upgrade);
     assert_eq!(add::<2>(&rest[0]).await, Ok(5));
     Node::stop_all(Vec::from(rest)).unwrap();
+}
+
+#[tokio::test]
+async fn wait_asks_again_without_a_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open_with(dir.path(), Counter::<1>).unwrap();
+    assert_eq!(add::<1>(&node).await, Ok(1));
+    let counter = node.client(Duration::from_secs(10)).machine::<Counter<1>>();
+    let has_asked = Cell::new(false);
+    let waiting = counter.wait_until(&(), |()| has_asked.replace(true));
+    tokio::time::timeout(PATIENCE, waiting)
+        .await
+        .unwrap()
+        .unwrap();
+    node.stop().unwrap();
 }

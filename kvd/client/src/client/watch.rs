@@ -229,7 +229,8 @@ impl Watch {
         self
     }
 
-    /// Waits for the next revision that changes one of the keys.
+    /// Waits for the next revision that changes one of the keys. A watch ends only with an error, so
+    /// write `loop { let revision = watch.next().await?; }` instead of `while let Some`.
     ///
     /// This is cancel safe: a change is returned once, whether or not an earlier call was dropped.
     ///

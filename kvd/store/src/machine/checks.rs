@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 
 use super::codec::faithful::{self, ReadBack};
+use super::codec::outline::Outline;
 
 /// What the checks of one command have learned. Entries that a release applies run without them.
 #[derive(Debug, Default)]
@@ -20,12 +21,24 @@ pub(crate) struct Checks {
 
 /// A value that is stored or loaded, for the simulator.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct TypeUse<'a> {
     pub key: &'a [u8],
     pub value: &'a [u8],
     pub type_name: &'static str,
-    pub is_stored: bool,
+    pub access: Access<'a>,
+}
+
+/// What a call knows of the enums and structs in its value.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub enum Access<'a> {
+    Store {
+        outline: &'a dyn Fn() -> Outline,
+    },
+    Load {
+        misreads: fn(&Outline, &[u8]) -> bool,
+    },
 }
 
 impl Checks {

@@ -1,6 +1,7 @@
 //! The encoding of commands, answers and values of the users' state machines.
 
 pub(crate) mod faithful;
+pub(crate) mod outline;
 pub(crate) mod shape;
 
 use kvd_api::wording::counted;

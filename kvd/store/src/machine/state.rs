@@ -6,9 +6,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
 
-use super::checks::{Checks, TypeUse};
+use super::checks::{Access, Checks, TypeUse};
 use super::codec;
 use super::codec::faithful::{self, ReadBack};
+use super::codec::outline::Outline;
+use super::codec::shape::Shape;
 
 /// Keys and values borrowed from the state, in the order of the keys.
 pub(crate) type Items<'a> = Box<dyn DoubleEndedIterator<Item = (&'a [u8], &'a Bytes)> + 'a>;
@@ -112,7 +114,9 @@ impl<'a> View<'a> {
             key,
             value,
             type_name: type_name::<T>(),
-            is_stored: false,
+            access: Access::Load {
+                misreads: Outline::is_misread::<T>,
+            },
         });
         let refuse = |error| match self.checks.zip(faithful::fault_of_type::<T>(value)) {
             Some((checks, why)) => {
@@ -300,9 +304,9 @@ impl<'a> State<'a> {
     /// # }
     /// ```
     ///
-    /// This call only checks that a value can be decoded, and only if the command has loaded its
-    /// type before. Use [`State::write`] for new commands: it reads every value back, and
-    /// compares it.
+    /// This call has no decoder for `T`, unless the command has loaded that type before. Without
+    /// one, only the simulator finds a type that reads something else than it writes. Use
+    /// [`State::write`] for new commands: it reads every value back, and compares it.
     pub fn store<T: Serialize + ?Sized>(&mut self, key: impl AsRef<[u8]>, value: &T) {
         self.store_for(
             key.as_ref(),
@@ -324,11 +328,12 @@ impl<'a> State<'a> {
         let told = |error| format!("the value for {}: {error}", key.escape_ascii());
         match (encoded.map_err(told), self.checks) {
             (Ok(bytes), _) => {
+                let outline = &|| Shape::of(value).map(|it| it.outline).unwrap_or_default();
                 (self.watcher)(TypeUse {
                     key,
                     value: &bytes,
                     type_name: type_name::<T>(),
-                    is_stored: true,
+                    access: Access::Store { outline },
                 });
                 self.put(key, bytes);
             }

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde::Deserialize;
 
+use super::codec::faithful;
 use super::*;
 
 /// Accepts only a command that is equal to its value, and that it reads back after a write.
@@ -132,6 +133,12 @@ proptest! {
         arrives_or_is_refused(&tree);
         arrives_or_is_refused(&Json(tree));
     }
+
+    #[test]
+    fn untyped_check_takes_the_values_that_come_back(tree in trees()) {
+        let untyped = faithful::encode_for(&tree, Some(faithful::is_readable::<Tree>));
+        prop_assert_eq!(untyped.is_ok(), codec::encode_checked(&tree).is_ok());
+    }
 }
 
 #[test]
@@ -208,6 +215,36 @@ fn load_of_an_unreadable_type_stops_no_node() {
         state.load::<Untagged>("k").unwrap();
     });
     Alone::new(blind).submit(&()).unwrap();
+}
+
+#[test]
+#[should_panic(expected = "#[serde(skip)] on a variant")]
+fn untyped_store_of_a_shifted_variant_is_undone() {
+    let machine = Runs(|state| {
+        let mut all: Vec<Option<Tree>> = state.load("k").unwrap_or_default();
+        all.extend([Some(Tree::Number(1)), Some(Tree::Shifted(Shifted::Debit))]);
+        state.store("k", &all);
+    });
+    Alone::new(machine).submit(&()).unwrap();
+}
+
+#[test]
+fn untyped_store_takes_variants_with_several_names() {
+    types! {
+        enum Named {
+            #[serde(alias = "a", alias = "z")] Aliased,
+            #[serde(rename(serialize = "out"))] Renamed,
+            Plain,
+            #[serde(other)] Other,
+        }
+    }
+    let machine = Runs(|state| {
+        let all = [Named::Aliased, Named::Renamed, Named::Plain, Named::Other];
+        state.load::<[Named; 4]>("k");
+        state.store("k", &all);
+        assert_eq!(state.load("k"), Some(all));
+    });
+    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
 }
 
 #[test]

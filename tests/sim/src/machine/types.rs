@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvd_store::machine::TypeUse;
+use kvd_store::machine::{Access, Outline, TypeUse};
 
 /// The types as which each key has been given each value.
 #[derive(Debug, Default)]
 pub(super) struct Types {
-    stored: BTreeMap<[Vec<u8>; 2], BTreeSet<&'static str>>,
+    stored: BTreeMap<[Vec<u8>; 2], BTreeMap<&'static str, Outline>>,
     /// Stored and loaded types that the user has called the same.
     pub(super) same: BTreeSet<[&'static str; 2]>,
 }
@@ -16,18 +16,29 @@ impl Types {
     /// Returns what is wrong with a use.
     pub(super) fn note(&mut self, used: TypeUse<'_>) -> Option<String> {
         let (place, loaded) = ([used.key, used.value].map(Vec::from), used.type_name);
-        if used.is_stored {
-            self.stored.entry(place).or_default().insert(used.type_name);
-            return None;
-        }
+        let misreads = match used.access {
+            Access::Load { misreads } => misreads,
+            Access::Store { outline } => {
+                let writers = self.stored.entry(place).or_default();
+                writers.entry(used.type_name).or_insert_with(outline);
+                return None;
+            }
+        };
         let all = self.stored.get(&place)?;
         let fits = |stored: &&'static str| {
             *stored == loaded
                 || self.same.contains(&[stored, loaded])
                 || words(stored).eq(words(loaded))
         };
-        let (key, stored) = (used.key.escape_ascii(), all.first()?);
-        (!all.iter().any(fits)).then(|| {
+        let (key, stored) = (used.key.escape_ascii(), all.keys().next()?);
+        if all.values().all(|it| misreads(it, used.value)) {
+            return Some(format!(
+                "\"{key}\" is loaded as {loaded} with other variants or fields than it was stored \
+                 with; look for #[serde(skip)] on a variant, skip_serializing, skip_deserializing, \
+                 or variants that have changed places"
+            ));
+        }
+        (!all.keys().any(fits)).then(|| {
             format!(
                 "\"{key}\" was stored as {stored}, and is loaded as {loaded}; use a typed Key, or \
              Simulation::same_type if both have one encoding"

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use kvd::machine::{Never, State, StateMachine, View};
 use kvd_sim::Simulation;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// Sells seats. Version 2 gives one more to groups from this size on, and says so from 5 on.
 struct Theatre<const VERSION: u32>(u32);
@@ -69,4 +71,61 @@ fn load_as_an_inferred_type_is_found() {
     };
     assert!(report(inferred()).contains("stored as u32, and is loaded as i32"));
     inferred().same_type::<u32, i32>().run();
+}
+
+/// One command stores the value without loading it, and another loads it.
+struct Blind<T>(fn() -> T);
+
+impl<T: Serialize + DeserializeOwned + 'static> StateMachine for Blind<T> {
+    const NAME: &'static str = "blind";
+    type Command = bool;
+    type Answer = ();
+    type Rejection = Never;
+    type Question = ();
+    type Reply = ();
+
+    fn apply(&self, state: &mut State<'_>, stores: bool) -> Result<(), Never> {
+        if stores {
+            state.store("k", &self.0());
+        } else {
+            state.load::<T>("k");
+        }
+        Ok(())
+    }
+
+    fn query(&self, _: &View<'_>, (): ()) {}
+}
+
+fn blind<T: Serialize + DeserializeOwned + 'static>(make: fn() -> T) -> Result<(), String> {
+    let simulation = Simulation::new(move || Blind(make), |random| random.range(0..=1u32) == 0);
+    simulation
+        .runs(1)
+        .try_run()
+        .map(drop)
+        .map_err(|it| it.to_string())
+}
+
+#[test]
+fn type_that_reads_something_else_than_it_writes_is_found() {
+    #[derive(Serialize, Deserialize)]
+    #[expect(dead_code, reason = "the skipped parts only shift the others")]
+    enum Booking {
+        Note(u8, #[serde(skip_serializing)] u8),
+        Opened,
+        #[serde(skip)]
+        Draft,
+        Debit(u8),
+        Credit(u8),
+    }
+    assert_eq!(blind(|| Booking::Opened), Ok(()));
+    assert!(
+        blind(|| Booking::Debit(1))
+            .unwrap_err()
+            .contains("with other variants")
+    );
+    assert!(
+        blind(|| Booking::Note(1, 2))
+            .unwrap_err()
+            .contains("cannot be decoded")
+    );
 }

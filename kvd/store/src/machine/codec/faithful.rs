@@ -16,7 +16,7 @@ const ALTERED: &str = "it would be read back as another value; look for #[serde(
     deserialize_with or from";
 
 /// Checks that bytes are read as a value of this shape.
-pub(crate) type ReadBack = fn(&[u8], Shape) -> Result<(), CodecError>;
+pub(crate) type ReadBack = fn(&[u8], &Shape) -> Result<(), CodecError>;
 
 /// Encodes a value, and checks that it is read back as it is.
 ///
@@ -38,21 +38,28 @@ pub(crate) fn encode_for<T: Serialize + ?Sized>(
         )));
     }
     let bytes = super::encode(value).map_err(|_| refused(NEEDS_LENGTH))?;
-    check.map_or(Ok(()), |check| check(&bytes, shape))?;
+    check.map_or(Ok(()), |check| check(&bytes, &shape))?;
     Ok(bytes)
 }
 
 /// The check for a type that may not implement `Serialize`.
-pub(crate) fn is_readable<T: DeserializeOwned>(bytes: &[u8], _: Shape) -> Result<(), CodecError> {
-    read_back::<T>(bytes).map(drop)
+pub(crate) fn is_readable<T: DeserializeOwned>(
+    bytes: &[u8],
+    shape: &Shape,
+) -> Result<(), CodecError> {
+    read_back::<T>(bytes)?;
+    if shape.outline.is_misread::<T>(bytes) {
+        return Err(refused(ALTERED));
+    }
+    Ok(())
 }
 
 pub(crate) fn is_same<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
-    shape: Shape,
+    shape: &Shape,
 ) -> Result<(), CodecError> {
     match Shape::of(&read_back::<T>(bytes)?) {
-        Ok(read) if read == shape => Ok(()),
+        Ok(read) if read == *shape => Ok(()),
         _ => Err(refused(ALTERED)),
     }
 }

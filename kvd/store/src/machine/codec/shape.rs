@@ -4,16 +4,21 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 use serde::ser::{self, Serialize};
 
+use super::outline::{Group, Outline};
+
 /// The name of a newtype that checks its own content, whose text may differ between equal values.
 pub(crate) const OPAQUE: &str = "$kvd::Opaque";
 
 /// A hash of the names, types and contents of a value. The order of elements does not count,
 /// because that of a `HashSet` differs from one instance to the next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Shape {
     hash: u64,
     /// The first by name of the fields that were left out.
     pub(crate) skipped: Option<&'static str>,
+    pub(crate) outline: Outline,
+    /// The fields that are being added.
+    open: Group,
 }
 
 /// The message of a `Serialize` implementation.
@@ -36,14 +41,26 @@ impl Shape {
         Shape {
             hash: hasher.finish(),
             skipped: None,
+            outline: Outline::default(),
+            open: Group::default(),
         }
+    }
+
+    fn in_variant(mut self, variant: &'static str) -> Shape {
+        self.outline.variants.insert(0, variant);
+        self
+    }
+
+    fn closed(mut self) -> Shape {
+        self.outline.groups.extend(self.open.if_named());
+        self
     }
 
     fn around<T: Serialize + ?Sized>(name: &str, value: &T) -> Outcome {
         let inner = Shape::of(value)?;
         Ok(Shape {
-            skipped: inner.skipped,
-            ..Shape::new((name, inner.hash))
+            hash: Shape::new((name, inner.hash)).hash,
+            ..inner
         })
     }
 
@@ -51,11 +68,20 @@ impl Shape {
         let part = Shape::around(name, value)?;
         self.hash = self.hash.wrapping_add(part.hash);
         self.skip(part.skipped);
+        self.outline.variants.extend(part.outline.variants);
+        self.outline.groups.extend(part.outline.groups);
+        self.open.fields += 1;
         Ok(())
     }
 
     fn skip(&mut self, field: Option<&'static str>) {
         self.skipped = self.skipped.into_iter().chain(field).min();
+    }
+}
+
+impl PartialEq for Shape {
+    fn eq(&self, other: &Shape) -> bool {
+        (self.hash, self.skipped) == (other.hash, other.skipped)
     }
 }
 
@@ -70,6 +96,26 @@ macro_rules! hashed {
     ($($method:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $method(self, $($argument: $type),*) -> Outcome {
             Ok(Shape::new((stringify!($method), $($argument),*)))
+        }
+    )*};
+}
+
+macro_rules! structs {
+    ($($method:ident),*) => {$(
+        fn $method(self, name: &'static str, len: usize) -> Outcome {
+            let open = Group::new(name, None);
+            Ok(Shape { open, ..Shape::new((stringify!($method), name, len)) })
+        }
+    )*};
+}
+
+macro_rules! variants {
+    ($($method:ident($($len:ident)?);)*) => {$(
+        fn $method(
+            self, name: &'static str, index: u32, variant: &'static str, $($len: usize)?
+        ) -> Outcome {
+            let shape = Shape::new((stringify!($method), name, index, variant, $($len)?));
+            Ok(Shape { open: Group::new(name, Some(index)), ..shape.in_variant(variant) })
         }
     )*};
 }
@@ -103,14 +149,17 @@ impl ser::Serializer for Shaper {
         serialize_none();
         serialize_unit();
         serialize_unit_struct(name: &'static str);
-        serialize_unit_variant(name: &'static str, index: u32, variant: &'static str);
         serialize_seq(len: Option<usize>);
         serialize_map(len: Option<usize>);
         serialize_tuple(len: usize);
-        serialize_tuple_struct(name: &'static str, len: usize);
-        serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, len: usize);
-        serialize_struct(name: &'static str, len: usize);
-        serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, len: usize);
+    }
+
+    structs!(serialize_struct, serialize_tuple_struct);
+
+    variants! {
+        serialize_unit_variant();
+        serialize_tuple_variant(len);
+        serialize_struct_variant(len);
     }
 
     fn serialize_f32(self, value: f32) -> Outcome {
@@ -144,7 +193,7 @@ impl ser::Serializer for Shaper {
         variant: &'static str,
         value: &T,
     ) -> Outcome {
-        Shape::around(variant, value)
+        Ok(Shape::around(variant, value)?.in_variant(variant))
     }
 
     fn is_human_readable(&self) -> bool {
@@ -163,7 +212,7 @@ macro_rules! elements {
             })*
 
             fn end(self) -> Outcome {
-                Ok(self)
+                Ok(self.closed())
             }
         }
     )*};
@@ -196,7 +245,7 @@ macro_rules! fields {
             }
 
             fn end(self) -> Outcome {
-                Ok(self)
+                Ok(self.closed())
             }
         }
     )*};
