@@ -126,7 +126,7 @@ struct Endpoint {
     connection: tokio::sync::Mutex<Connection>,
 }
 
-///  Returns the address where it listens.
+/// Starts the endpoint, and returns the address where it listens.
 ///
 /// # Errors
 /// The address is taken, or not one of this machine.

@@ -25,7 +25,8 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
 pub fn text(value: &Value) -> String {
     let text = value.to_string();
     let is_control = |c| matches!(c, '\u{7f}'..='\u{9f}');
-    if !text.contains(is_control) {
+    // Their first bytes in UTF-8 are much quicker to find.
+    if ![0x7f, 0xc2].iter().any(|it| text.as_bytes().contains(it)) {
         return text;
     }
     let escaped = text.chars().map(|c| match is_control(c) {
