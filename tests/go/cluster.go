@@ -18,6 +18,17 @@ const nodes = 3
 
 // connect logs in with a password. The client knows all nodes, and has no certificate.
 func connect(number int, timeout time.Duration) *clientv3.Client {
+	return connectTo(strings.Split(*endpoints, ","), number, timeout)
+}
+
+// logInAtEachNode lets restarted nodes hash the password. Under load that may outlast a lease.
+func logInAtEachNode() {
+	for url := range strings.SplitSeq(*endpoints, ",") {
+		must("close a client", connectTo([]string{url}, 0, patience).Close())
+	}
+}
+
+func connectTo(urls []string, number int, timeout time.Duration) *clientv3.Client {
 	pem, err := os.ReadFile(*caFile)
 	must("read the CA", err)
 	roots := x509.NewCertPool()
@@ -27,7 +38,7 @@ func connect(number int, timeout time.Duration) *clientv3.Client {
 	logging.DisableStacktrace = true
 	user := number % *users
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints:   strings.Split(*endpoints, ","),
+		Endpoints:   urls,
 		TLS:         &tls.Config{RootCAs: roots},
 		Username:    fmt.Sprint("user", user),
 		Password:    fmt.Sprint("password", user),

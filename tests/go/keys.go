@@ -52,11 +52,12 @@ func (k *keys) putInTxn(ctx context.Context, client *clientv3.Client) error {
 }
 
 // putHastily has a deadline that often expires while the put is under way. That is no failure.
-func (k *keys) putHastily(client *clientv3.Client) error {
+// A patient put follows it, or a slow machine would get more writes than it can ever finish.
+func (k *keys) putHastily(ctx context.Context, client *clientv3.Client) error {
 	err := within(rand.N(36*time.Millisecond), func(ctx context.Context) error { return k.put(ctx, client) })
 	if errors.Is(err, context.DeadlineExceeded) {
 		k.expired.Add(1)
-		return nil
+		return k.put(ctx, client)
 	}
 	return err
 }

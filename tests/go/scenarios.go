@@ -35,9 +35,10 @@ func faults() {
 		load.after("kill the leader")
 		load.after("start all nodes")
 	}
+	logInAtEachNode()
 	for _, client := range clients {
 		for range 4 {
-			load.repeat("hasty put", func(context.Context) error { return keys.putHastily(client) })
+			load.repeat("hasty put", func(ctx context.Context) error { return keys.putHastily(ctx, client) })
 		}
 	}
 	for range rounds() {
