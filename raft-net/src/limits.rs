@@ -102,8 +102,9 @@ pub(crate) const CHAIN_BYTES_MIN: usize = 16 << 10;
 /// which takes 64 KiB at most.
 pub(crate) const PACKET_BYTES_MAX: u16 = 6_500;
 
-/// Memory that is allocated at once for reading, in bytes.
-pub(crate) const READ_BYTES: usize = 64 << 10;
+/// Memory that is allocated at once for reading, in bytes. A longer frame of a peer has its memory to
+/// itself.
+pub const READ_BYTES: usize = 64 << 10;
 
 /// With less free room than this, in bytes, a reader allocates new memory.
 pub(crate) const SPARE_BYTES_MIN: usize = 4 << 10;

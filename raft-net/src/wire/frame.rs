@@ -45,8 +45,8 @@ pub enum FrameError {
 
 /// Splits received bytes into frames.
 ///
-/// Memory is allocated as bytes arrive, not because a client has declared a length. A prefix of 4 GiB is
-/// an error, and one of the allowed maximum costs nothing until the bytes are there.
+/// Memory is allocated as bytes arrive, not because a client has declared a length. A prefix of
+/// 4 GiB is an error, and one of the allowed maximum costs nothing until the bytes are there.
 #[derive(Debug)]
 pub struct FrameBuffer {
     bytes: BytesMut,

@@ -51,7 +51,7 @@ const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 /// Received entries stay in the cache of the log, where a short frame would keep the whole receive
 /// buffer alive. A frame above `raft-net`'s `READ_BYTES` has its memory to itself, so this must not
 /// be lower.
-const COPIED_RECORDS_BYTES_MAX: usize = 64 << 10;
+const COPIED_RECORDS_BYTES_MAX: usize = raft_net::limits::READ_BYTES;
 
 /// The command version that a node knows at least, by the protocol that it announces.
 pub fn command_version(protocol: u16) -> u8 {
