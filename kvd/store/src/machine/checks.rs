@@ -1,6 +1,6 @@
 //! Keeps a command from storing what cannot be read back.
 
-use std::any::type_name;
+use std::any::TypeId;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::codec::outline::Outline;
 pub(crate) struct Checks {
     /// `State::store` takes types that cannot be decoded at all, such as `str`. So it learns how
     /// to read a type back from a `load` of the same command.
-    readers: RefCell<BTreeMap<&'static str, ReadBack>>,
+    readers: RefCell<BTreeMap<TypeId, ReadBack>>,
     /// Why the command is undone, whatever else it does.
     pub(crate) refusal: OnceCell<String>,
 }
@@ -34,7 +34,8 @@ pub struct TypeUse<'a> {
 #[derive(Clone, Copy)]
 pub enum Access<'a> {
     Store {
-        outline: &'a dyn Fn() -> Outline,
+        /// An entry that runs without checks has none.
+        outline: Option<&'a Outline>,
     },
     Load {
         misreads: fn(&Outline, &[u8]) -> bool,
@@ -45,11 +46,11 @@ impl Checks {
     pub(super) fn learn<T: DeserializeOwned>(&self) {
         self.readers
             .borrow_mut()
-            .insert(type_name::<T>(), faithful::is_readable::<T>);
+            .insert(typeid::of::<T>(), faithful::is_readable::<T>);
     }
 
     pub(super) fn reader_of<T: ?Sized>(&self) -> Option<ReadBack> {
-        self.readers.borrow().get(type_name::<T>()).copied()
+        self.readers.borrow().get(&typeid::of::<T>()).copied()
     }
 
     pub(super) fn refuse(&self, why: String) {

@@ -3,6 +3,7 @@
 pub(crate) mod faithful;
 pub(crate) mod outline;
 pub(crate) mod shape;
+mod traced;
 
 use kvd_api::wording::counted;
 use serde::Serialize;

@@ -10,7 +10,6 @@ use super::checks::{Access, Checks, TypeUse};
 use super::codec;
 use super::codec::faithful::{self, ReadBack};
 use super::codec::outline::Outline;
-use super::codec::shape::Shape;
 
 /// Keys and values borrowed from the state, in the order of the keys.
 pub(crate) type Items<'a> = Box<dyn DoubleEndedIterator<Item = (&'a [u8], &'a Bytes)> + 'a>;
@@ -115,7 +114,7 @@ impl<'a> View<'a> {
             value,
             type_name: type_name::<T>(),
             access: Access::Load {
-                misreads: Outline::is_misread::<T>,
+                misreads: Outline::seems_misread::<T>,
             },
         });
         let refuse = |error| match self.checks.zip(faithful::fault_of_type::<T>(value)) {
@@ -322,13 +321,13 @@ impl<'a> State<'a> {
         check: Option<ReadBack>,
     ) {
         let encoded = self.checks.map_or_else(
-            || codec::encode(value),
-            |_| faithful::encode_for(value, check),
+            || codec::encode(value).map(|bytes| (bytes, None)),
+            |_| faithful::encode_for(value, check).map(|it| (it.bytes, Some(it.outline))),
         );
         let told = |error| format!("the value for {}: {error}", key.escape_ascii());
         match (encoded.map_err(told), self.checks) {
-            (Ok(bytes), _) => {
-                let outline = &|| Shape::of(value).map(|it| it.outline).unwrap_or_default();
+            (Ok((bytes, outline)), _) => {
+                let outline = outline.as_ref();
                 (self.watcher)(TypeUse {
                     key,
                     value: &bytes,

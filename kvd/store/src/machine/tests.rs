@@ -1,5 +1,6 @@
 //! What a machine writes is read back as it was, or refused.
 
+use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::fmt::Debug;
 
@@ -139,6 +140,14 @@ proptest! {
         let untyped = faithful::encode_for(&tree, Some(faithful::is_readable::<Tree>));
         prop_assert_eq!(untyped.is_ok(), codec::encode_checked(&tree).is_ok());
     }
+
+    #[test]
+    fn checked_bytes_are_those_of_a_release(tree in trees(), rest: (i8, i128, char, f32, bool)) {
+        let value = (tree, rest);
+        if let Ok(bytes) = codec::encode_checked(&value) {
+            prop_assert_eq!(Ok(bytes), codec::encode(&value));
+        }
+    }
 }
 
 #[test]
@@ -245,6 +254,71 @@ fn untyped_store_takes_variants_with_several_names() {
         assert_eq!(state.load("k"), Some(all));
     });
     assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+}
+
+#[test]
+fn untyped_store_serializes_once() {
+    struct Drains(Cell<Vec<u8>>);
+    impl Serialize for Drains {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            serializer.collect_seq(self.0.take())
+        }
+    }
+    let machine = Runs(|state| {
+        state.store("k", &Drains(vec![1, 2].into()));
+        assert_eq!(state.load("k"), Some(vec![1u8, 2]));
+    });
+    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+}
+
+#[test]
+fn untyped_store_takes_an_empty_field_that_is_only_read() {
+    types! { struct Marked { #[serde(skip_serializing)] mark: (), number: u8 } }
+    let machine = Runs(|state| {
+        state.load::<Marked>("k");
+        state.store(
+            "k",
+            &Marked {
+                mark: (),
+                number: 1,
+            },
+        );
+    });
+    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+}
+
+#[test]
+fn untyped_store_tells_types_of_one_name_apart() {
+    let machine = Runs(|state| {
+        {
+            types! { struct Row(u8); }
+            state.load::<Row>("short");
+        }
+        types! { struct Row(u8, u8); }
+        state.store("long", &Row(1, 2));
+    });
+    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+}
+
+#[test]
+fn simulator_sees_what_a_namesake_reads_differently() {
+    types! {
+        struct Row { from: u32, to: u32 }
+        #[serde(rename = "Row")] struct Aliased { #[serde(alias = "z")] from: u32, to: u64 }
+        #[serde(rename = "Row")] struct Swapped { to: u32, from: u32 }
+        #[serde(rename = "Row")] struct Signed { from: i32, to: u32 }
+        enum Side { Debit, Credit }
+        #[serde(rename = "Side")] enum Turned { Credit, Debit }
+    }
+    fn differs<T: DeserializeOwned>(value: &impl Serialize) -> bool {
+        let shape = faithful::encode_for(value, None).unwrap();
+        shape.outline.seems_misread::<T>(&shape.bytes)
+    }
+    let row = Row { from: 1, to: 2 };
+    assert!(!differs::<Aliased>(&row) && differs::<Swapped>(&row) && differs::<Signed>(&row));
+    for side in [Side::Debit, Side::Credit] {
+        assert!(!differs::<Side>(&side) && differs::<Turned>(&side));
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use kvd_store::machine::{Access, Outline, TypeUse};
 /// The types as which each key has been given each value.
 #[derive(Debug, Default)]
 pub(super) struct Types {
-    stored: BTreeMap<[Vec<u8>; 2], BTreeMap<&'static str, Outline>>,
+    stored: BTreeMap<[Vec<u8>; 2], BTreeMap<&'static str, Option<Outline>>>,
     /// Stored and loaded types that the user has called the same.
     pub(super) same: BTreeSet<[&'static str; 2]>,
 }
@@ -20,28 +20,28 @@ impl Types {
             Access::Load { misreads } => misreads,
             Access::Store { outline } => {
                 let writers = self.stored.entry(place).or_default();
-                writers.entry(used.type_name).or_insert_with(outline);
+                writers.insert(used.type_name, outline.cloned());
                 return None;
             }
         };
         let all = self.stored.get(&place)?;
-        let fits = |stored: &&'static str| {
-            *stored == loaded
-                || self.same.contains(&[stored, loaded])
-                || words(stored).eq(words(loaded))
-        };
+        if all.keys().any(|it| self.same.contains(&[it, loaded])) {
+            return None;
+        }
         let (key, stored) = (used.key.escape_ascii(), all.keys().next()?);
-        if all.values().all(|it| misreads(it, used.value)) {
+        if !all.keys().any(|it| words(it).eq(words(loaded))) {
             return Some(format!(
-                "\"{key}\" is loaded as {loaded} with other variants or fields than it was stored \
-                 with; look for #[serde(skip)] on a variant, skip_serializing, skip_deserializing, \
-                 or variants that have changed places"
+                "\"{key}\" was stored as {stored}, and is loaded as {loaded}; use a typed Key, or \
+                 Simulation::same_type if both have one encoding"
             ));
         }
-        (!all.keys().any(fits)).then(|| {
+        let differs = |it: &Option<Outline>| it.as_ref().is_some_and(|it| misreads(it, used.value));
+        all.values().all(differs).then(|| {
             format!(
-                "\"{key}\" was stored as {stored}, and is loaded as {loaded}; use a typed Key, or \
-             Simulation::same_type if both have one encoding"
+                "\"{key}\" is loaded as {loaded} with other variants, fields or signs than it was \
+                 stored with as {stored}; look for #[serde(skip)] on a variant, skip_serializing, \
+                 skip_deserializing or a changed order, or use Simulation::same_type if only names \
+                 differ"
             )
         })
     }
@@ -52,9 +52,14 @@ fn words(name: &str) -> impl Iterator<Item = &str> {
     let pieces = name
         .split_inclusive('[')
         .flat_map(|it| it.split(['<', '>', '(', ')', ']', ',', ';', '&', ' ']));
-    pieces.filter_map(|path| match path.rsplit("::").next()? {
+    let names = pieces.filter_map(|path| path.rsplit("::").next());
+    let names = names.flat_map(|name| match name {
+        "Bytes" | "ByteBuf" => ["Vec", "u8"],
+        other => [other, ""],
+    });
+    names.filter_map(|name| match name {
         "" | "mut" | "'_" | "Box" | "Rc" | "Arc" | "Cow" => None,
-        "String" => Some("str"),
+        "String" | "Path" | "PathBuf" => Some("str"),
         "Vec" | "VecDeque" | "BTreeSet" | "HashSet" => Some("["),
         "HashMap" => Some("BTreeMap"),
         "u16" | "u32" | "u128" | "usize" => Some("u64"),
@@ -76,6 +81,9 @@ mod tests {
     #[test]
     fn types_are_the_same_if_their_encodings_are() {
         assert!(is_same::<[(&str, u32)], Vec<(String, usize)>>());
+        assert!(
+            is_same::<std::path::Path, std::path::PathBuf>() && is_same::<bytes::Bytes, Vec<u8>>()
+        );
         assert!(!is_same::<u32, i32>() && !is_same::<u8, u64>() && !is_same::<[u8; 2], Vec<u8>>());
     }
 }

@@ -49,8 +49,7 @@ pub const CALL_PROTOCOL: u16 = Feature::CALLS.peer as u16;
 const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 
 /// Received entries stay in the cache of the log, where a short frame would keep the whole receive
-/// buffer alive. A frame above `raft-net`'s `READ_BYTES` has its memory to itself, so this must not
-/// be lower.
+/// buffer alive. A longer one has its memory to itself.
 const COPIED_RECORDS_BYTES_MAX: usize = raft_net::limits::READ_BYTES;
 
 /// The command version that a node knows at least, by the protocol that it announces.

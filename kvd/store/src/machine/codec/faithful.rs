@@ -15,50 +15,46 @@ const ALTERED: &str = "it would be read back as another value; look for #[serde(
     variant, skip_serializing, skip_serializing_if, skip_deserializing, serialize_with, \
     deserialize_with or from";
 
-/// Checks that bytes are read as a value of this shape.
-pub(crate) type ReadBack = fn(&[u8], &Shape) -> Result<(), CodecError>;
+/// Checks that an encoded value is read back as it was.
+pub(crate) type ReadBack = fn(&Shape) -> Result<(), CodecError>;
 
 /// Encodes a value, and checks that it is read back as it is.
 ///
 /// # Errors
 /// The encoding cannot carry the value. The message names the attributes that cause this.
 pub fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, CodecError> {
-    encode_for(value, Some(is_same::<T>))
+    encode_for(value, Some(is_same::<T>)).map(|it| it.bytes)
 }
 
 /// Encodes a value without a gap, with the best check that the caller has for its type.
 pub(crate) fn encode_for<T: Serialize + ?Sized>(
     value: &T,
     check: Option<ReadBack>,
-) -> Result<Vec<u8>, CodecError> {
+) -> Result<Shape, CodecError> {
     let shape = Shape::of(value).map_err(refused)?;
     if let Some(field) = shape.skipped {
         return Err(refused(format_args!(
             "#[serde(skip_serializing_if)] on the field {field} needs Json<T>"
         )));
     }
-    let bytes = super::encode(value).map_err(|_| refused(NEEDS_LENGTH))?;
-    check.map_or(Ok(()), |check| check(&bytes, &shape))?;
-    Ok(bytes)
+    if shape.lacks_length {
+        return Err(refused(NEEDS_LENGTH));
+    }
+    check.map_or(Ok(()), |check| check(&shape))?;
+    Ok(shape)
 }
 
 /// The check for a type that may not implement `Serialize`.
-pub(crate) fn is_readable<T: DeserializeOwned>(
-    bytes: &[u8],
-    shape: &Shape,
-) -> Result<(), CodecError> {
-    read_back::<T>(bytes)?;
-    if shape.outline.is_misread::<T>(bytes) {
+pub(crate) fn is_readable<T: DeserializeOwned>(shape: &Shape) -> Result<(), CodecError> {
+    read_back::<T>(&shape.bytes)?;
+    if shape.outline.is_misread::<T>(&shape.bytes) {
         return Err(refused(ALTERED));
     }
     Ok(())
 }
 
-pub(crate) fn is_same<T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
-    shape: &Shape,
-) -> Result<(), CodecError> {
-    match Shape::of(&read_back::<T>(bytes)?) {
+pub(crate) fn is_same<T: Serialize + DeserializeOwned>(shape: &Shape) -> Result<(), CodecError> {
+    match Shape::of(&read_back::<T>(&shape.bytes)?) {
         Ok(read) if read == *shape => Ok(()),
         _ => Err(refused(ALTERED)),
     }

@@ -4,305 +4,108 @@
 //! writes, and not when it reads. So the bytes are decoded twice, by the numbers and by the names
 //! that were written, and the type must choose the same variants both times.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
-use std::fmt;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher as _};
 
-use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
+use serde::de::DeserializeOwned;
 
-type Names = &'static [&'static str];
+use super::traced;
 
-/// The enums and structs of a written value.
+/// Tracing takes more stack than decoding, so a deeper value is only decoded.
+const DEPTH_MAX: usize = 256;
+
+/// The fields or variants that a type reads, in order and with their aliases.
+pub(super) type Names = &'static [&'static str];
+
+/// The enums and structs of a written value. Several types may have one name, hence the sets.
 #[doc(hidden)]
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Outline {
-    /// In the order of the encoding.
-    pub(super) variants: Vec<&'static str>,
-    pub(super) groups: BTreeSet<Group>,
+    pub(super) variants: BTreeMap<Group, BTreeSet<&'static str>>,
+    /// Only fields that take bytes. Those of a tuple have empty names.
+    pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
+    pub(super) signed_numbers: usize,
+    pub(super) depth: usize,
 }
 
-/// The fields of a struct or of a variant. Tuples and sequences have no name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Group {
-    pub(super) name: &'static str,
-    pub(super) variant: Option<u32>,
-    pub(super) fields: usize,
-}
+/// The name of a struct, or that of an enum with the number of a variant.
+pub(super) type Group = (&'static str, Option<u32>);
 
-/// One decoding of a value.
+/// What one decoding of a value has met.
 #[derive(Default)]
-struct Pass {
-    /// The names that replace the next numbers, from the last one.
-    names: Vec<&'static str>,
-    chosen: DefaultHasher,
-    groups: BTreeSet<Group>,
-}
-
-/// Wraps each part of serde's protocol, to reach the types inside a value.
-struct Traced<'a, X> {
-    inner: X,
-    pass: &'a RefCell<Pass>,
-    group: Group,
-    /// The variants of the innermost enum, with their aliases.
-    known: Names,
+pub(super) struct Pass {
+    /// Whether the type is given the written names of variants instead of their numbers.
+    pub(super) by_name: bool,
+    pub(super) chosen_variants: DefaultHasher,
+    /// The calls that have taken bytes.
+    pub(super) reads: usize,
+    pub(super) signed_numbers: usize,
+    has_other_fields: bool,
+    has_other_names: bool,
 }
 
 impl Outline {
     /// Whether `T` decodes the bytes of this value as another one.
     pub(crate) fn is_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
-        let Some(read) = Pass::over::<T>(bytes, &[]) else {
-            return false;
+        self.pass::<T>(bytes, false).is_some_and(|read| {
+            // A type that cannot read names, as a hand-written one may, proves nothing.
+            let differs = |it: Pass| it.chosen_variants.finish() != read.chosen_variants.finish();
+            read.has_other_fields
+                || !self.variants.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
+        })
+    }
+
+    /// Also compares names and signs. A sound type may differ in them, so no node asks this.
+    pub(crate) fn seems_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
+        let differs = |it: Pass| it.has_other_names || it.signed_numbers != self.signed_numbers;
+        self.is_misread::<T>(bytes) || self.pass::<T>(bytes, false).is_some_and(differs)
+    }
+
+    fn pass<T: DeserializeOwned>(&self, bytes: &[u8], by_name: bool) -> Option<Pass> {
+        let pass = Pass {
+            by_name,
+            ..Pass::default()
         };
-        // A type that cannot read names, as a hand-written one may, proves nothing.
-        let differs = |by_name: Pass| by_name.chosen.finish() != read.chosen.finish();
-        read.groups
-            .difference(&self.groups)
-            .any(|it| self.has_namesake(it))
-            || !self.variants.is_empty()
-                && Pass::over::<T>(bytes, &self.variants).is_some_and(differs)
-    }
-
-    fn has_namesake(&self, read: &Group) -> bool {
-        self.groups
-            .iter()
-            .any(|it| (it.name, it.variant) == (read.name, read.variant))
-    }
-}
-
-impl Group {
-    pub(super) fn new(name: &'static str, variant: Option<u32>) -> Group {
-        Group {
-            name,
-            variant,
-            fields: 0,
-        }
-    }
-
-    pub(super) fn if_named(self) -> Option<Group> {
-        (!self.name.is_empty()).then_some(self)
+        (self.depth <= DEPTH_MAX).then(|| traced::decode::<T>(bytes, self, pass))?
     }
 }
 
 impl Pass {
-    fn over<T: DeserializeOwned>(bytes: &[u8], names: &[&'static str]) -> Option<Pass> {
-        let pass = RefCell::new(Pass {
-            names: names.iter().rev().copied().collect(),
-            ..Pass::default()
-        });
-        let traced = Traced {
-            inner: &mut postcard::Deserializer::from_bytes(bytes),
-            pass: &pass,
-            group: Group::default(),
-            known: &[],
-        };
-        T::deserialize(traced).ok()?;
-        Some(pass.into_inner())
-    }
-}
-
-impl<'a, X> Traced<'a, X> {
-    fn wrap<Y>(&self, inner: Y) -> Traced<'a, Y> {
-        Traced {
-            inner,
-            pass: self.pass,
-            group: self.group,
-            known: self.known,
-        }
-    }
-}
-
-/// Methods for values that cannot contain an enum.
-macro_rules! leaves {
-    ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, X::Error> {
-            self.inner.$method(visitor)
-        }
-    )*};
-}
-
-macro_rules! containers {
-    ($($method:ident($($argument:ident: $type:ty),*) $(as $name:expr)?;)*) => {$(
-        fn $method<V>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, X::Error>
-        where
-            V: Visitor<'de>,
-        {
-            let visitor = self.wrap(visitor);
-            $(let visitor = Traced { group: Group::new($name, None), ..visitor };)?
-            self.inner.$method($($argument,)* visitor)
-        }
-    )*};
-}
-
-impl<'de, X: Deserializer<'de>> Deserializer<'de> for Traced<'_, X> {
-    type Error = X::Error;
-
-    leaves! {
-        deserialize_any deserialize_ignored_any deserialize_identifier deserialize_unit
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
-        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
-        deserialize_f32 deserialize_f64 deserialize_bool deserialize_char
-        deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
-    }
-
-    containers! {
-        deserialize_option();
-        deserialize_seq() as "";
-        deserialize_map();
-        deserialize_tuple(len: usize) as "";
-        deserialize_unit_struct(name: &'static str);
-        deserialize_newtype_struct(name: &'static str);
-        deserialize_tuple_struct(name: &'static str, len: usize) as name;
-        deserialize_struct(name: &'static str, fields: Names) as name;
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        name: &'static str,
+    /// Returns the name with which a variant was written, if the type might read it as another one.
+    pub(super) fn note_variant(
+        &mut self,
+        outline: &Outline,
+        group: Group,
         known: Names,
-        visitor: V,
-    ) -> Result<V::Value, X::Error> {
-        let visitor = Traced {
-            known,
-            group: Group::new(name, None),
-            ..self.wrap(visitor)
+    ) -> Option<&'static str> {
+        let written = outline.variants.get(&group)?;
+        let mut shared = written.iter().filter(|it| known.contains(it));
+        let name = shared.next();
+        self.has_other_names |= name.is_none();
+        let is_in_place = name == known.get(group.1? as usize);
+        name.copied()
+            .filter(|_| !is_in_place && shared.next().is_none())
+    }
+
+    pub(super) fn note_fields(
+        &mut self,
+        outline: &Outline,
+        group: Group,
+        known: Names,
+        count: usize,
+    ) {
+        let Some(written) = outline.fields.get(&group) else {
+            return;
         };
-        self.inner.deserialize_enum(name, known, visitor)
-    }
-
-    fn is_human_readable(&self) -> bool {
-        self.inner.is_human_readable()
+        self.has_other_fields |= written.iter().all(|it| it.len() != count);
+        self.has_other_names |= !written.iter().any(|it| are_in_order(it, known));
     }
 }
 
-macro_rules! descents {
-    ($($method:ident($access:ident);)*) => {$(
-        fn $method<A: de::$access<'de>>(self, access: A) -> Result<X::Value, A::Error> {
-            let access = self.wrap(access);
-            self.inner.$method(access)
-        }
-    )*};
-}
-
-impl<'de, X: Visitor<'de>> Visitor<'de> for Traced<'_, X> {
-    type Value = X::Value;
-
-    descents! {
-        visit_some(Deserializer);
-        visit_newtype_struct(Deserializer);
-        visit_map(MapAccess);
-        visit_enum(EnumAccess);
-    }
-
-    fn visit_seq<A: de::SeqAccess<'de>>(self, access: A) -> Result<X::Value, A::Error> {
-        let mut access = self.wrap(access);
-        let value = self.inner.visit_seq(&mut access)?;
-        self.pass
-            .borrow_mut()
-            .groups
-            .extend(access.group.if_named());
-        Ok(value)
-    }
-
-    fn visit_none<E: de::Error>(self) -> Result<X::Value, E> {
-        self.inner.visit_none()
-    }
-
-    fn visit_unit<E: de::Error>(self) -> Result<X::Value, E> {
-        self.inner.visit_unit()
-    }
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.inner.expecting(f)
-    }
-}
-
-impl<'de, X: DeserializeSeed<'de>> DeserializeSeed<'de> for Traced<'_, X> {
-    type Value = X::Value;
-
-    descents! { deserialize(Deserializer); }
-}
-
-impl<'de, X: de::SeqAccess<'de>> de::SeqAccess<'de> for Traced<'_, X> {
-    type Error = X::Error;
-
-    fn next_element_seed<S: DeserializeSeed<'de>>(
-        &mut self,
-        seed: S,
-    ) -> Result<Option<S::Value>, X::Error> {
-        let element = self.inner.next_element_seed(self.wrap(seed))?;
-        self.group.fields += usize::from(element.is_some());
-        Ok(element)
-    }
-
-    fn size_hint(&self) -> Option<usize> {
-        self.inner.size_hint()
-    }
-}
-
-impl<'de, X: de::MapAccess<'de>> de::MapAccess<'de> for Traced<'_, X> {
-    type Error = X::Error;
-
-    fn next_key_seed<S: DeserializeSeed<'de>>(
-        &mut self,
-        seed: S,
-    ) -> Result<Option<S::Value>, X::Error> {
-        self.inner.next_key_seed(self.wrap(seed))
-    }
-
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, X::Error> {
-        self.inner.next_value_seed(self.wrap(seed))
-    }
-
-    fn size_hint(&self) -> Option<usize> {
-        self.inner.size_hint()
-    }
-}
-
-impl<'a, 'de, X: de::EnumAccess<'de>> de::EnumAccess<'de> for Traced<'a, X> {
-    type Error = X::Error;
-    type Variant = Traced<'a, X::Variant>;
-
-    fn variant_seed<S: DeserializeSeed<'de>>(
-        self,
-        seed: S,
-    ) -> Result<(S::Value, Self::Variant), X::Error> {
-        let Traced { pass, known, .. } = self;
-        let (number, inner) = self.inner.variant::<u32>()?;
-        let group = Group::new(self.group.name, Some(number));
-        let name = pass.borrow_mut().names.pop();
-        // A variant may have one name for writing and another for reading.
-        let variant = match name.filter(|it| known.contains(it)) {
-            Some(name) => seed.deserialize(name.into_deserializer()),
-            None => seed.deserialize(IntoDeserializer::<X::Error>::into_deserializer(number)),
-        }?;
-        std::mem::discriminant(&variant).hash(&mut pass.borrow_mut().chosen);
-        Ok((
-            variant,
-            Traced {
-                inner,
-                pass,
-                group,
-                known,
-            },
-        ))
-    }
-}
-
-impl<'de, X: de::VariantAccess<'de>> de::VariantAccess<'de> for Traced<'_, X> {
-    type Error = X::Error;
-
-    containers! {
-        tuple_variant(len: usize);
-        struct_variant(fields: Names);
-    }
-
-    fn unit_variant(self) -> Result<(), X::Error> {
-        self.inner.unit_variant()
-    }
-
-    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, X::Error> {
-        let seed = self.wrap(seed);
-        self.inner.newtype_variant_seed(seed)
-    }
+fn are_in_order(written: &[&str], known: Names) -> bool {
+    let mut rest = known.iter();
+    known.is_empty()
+        || written
+            .iter()
+            .all(|name| name.is_empty() || rest.any(|it| it == name))
 }

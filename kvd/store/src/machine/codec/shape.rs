@@ -1,7 +1,10 @@
-//! Compares values without `PartialEq`, by what they tell a serializer.
+//! Encodes a value, and notes what it tells the serializer, to compare values without `PartialEq`.
+//!
+//! Both happen in one pass, because a value that drains an iterator can be serialized only once.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
+use postcard::ser_flavors::Flavor;
 use serde::ser::{self, Serialize};
 
 use super::outline::{Group, Outline};
@@ -9,16 +12,19 @@ use super::outline::{Group, Outline};
 /// The name of a newtype that checks its own content, whose text may differ between equal values.
 pub(crate) const OPAQUE: &str = "$kvd::Opaque";
 
-/// A hash of the names, types and contents of a value. The order of elements does not count,
-/// because that of a `HashSet` differs from one instance to the next.
-#[derive(Debug)]
+/// An encoded value, with a hash of its names, types and contents. The order of elements does not
+/// count, because that of a `HashSet` differs from one instance to the next.
+#[derive(Debug, Default)]
 pub(crate) struct Shape {
     hash: u64,
+    pub(crate) bytes: Vec<u8>,
+    /// Whether postcard has refused a sequence or map. The hash is still valid.
+    pub(crate) lacks_length: bool,
     /// The first by name of the fields that were left out.
     pub(crate) skipped: Option<&'static str>,
     pub(crate) outline: Outline,
-    /// The fields that are being added.
-    open: Group,
+    /// The level of the part that is being written.
+    depth: usize,
 }
 
 /// The message of a `Serialize` implementation.
@@ -26,57 +32,73 @@ pub(crate) struct Shape {
 #[error("{0}")]
 pub(crate) struct Failed(String);
 
-type Outcome<T = Shape> = Result<T, Failed>;
+type Outcome<T = u64> = Result<T, Failed>;
 
-struct Shaper;
+/// A struct, variant or collection whose parts are being written.
+pub(crate) struct Compound<'a> {
+    shape: &'a mut Shape,
+    hash: u64,
+    group: Option<Group>,
+    fields: Vec<&'static str>,
+}
+
+struct Output<'a>(&'a mut Vec<u8>);
 
 impl Shape {
-    pub(crate) fn of<T: Serialize + ?Sized>(value: &T) -> Outcome {
-        value.serialize(Shaper)
+    pub(crate) fn of<T: Serialize + ?Sized>(value: &T) -> Outcome<Shape> {
+        let mut shape = Shape::default();
+        shape.hash = value.serialize(&mut shape)?;
+        Ok(shape)
     }
 
-    fn new(content: impl Hash) -> Shape {
-        let mut hasher = DefaultHasher::new();
-        content.hash(&mut hasher);
-        Shape {
-            hash: hasher.finish(),
-            skipped: None,
-            outline: Outline::default(),
-            open: Group::default(),
+    fn write(&mut self, call: impl FnOnce(&mut postcard::Serializer<Output<'_>>) -> bool) {
+        let output = Output(&mut self.bytes);
+        self.lacks_length |= !call(&mut postcard::Serializer { output });
+    }
+
+    fn part<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Outcome {
+        self.depth += 1;
+        self.outline.depth = self.outline.depth.max(self.depth);
+        let inner = value.serialize(&mut *self)?;
+        self.depth -= 1;
+        Ok(hash_of((name, inner)))
+    }
+
+    fn open(&mut self, hash: u64, group: Option<Group>) -> Compound<'_> {
+        Compound {
+            shape: self,
+            hash,
+            group,
+            fields: Vec::new(),
         }
     }
+}
 
-    fn in_variant(mut self, variant: &'static str) -> Shape {
-        self.outline.variants.insert(0, variant);
-        self
-    }
-
-    fn closed(mut self) -> Shape {
-        self.outline.groups.extend(self.open.if_named());
-        self
-    }
-
-    fn around<T: Serialize + ?Sized>(name: &str, value: &T) -> Outcome {
-        let inner = Shape::of(value)?;
-        Ok(Shape {
-            hash: Shape::new((name, inner.hash)).hash,
-            ..inner
-        })
-    }
-
-    fn add<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Outcome<()> {
-        let part = Shape::around(name, value)?;
-        self.hash = self.hash.wrapping_add(part.hash);
-        self.skip(part.skipped);
-        self.outline.variants.extend(part.outline.variants);
-        self.outline.groups.extend(part.outline.groups);
-        self.open.fields += 1;
+impl Compound<'_> {
+    fn add<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Outcome<()> {
+        let before = self.shape.bytes.len();
+        self.hash = self.hash.wrapping_add(self.shape.part(name, value)?);
+        if self.group.is_some() && self.shape.bytes.len() > before {
+            self.fields.push(name);
+        }
         Ok(())
     }
 
-    fn skip(&mut self, field: Option<&'static str>) {
-        self.skipped = self.skipped.into_iter().chain(field).min();
+    fn close(self) -> u64 {
+        if let Some(group) = self.group {
+            let written = self.shape.outline.fields.entry(group).or_default();
+            written.insert(self.fields);
+        }
+        self.hash
     }
+}
+
+/// Not inlined, to keep the hasher out of the stack frames of a recursive type.
+#[inline(never)]
+fn hash_of(content: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    content.hash(&mut hasher);
+    hasher.finish()
 }
 
 impl PartialEq for Shape {
@@ -91,87 +113,117 @@ impl ser::Error for Failed {
     }
 }
 
-/// Methods whose name and arguments are the whole shape, or its beginning.
-macro_rules! hashed {
-    ($($method:ident($($argument:ident: $type:ty),*);)*) => {$(
-        fn $method(self, $($argument: $type),*) -> Outcome {
-            Ok(Shape::new((stringify!($method), $($argument),*)))
+impl Flavor for Output<'_> {
+    type Output = ();
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+macro_rules! leaves {
+    (signed: $signed:literal; $($method:ident($($value:ident: $type:ty $(as $bits:ident)?)?);)*) => {$(
+        fn $method(self, $($value: $type)?) -> Outcome {
+            self.write(|it| it.$method($($value)?).is_ok());
+            self.outline.signed_numbers += usize::from($signed);
+            Ok(hash_of((stringify!($method), $($value$(.$bits())?)?)))
         }
     )*};
 }
 
-macro_rules! structs {
-    ($($method:ident),*) => {$(
-        fn $method(self, name: &'static str, len: usize) -> Outcome {
-            let open = Group::new(name, None);
-            Ok(Shape { open, ..Shape::new((stringify!($method), name, len)) })
+macro_rules! compounds {
+    ($($method:ident($($argument:ident: $type:ty),*) as $group:expr;)*) => {$(
+        fn $method(self, $($argument: $type),*) -> Outcome<Compound<'a>> {
+            self.write(|it| it.$method($($argument),*).is_ok());
+            Ok(self.open(hash_of((stringify!($method), $($argument),*)), $group))
         }
     )*};
 }
 
 macro_rules! variants {
-    ($($method:ident($($len:ident)?);)*) => {$(
+    ($($method:ident),*) => {$(
         fn $method(
-            self, name: &'static str, index: u32, variant: &'static str, $($len: usize)?
-        ) -> Outcome {
-            let shape = Shape::new((stringify!($method), name, index, variant, $($len)?));
-            Ok(Shape { open: Group::new(name, Some(index)), ..shape.in_variant(variant) })
+            self, name: &'static str, index: u32, variant: &'static str, _: usize
+        ) -> Outcome<Compound<'a>> {
+            let hash = self.serialize_unit_variant(name, index, variant)?;
+            Ok(self.open(hash, Some((name, Some(index)))))
         }
     )*};
 }
 
-impl ser::Serializer for Shaper {
-    type Ok = Shape;
+impl<'a> ser::Serializer for &'a mut Shape {
+    type Ok = u64;
     type Error = Failed;
-    type SerializeSeq = Shape;
-    type SerializeTuple = Shape;
-    type SerializeTupleStruct = Shape;
-    type SerializeTupleVariant = Shape;
-    type SerializeMap = Shape;
-    type SerializeStruct = Shape;
-    type SerializeStructVariant = Shape;
+    type SerializeSeq = Compound<'a>;
+    type SerializeTuple = Compound<'a>;
+    type SerializeTupleStruct = Compound<'a>;
+    type SerializeTupleVariant = Compound<'a>;
+    type SerializeMap = Compound<'a>;
+    type SerializeStruct = Compound<'a>;
+    type SerializeStructVariant = Compound<'a>;
 
-    hashed! {
-        serialize_bool(value: bool);
+    leaves! {
+        signed: true;
         serialize_i8(value: i8);
         serialize_i16(value: i16);
         serialize_i32(value: i32);
         serialize_i64(value: i64);
         serialize_i128(value: i128);
+    }
+
+    leaves! {
+        signed: false;
+        serialize_bool(value: bool);
         serialize_u8(value: u8);
         serialize_u16(value: u16);
         serialize_u32(value: u32);
         serialize_u64(value: u64);
         serialize_u128(value: u128);
+        serialize_f32(value: f32 as to_bits);
+        serialize_f64(value: f64 as to_bits);
         serialize_char(value: char);
         serialize_str(value: &str);
         serialize_bytes(value: &[u8]);
         serialize_none();
         serialize_unit();
         serialize_unit_struct(name: &'static str);
-        serialize_seq(len: Option<usize>);
-        serialize_map(len: Option<usize>);
-        serialize_tuple(len: usize);
     }
 
-    structs!(serialize_struct, serialize_tuple_struct);
-
-    variants! {
-        serialize_unit_variant();
-        serialize_tuple_variant(len);
-        serialize_struct_variant(len);
+    compounds! {
+        serialize_seq(len: Option<usize>) as None;
+        serialize_map(len: Option<usize>) as None;
+        serialize_tuple(len: usize) as None;
+        serialize_struct(name: &'static str, len: usize) as Some((name, None));
+        serialize_tuple_struct(name: &'static str, len: usize) as Some((name, None));
     }
 
-    fn serialize_f32(self, value: f32) -> Outcome {
-        Ok(Shape::new(("f32", value.to_bits())))
-    }
+    variants!(serialize_tuple_variant, serialize_struct_variant);
 
-    fn serialize_f64(self, value: f64) -> Outcome {
-        Ok(Shape::new(("f64", value.to_bits())))
+    /// Every kind of variant begins like this one.
+    fn serialize_unit_variant(
+        self,
+        name: &'static str,
+        index: u32,
+        variant: &'static str,
+    ) -> Outcome {
+        self.write(|it| it.serialize_unit_variant(name, index, variant).is_ok());
+        let written = self.outline.variants.entry((name, Some(index)));
+        written.or_default().insert(variant);
+        Ok(hash_of((name, index, variant)))
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Outcome {
-        Shape::around("Some", value)
+        self.write(|it| it.serialize_some(&()).is_ok());
+        self.part("Some", value)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -179,21 +231,19 @@ impl ser::Serializer for Shaper {
         name: &'static str,
         value: &T,
     ) -> Outcome {
-        if name == OPAQUE {
-            Ok(Shape::new(name))
-        } else {
-            Shape::around(name, value)
-        }
+        let hash = self.part(name, value)?;
+        Ok(if name == OPAQUE { hash_of(name) } else { hash })
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _: &'static str,
-        _: u32,
+        name: &'static str,
+        index: u32,
         variant: &'static str,
         value: &T,
     ) -> Outcome {
-        Ok(Shape::around(variant, value)?.in_variant(variant))
+        self.serialize_unit_variant(name, index, variant)?;
+        self.part(variant, value)
     }
 
     fn is_human_readable(&self) -> bool {
@@ -202,34 +252,34 @@ impl ser::Serializer for Shaper {
 }
 
 macro_rules! elements {
-    ($($compound:ident: $($method:ident),*;)*) => {$(
-        impl ser::$compound for Shape {
-            type Ok = Shape;
+    ($($compound:ident: $($method:ident as $name:literal),*;)*) => {$(
+        impl ser::$compound for Compound<'_> {
+            type Ok = u64;
             type Error = Failed;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
-                self.add(stringify!($method), value)
+                self.add($name, value)
             })*
 
             fn end(self) -> Outcome {
-                Ok(self.closed())
+                Ok(self.close())
             }
         }
     )*};
 }
 
 elements! {
-    SerializeSeq: serialize_element;
-    SerializeTuple: serialize_element;
-    SerializeTupleStruct: serialize_field;
-    SerializeTupleVariant: serialize_field;
-    SerializeMap: serialize_key, serialize_value;
+    SerializeSeq: serialize_element as "";
+    SerializeTuple: serialize_element as "";
+    SerializeTupleStruct: serialize_field as "";
+    SerializeTupleVariant: serialize_field as "";
+    SerializeMap: serialize_key as "key", serialize_value as "value";
 }
 
 macro_rules! fields {
     ($($compound:ident),*) => {$(
-        impl ser::$compound for Shape {
-            type Ok = Shape;
+        impl ser::$compound for Compound<'_> {
+            type Ok = u64;
             type Error = Failed;
 
             fn serialize_field<T>(&mut self, name: &'static str, value: &T) -> Outcome<()>
@@ -240,12 +290,12 @@ macro_rules! fields {
             }
 
             fn skip_field(&mut self, name: &'static str) -> Outcome<()> {
-                self.skip(Some(name));
+                self.shape.skipped = self.shape.skipped.into_iter().chain([name]).min();
                 Ok(())
             }
 
             fn end(self) -> Outcome {
-                Ok(self.closed())
+                Ok(self.close())
             }
         }
     )*};
