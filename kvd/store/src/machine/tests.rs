@@ -257,6 +257,45 @@ fn untyped_store_takes_variants_with_several_names() {
 }
 
 #[test]
+fn shifted_variant_is_found_behind_an_alias_and_in_another_case() {
+    types! {
+        #[expect(dead_code, reason = "it shifts the numbers of the other variants")]
+        #[serde(rename_all(serialize = "lowercase"))]
+        enum Order { #[serde(alias = "Created")] New, #[serde(skip)] Draft, Paid, Refunded }
+    }
+    let is_taken = |it| faithful::encode_for(&it, Some(faithful::is_readable::<Order>)).is_ok();
+    assert!(is_taken(Order::New) && !is_taken(Order::Paid));
+}
+
+#[test]
+fn tagged_struct_is_refused_without_a_decoder() {
+    types! {
+        #[serde(tag = "type")] struct Event { number: u8 }
+        struct User { name: String }
+    }
+    let error = faithful::encode_for(&Event { number: 1 }, None).unwrap_err();
+    assert!(error.to_string().contains("(tag)"), "{error}");
+    assert!(
+        faithful::encode_for(
+            &User {
+                name: "User".into()
+            },
+            None
+        )
+        .is_ok()
+    );
+}
+
+#[test]
+fn deep_value_is_checked_without_overflowing_the_stack() {
+    types! { struct Link(Option<Box<Link>>, Shifted); }
+    let last = Link(None, Shifted::Debit);
+    let list = (0..8_000).fold(last, |next, _| Link(Some(next.into()), Shifted::Debit));
+    let shape = faithful::encode_for(&list, None).unwrap();
+    assert!(shape.outline.is_misread::<Link>(&shape.bytes));
+}
+
+#[test]
 fn untyped_store_serializes_once() {
     struct Drains(Cell<Vec<u8>>);
     impl Serialize for Drains {
@@ -307,6 +346,9 @@ fn simulator_sees_what_a_namesake_reads_differently() {
         #[serde(rename = "Row")] struct Aliased { #[serde(alias = "z")] from: u32, to: u64 }
         #[serde(rename = "Row")] struct Swapped { to: u32, from: u32 }
         #[serde(rename = "Row")] struct Signed { from: i32, to: u32 }
+        #[serde(rename = "Row")] struct Moved { from: u32, to: i32 }
+        #[serde(rename = "Row")] struct Short { from: i8, to: u32 }
+        #[serde(rename_all(serialize = "camelCase"))] struct Camel { two_words: u8 }
         enum Side { Debit, Credit }
         #[serde(rename = "Side")] enum Turned { Credit, Debit }
     }
@@ -316,6 +358,9 @@ fn simulator_sees_what_a_namesake_reads_differently() {
     }
     let row = Row { from: 1, to: 2 };
     assert!(!differs::<Aliased>(&row) && differs::<Swapped>(&row) && differs::<Signed>(&row));
+    let signed = Signed { from: 1, to: 2 };
+    assert!(differs::<Moved>(&signed) && differs::<Short>(&signed));
+    assert!(!differs::<Camel>(&Camel { two_words: 1 }));
     for side in [Side::Debit, Side::Credit] {
         assert!(!differs::<Side>(&side) && differs::<Turned>(&side));
     }

@@ -40,8 +40,11 @@ pub(crate) fn encode_for<T: Serialize + ?Sized>(
     if shape.lacks_length {
         return Err(refused(NEEDS_LENGTH));
     }
-    check.map_or(Ok(()), |check| check(&shape))?;
-    Ok(shape)
+    match check.map(|check| check(&shape)) {
+        None | Some(Err(_)) if shape.has_tag => Err(refused(NEEDS_NAMES)),
+        Some(Err(error)) => Err(error),
+        None | Some(Ok(())) => Ok(shape),
+    }
 }
 
 /// The check for a type that may not implement `Serialize`.

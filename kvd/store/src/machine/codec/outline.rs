@@ -11,9 +11,6 @@ use serde::de::DeserializeOwned;
 
 use super::traced;
 
-/// Tracing takes more stack than decoding, so a deeper value is only decoded.
-const DEPTH_MAX: usize = 256;
-
 /// The fields or variants that a type reads, in order and with their aliases.
 pub(super) type Names = &'static [&'static str];
 
@@ -24,12 +21,15 @@ pub struct Outline {
     pub(super) variants: BTreeMap<Group, BTreeSet<&'static str>>,
     /// Only fields that take bytes. Those of a tuple have empty names.
     pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
-    pub(super) signed_numbers: usize,
-    pub(super) depth: usize,
+    pub(super) numbers: Numbers,
 }
 
 /// The name of a struct, or that of an enum with the number of a variant.
 pub(super) type Group = (&'static str, Option<u32>);
+
+/// A hash of the encodings of the integers in a value, in their order.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Numbers(u64);
 
 /// What one decoding of a value has met.
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub(super) struct Pass {
     pub(super) chosen_variants: DefaultHasher,
     /// The calls that have taken bytes.
     pub(super) reads: usize,
-    pub(super) signed_numbers: usize,
+    pub(super) numbers: Numbers,
     has_other_fields: bool,
     has_other_names: bool,
 }
@@ -57,7 +57,7 @@ impl Outline {
 
     /// Also compares names and signs. A sound type may differ in them, so no node asks this.
     pub(crate) fn seems_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
-        let differs = |it: Pass| it.has_other_names || it.signed_numbers != self.signed_numbers;
+        let differs = |it: Pass| it.has_other_names || it.numbers != self.numbers;
         self.is_misread::<T>(bytes) || self.pass::<T>(bytes, false).is_some_and(differs)
     }
 
@@ -66,12 +66,26 @@ impl Outline {
             by_name,
             ..Pass::default()
         };
-        (self.depth <= DEPTH_MAX).then(|| traced::decode::<T>(bytes, self, pass))?
+        traced::decode::<T>(bytes, self, pass)
+    }
+}
+
+impl Numbers {
+    /// Takes the name of a method of serde. A `u8` does not count, because it may be part of bytes.
+    #[inline]
+    pub(super) fn note(&mut self, method: &str) {
+        let encoding = match method.as_bytes() {
+            [.., b'i', b'8'] => 1,
+            [.., b'i', b'1'..=b'6', _] | [.., b'i', b'1', _, _] => 2,
+            [.., b'u', b'1'..=b'6', _] | [.., b'u', b'1', _, _] => 3,
+            _ => return,
+        };
+        self.0 = self.0.wrapping_mul(31).wrapping_add(encoding);
     }
 }
 
 impl Pass {
-    /// Returns the name with which a variant was written, if the type might read it as another one.
+    /// Returns the name with which a variant was written, if that is certain and the type knows it.
     pub(super) fn note_variant(
         &mut self,
         outline: &Outline,
@@ -79,12 +93,10 @@ impl Pass {
         known: Names,
     ) -> Option<&'static str> {
         let written = outline.variants.get(&group)?;
-        let mut shared = written.iter().filter(|it| known.contains(it));
+        let mut shared = written.iter().filter_map(|it| name_among(known, it));
         let name = shared.next();
         self.has_other_names |= name.is_none();
-        let is_in_place = name == known.get(group.1? as usize);
-        name.copied()
-            .filter(|_| !is_in_place && shared.next().is_none())
+        name.filter(|_| shared.next().is_none())
     }
 
     pub(super) fn note_fields(
@@ -104,8 +116,16 @@ impl Pass {
 
 fn are_in_order(written: &[&str], known: Names) -> bool {
     let mut rest = known.iter();
-    known.is_empty()
-        || written
-            .iter()
-            .all(|name| name.is_empty() || rest.any(|it| it == name))
+    let mut follows = |name| name_among(known, name).is_some_and(|name| rest.any(|it| *it == name));
+    known.is_empty() || written.iter().all(|name| name.is_empty() || follows(name))
+}
+
+/// With `rename_all(serialize = ..)`, a name is written in another case than it is read.
+fn name_among(known: Names, written: &str) -> Option<&'static str> {
+    let letters = |name: &str| name.replace(['_', '-'], "").to_ascii_lowercase();
+    let mut similar = known.iter().filter(|it| letters(it) == letters(written));
+    let equal = known.iter().find(|it| **it == written);
+    equal
+        .or_else(|| similar.next().filter(|_| similar.next().is_none()))
+        .copied()
 }

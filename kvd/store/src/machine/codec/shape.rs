@@ -23,8 +23,8 @@ pub(crate) struct Shape {
     /// The first by name of the fields that were left out.
     pub(crate) skipped: Option<&'static str>,
     pub(crate) outline: Outline,
-    /// The level of the part that is being written.
-    depth: usize,
+    /// Whether a struct begins with its own name, as `#[serde(tag)]` writes it.
+    pub(crate) has_tag: bool,
 }
 
 /// The message of a `Serialize` implementation.
@@ -57,10 +57,7 @@ impl Shape {
     }
 
     fn part<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Outcome {
-        self.depth += 1;
-        self.outline.depth = self.outline.depth.max(self.depth);
-        let inner = value.serialize(&mut *self)?;
-        self.depth -= 1;
+        let inner = super::with_stack(|| value.serialize(self))?;
         Ok(hash_of((name, inner)))
     }
 
@@ -78,7 +75,13 @@ impl Compound<'_> {
     fn add<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Outcome<()> {
         let before = self.shape.bytes.len();
         self.hash = self.hash.wrapping_add(self.shape.part(name, value)?);
-        if self.group.is_some() && self.shape.bytes.len() > before {
+        if let Some((own_name, _)) = self.group
+            && self.shape.bytes.len() > before
+        {
+            // No derived field is a plain `str`. The first byte is its length.
+            self.shape.has_tag |= self.fields.is_empty()
+                && typeid::of::<T>() == typeid::of::<str>()
+                && self.shape.bytes[before + 1..] == *own_name.as_bytes();
             self.fields.push(name);
         }
         Ok(())
@@ -93,8 +96,6 @@ impl Compound<'_> {
     }
 }
 
-/// Not inlined, to keep the hasher out of the stack frames of a recursive type.
-#[inline(never)]
 fn hash_of(content: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     content.hash(&mut hasher);
@@ -131,10 +132,10 @@ impl Flavor for Output<'_> {
 }
 
 macro_rules! leaves {
-    (signed: $signed:literal; $($method:ident($($value:ident: $type:ty $(as $bits:ident)?)?);)*) => {$(
+    ($($method:ident($($value:ident: $type:ty $(as $bits:ident)?)?);)*) => {$(
         fn $method(self, $($value: $type)?) -> Outcome {
             self.write(|it| it.$method($($value)?).is_ok());
-            self.outline.signed_numbers += usize::from($signed);
+            self.outline.numbers.note(stringify!($method));
             Ok(hash_of((stringify!($method), $($value$(.$bits())?)?)))
         }
     )*};
@@ -172,16 +173,11 @@ impl<'a> ser::Serializer for &'a mut Shape {
     type SerializeStructVariant = Compound<'a>;
 
     leaves! {
-        signed: true;
         serialize_i8(value: i8);
         serialize_i16(value: i16);
         serialize_i32(value: i32);
         serialize_i64(value: i64);
         serialize_i128(value: i128);
-    }
-
-    leaves! {
-        signed: false;
         serialize_bool(value: bool);
         serialize_u8(value: u8);
         serialize_u16(value: u16);

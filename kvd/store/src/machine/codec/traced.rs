@@ -53,10 +53,10 @@ impl<'a, X> Traced<'a, X> {
 
 /// Methods for values that take bytes and contain no other value.
 macro_rules! leaves {
-    (signed: $signed:literal; $($method:ident)*) => {$(
+    ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, X::Error> {
             self.at.pass.borrow_mut().reads += 1;
-            self.at.pass.borrow_mut().signed_numbers += usize::from($signed);
+            self.at.pass.borrow_mut().numbers.note(stringify!($method));
             self.inner.$method(visitor)
         }
     )*};
@@ -73,7 +73,7 @@ macro_rules! containers {
         {
             self.at.pass.borrow_mut().reads += usize::from($head);
             let at = Place { $(group: ($name, None),)? known: $known, fields: 0, ..self.at };
-            self.inner.$method($($argument,)* Traced { inner: visitor, at })
+            super::with_stack(|| self.inner.$method($($argument,)* Traced { inner: visitor, at }))
         }
     )*};
 }
@@ -82,12 +82,7 @@ impl<'de, X: Deserializer<'de>> Deserializer<'de> for Traced<'_, X> {
     type Error = X::Error;
 
     leaves! {
-        signed: true;
         deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
-    }
-
-    leaves! {
-        signed: false;
         deserialize_any deserialize_ignored_any deserialize_identifier
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_f32 deserialize_f64 deserialize_bool deserialize_char
