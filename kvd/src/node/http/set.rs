@@ -90,7 +90,7 @@ pub(super) async fn set(
     if key.is_empty() {
         return Err("the path lacks a key".to_owned().into());
     }
-    let Ok(value) = value_of(&headers, body) else {
+    let Ok(value) = value_of(&headers, body).await else {
         let hint =
             "send the value itself, as curl --data-binary @FILE does, and not a multipart form\n";
         return Ok((StatusCode::UNSUPPORTED_MEDIA_TYPE, hint).into_response());

@@ -3,8 +3,6 @@
 //! `curl -d` declares every body as a form. Only a form whose single field is `value` is treated as
 //! one; any other body is the value as it stands.
 
-use std::borrow::Cow;
-
 use axum::body::Bytes;
 use axum::http::{HeaderMap, header};
 use percent_encoding::percent_decode;
@@ -13,12 +11,15 @@ const FORM: &str = "application/x-www-form-urlencoded";
 const MULTIPART: &str = "multipart/";
 const FIELD: &[u8] = b"value=";
 
+/// The part of a form that is decoded between two turns of the other tasks.
+const SLICE_BYTES: usize = 64 << 10;
+
 /// The body is a multipart form. Its text is not the value, and parsing it is not supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct IsMultipart;
 
 /// The value in a body.
-pub(super) fn value_of(headers: &HeaderMap, body: Bytes) -> Result<Bytes, IsMultipart> {
+pub(super) async fn value_of(headers: &HeaderMap, body: Bytes) -> Result<Bytes, IsMultipart> {
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.map_or(&[][..], |kind| kind.as_bytes());
     let begins_with = |prefix: &str| {
@@ -30,19 +31,34 @@ pub(super) fn value_of(headers: &HeaderMap, body: Bytes) -> Result<Bytes, IsMult
     }
     let field = body.strip_prefix(FIELD).filter(|_| begins_with(FORM));
     Ok(match field {
-        Some(text) if !text.contains(&b'&') => decode(text).into(),
+        Some(text) if !text.contains(&b'&') => decode(body.into()).await.into(),
         Some(_) | None => body,
     })
 }
 
-/// Decodes a form field. The result is bytes and not text: `%FF` is the byte 255.
-fn decode(text: &[u8]) -> Vec<u8> {
-    let spaces: Vec<u8> = text
-        .iter()
-        .map(|byte| if *byte == b'+' { b' ' } else { *byte })
-        .collect();
-    let decoded: Cow<'_, [u8]> = percent_decode(&spaces).into();
-    decoded.into_owned()
+/// Decodes the field of a form. The result is bytes and not text: `%FF` is the byte 255.
+///
+/// A long form must not delay heartbeats, so many may be under way. Each is decoded in place.
+async fn decode(mut form: Vec<u8>) -> Vec<u8> {
+    let (mut read, mut written) = (FIELD.len(), 0);
+    while read < form.len() {
+        let mut end = form.len().min(read + SLICE_BYTES);
+        if end < form.len() {
+            // An escape stays in one slice.
+            end = (end - 2..end).find(|&at| form[at] == b'%').unwrap_or(end);
+            tokio::task::yield_now().await;
+        }
+        let slice = &mut form[read..end];
+        for plus in slice.iter_mut().filter(|byte| **byte == b'+') {
+            *plus = b' ';
+        }
+        let decoded: Vec<u8> = percent_decode(slice).collect();
+        form[written..][..decoded.len()].copy_from_slice(&decoded);
+        (read, written) = (end, written + decoded.len());
+    }
+    form.truncate(written);
+    form.shrink_to_fit();
+    form
 }
 
 #[cfg(test)]
@@ -54,7 +70,20 @@ mod tests {
         if !kind.is_empty() {
             headers.insert(header::CONTENT_TYPE, kind.parse().expect("a header"));
         }
-        value_of(&headers, Bytes::from_static(body)).map(|value| value.to_vec())
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        let finding = value_of(&headers, Bytes::from_static(body));
+        runtime.expect("a runtime").block_on(finding).map(Vec::from)
+    }
+
+    #[tokio::test]
+    async fn long_form_lets_other_tasks_run_and_splits_no_escape() {
+        for shift in 0..6 {
+            let start = b"x".repeat(shift);
+            let form = [FIELD, &start, &b"%%2B+".repeat(SLICE_BYTES)].concat();
+            let other = tokio::spawn(async {});
+            assert!(decode(form).await == [start, b"%+ ".repeat(SLICE_BYTES)].concat());
+            assert!(other.is_finished());
+        }
     }
 
     #[test]
