@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use kvd_api::cause::Limit;
+use kvd_api::cause::{Cause, Limit};
 use kvd_api::command::{Command, Custom, KeyRange, RangeQuery, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::history::WatchQuery;
@@ -560,6 +560,8 @@ impl Requests {
             Refusal::SequenceGap | Refusal::CommandCorrupt => Step::Later,
             Refusal::Overloaded { .. } if may_move => Step::Elsewhere,
             _ if refusal.is_out_of_memory() => self.give_up(ticket, open, refusal),
+            // Only the time of this attempt has run out, not that of the call.
+            _ if refusal.cause() == Some(Cause::Overloaded(Limit::ForwardedBytes)) => Step::Later,
             // After an open attempt, only another one can tell the outcome.
             Refusal::Overloaded { .. } if self.retry_overloaded || open => Step::Later,
             // The change that is under way may be the open attempt.

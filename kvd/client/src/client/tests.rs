@@ -469,6 +469,16 @@ async fn overload_is_a_refusal_unless_the_caller_has_patience() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn write_that_has_not_had_its_turn_at_a_follower_is_sent_again() {
+    let script = |_: &str, request: &RequestFrame, seen: &mut Seen| match seen.writes.len() {
+        1..3 => refuse(kvd_api::cause::Limit::ForwardedBytes.overloaded(1)),
+        _ => done(request),
+    };
+    let (client, _) = nodes(&["n1"], script).client(&["n1"], |_| {});
+    client.write(put("a")).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_named_write_uses_the_callers_name_and_the_first_number() {
     let (client, seen) = nodes(&["n1"], |_, request, _| done(request)).client(&["n1"], |_| {});
     client.write(put("a")).await.unwrap();
