@@ -219,10 +219,16 @@ impl Logins {
             return Ok(owner);
         }
         // The user may have got its password a moment ago, through another node.
-        match self.catch_up().await {
-            Ok(rights) => self.owner(&token, &rights, time_ms),
-            Err(_) if !known.table().is_enabled => Err(LoginError::AuthOff),
-            Err(refusal) => Err(LoginError::Refused(refusal)),
+        let refusal = match self.catch_up().await {
+            Ok(rights) => return self.owner(&token, &rights, time_ms),
+            Err(refusal) => refusal,
+        };
+        // A node that replays its log begins with auth off, and may have come further meanwhile.
+        let view = self.0.connector.view(Freshness::Local, CATCH_UP_MS).await;
+        let view = view.ok().filter(|it| !it.has_old_rights);
+        match view.map(|it| self.owner(&token, it.store.rights(), time_ms)) {
+            None | Some(Err(LoginError::BadToken)) => Err(LoginError::Refused(refusal)),
+            Some(owner) => owner,
         }
     }
 

@@ -51,6 +51,28 @@ fn token_works_on_every_node_and_after_a_restart_until_its_user_is_revoked() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn node_that_has_not_replayed_its_rights_does_not_ignore_a_token() {
+    let mut cluster = Cluster::start();
+    cluster.nodes[0].stop();
+    enable_auth(&cluster);
+    let ada = Caller {
+        to: cluster.nodes[0].http,
+        authorization: Some(bearer(&log_in(cluster.nodes[1].http, "ada", PASSWORD))),
+    };
+    for node in &mut cluster.nodes[1..] {
+        node.stop();
+    }
+    // This file names the last change of the rights, so the replay of the node never ends.
+    let [own, newer] = [0, 1].map(|it| cluster.nodes[it].data_dir().join("revoked"));
+    std::fs::copy(newer, own).unwrap();
+    cluster.nodes[0].start();
+    cluster.nodes[0].wait_listening();
+    Caller::anonymous(&cluster).expect(200, "GET /status");
+    ada.expect(503, "GET /status");
+}
+
+#[test]
 fn token_and_its_watch_end_when_its_time_is_over() {
     let builder = Cluster::builder().nodes(1);
     let cluster = builder.set("limits", "token_lifetime", "2s").build();
