@@ -26,6 +26,11 @@ def now_us() -> int:
     return time.monotonic_ns() // 1000
 
 
+def has_timed_out(error: aetcd.ClientError) -> bool:
+    """Whether a node has given up a write, whose outcome is unknown."""
+    return "etcdserver: request timed out" in str(error)
+
+
 class Change(NamedTuple):
     """An event of a watch. A delete has no value."""
 
@@ -97,7 +102,9 @@ class Client:
         start = f"c{self._number} {now_us()}"
         try:
             text = await answer
-        except aetcd.ConnectionFailedError:
+        except aetcd.ClientError as error:
+            if not (isinstance(error, aetcd.ConnectionFailedError) or has_timed_out(error)):
+                raise
             self._notes.operations.append(f"{start}..? {request}")
             return False
         self._notes.operations.append(f"{start}..{now_us()} {request} -> {text}")
@@ -115,8 +122,9 @@ class Client:
         while not stop.is_set():
             try:
                 await self._hold_lease(f"{ROOT}lease/{next(self._values)}", stop)
-            except BROKEN_STREAM:
-                continue
+            except aetcd.ClientError as error:
+                if not (isinstance(error, BROKEN_STREAM) or has_timed_out(error)):
+                    raise
 
     async def _hold_lease(self, key: str, stop: asyncio.Event) -> None:
         node, sent = await self.find_node(), now_us()
