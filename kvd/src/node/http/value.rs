@@ -38,7 +38,8 @@ pub(super) async fn value_of(headers: &HeaderMap, body: Bytes) -> Result<Bytes, 
 
 /// Decodes the field of a form. The result is bytes and not text: `%FF` is the byte 255.
 ///
-/// A long form must not delay heartbeats, so many may be under way. Each is decoded in place.
+/// It yields between slices, so that heartbeats are sent in time. It decodes in place, so that
+/// concurrent forms need no second buffer.
 async fn decode(mut form: Vec<u8>) -> Vec<u8> {
     let (mut read, mut written) = (FIELD.len(), 0);
     while read < form.len() {

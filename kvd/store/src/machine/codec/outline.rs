@@ -19,7 +19,7 @@ pub(super) type Names = &'static [&'static str];
 #[derive(Clone, Debug, Default)]
 pub struct Outline {
     pub(super) variants: BTreeMap<Group, BTreeSet<&'static str>>,
-    /// Only fields that take bytes. Those of a tuple have empty names.
+    /// The names of the fields that wrote at least one byte. A tuple field has an empty name.
     pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
     pub(super) numbers: Numbers,
 }
