@@ -44,9 +44,15 @@ pub enum Access<'a> {
 
 impl Checks {
     pub(super) fn learn<T: DeserializeOwned>(&self) {
+        let types = [
+            typeid::of::<T>(),
+            typeid::of::<&T>(),
+            typeid::of::<&mut T>(),
+        ];
+        let reader: ReadBack = faithful::is_readable::<T>;
         self.readers
             .borrow_mut()
-            .insert(typeid::of::<T>(), faithful::is_readable::<T>);
+            .extend(types.map(|it| (it, reader)));
     }
 
     pub(super) fn reader_of<T: ?Sized>(&self) -> Option<ReadBack> {

@@ -268,6 +268,43 @@ fn shifted_variant_is_found_behind_an_alias_and_in_another_case() {
 }
 
 #[test]
+fn shifted_variant_is_found_beside_an_enum_of_the_same_name() {
+    types! { #[serde(rename = "Shifted")] enum Sound { Debit, Credit } }
+    let check = faithful::is_readable::<(Sound, Shifted)>;
+    assert!(faithful::encode_for(&(Sound::Credit, Shifted::Debit), Some(check)).is_err());
+
+    types! { #[serde(rename = "Shifted")] enum Turned { Credit, Debit } }
+    let check = faithful::is_readable::<(Sound, Turned)>;
+    assert!(faithful::encode_for(&(Sound::Credit, Turned::Debit), Some(check)).is_ok());
+}
+
+#[test]
+fn field_that_moves_between_two_skipped_ones_is_found() {
+    types! {
+        #[derive(Default)]
+        struct Early { #[serde(skip_serializing)] a: u8, b: u8, #[serde(skip_deserializing)] c: u8 }
+        #[derive(Default)]
+        struct Late { #[serde(skip_deserializing)] a: u8, b: u8, #[serde(skip_serializing)] c: u8 }
+        #[derive(Default)]
+        struct Renamed { #[serde(rename(serialize = "x"), alias = "y")] a: u8, b: u8 }
+    }
+    fn is_taken<T: Default + Serialize + DeserializeOwned>() -> bool {
+        faithful::encode_for(&T::default(), Some(faithful::is_readable::<T>)).is_ok()
+    }
+    assert!(!is_taken::<Early>() && !is_taken::<Late>() && is_taken::<Renamed>());
+}
+
+#[test]
+#[should_panic(expected = "#[serde(skip)] on a variant")]
+fn untyped_store_checks_a_value_behind_a_reference() {
+    let machine = Runs(|state| {
+        state.load::<Shifted>("k");
+        state.store("k", &&Shifted::Debit);
+    });
+    Alone::new(machine).submit(&()).unwrap();
+}
+
+#[test]
 fn tagged_struct_is_refused_without_a_decoder() {
     types! {
         #[serde(tag = "type")] struct Event { number: u8 }

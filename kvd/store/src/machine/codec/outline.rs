@@ -14,11 +14,12 @@ use super::traced;
 /// The fields or variants that a type reads, in order and with their aliases.
 pub(super) type Names = &'static [&'static str];
 
-/// The enums and structs of a written value. Several types may have one name, hence the sets.
+/// The enums and structs of a written value. Several types may have one name.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Outline {
-    pub(super) variants: BTreeMap<Group, BTreeSet<&'static str>>,
+    /// The name at each occurrence, in the order of the bytes.
+    pub(super) variants: BTreeMap<Group, Vec<&'static str>>,
     /// The names of the fields that wrote at least one byte. A tuple field has an empty name.
     pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
     pub(super) numbers: Numbers,
@@ -40,6 +41,8 @@ pub(super) struct Pass {
     /// The calls that have taken bytes.
     pub(super) reads: usize,
     pub(super) numbers: Numbers,
+    /// How often each variant has been read.
+    occurrences: BTreeMap<Group, usize>,
     has_other_fields: bool,
     has_other_names: bool,
 }
@@ -47,18 +50,24 @@ pub(super) struct Pass {
 impl Outline {
     /// Whether `T` decodes the bytes of this value as another one.
     pub(crate) fn is_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
-        self.pass::<T>(bytes, false).is_some_and(|read| {
-            // A type that cannot read names, as a hand-written one may, proves nothing.
-            let differs = |it: Pass| it.chosen_variants.finish() != read.chosen_variants.finish();
-            read.has_other_fields
-                || !self.variants.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
-        })
+        self.pass::<T>(bytes, false)
+            .is_some_and(|read| self.contradicts::<T>(bytes, &read))
     }
 
     /// Also compares names and signs. A sound type may differ in them, so no node asks this.
     pub(crate) fn seems_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
-        let differs = |it: Pass| it.has_other_names || it.numbers != self.numbers;
-        self.is_misread::<T>(bytes) || self.pass::<T>(bytes, false).is_some_and(differs)
+        self.pass::<T>(bytes, false).is_some_and(|read| {
+            read.has_other_names
+                || read.numbers != self.numbers
+                || self.contradicts::<T>(bytes, &read)
+        })
+    }
+
+    fn contradicts<T: DeserializeOwned>(&self, bytes: &[u8], read: &Pass) -> bool {
+        // A type that cannot read names, as a hand-written one may, proves nothing.
+        let differs = |it: Pass| it.chosen_variants.finish() != read.chosen_variants.finish();
+        read.has_other_fields
+            || !self.variants.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
     }
 
     fn pass<T: DeserializeOwned>(&self, bytes: &[u8], by_name: bool) -> Option<Pass> {
@@ -85,18 +94,18 @@ impl Numbers {
 }
 
 impl Pass {
-    /// Returns the name with which a variant was written, if that is certain and the type knows it.
+    /// Returns the name with which a variant was written, if the type knows it.
     pub(super) fn note_variant(
         &mut self,
         outline: &Outline,
         group: Group,
         known: Names,
     ) -> Option<&'static str> {
-        let written = outline.variants.get(&group)?;
-        let mut shared = written.iter().filter_map(|it| name_among(known, it));
-        let name = shared.next();
+        let occurrence = self.occurrences.entry(group).or_default();
+        let name = name_among(known, outline.variants.get(&group)?.get(*occurrence)?);
+        *occurrence += 1;
         self.has_other_names |= name.is_none();
-        name.filter(|_| shared.next().is_none())
+        name
     }
 
     pub(super) fn note_fields(
@@ -109,9 +118,24 @@ impl Pass {
         let Some(written) = outline.fields.get(&group) else {
             return;
         };
-        self.has_other_fields |= written.iter().all(|it| it.len() != count);
+        self.has_other_fields |= written
+            .iter()
+            .all(|it| it.len() != count || have_moved(it, known));
         self.has_other_names |= !written.iter().any(|it| are_in_order(it, known));
     }
+}
+
+/// Whether a field is only written, and another one is read at a different place because of that.
+/// Without such a shift, the first may only have been renamed.
+fn have_moved(written: &[&str], known: Names) -> bool {
+    let aliases = known.len().saturating_sub(written.len());
+    let places = written
+        .iter()
+        .map(|name| known.iter().position(|it| it == name));
+    let has_moved = |(at, place): (usize, Option<usize>)| {
+        place.is_some_and(|it| !(at..=at + aliases).contains(&it))
+    };
+    written != known && places.clone().any(|it| it.is_none()) && places.enumerate().any(has_moved)
 }
 
 fn are_in_order(written: &[&str], known: Names) -> bool {

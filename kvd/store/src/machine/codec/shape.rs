@@ -213,7 +213,7 @@ impl<'a> ser::Serializer for &'a mut Shape {
     ) -> Outcome {
         self.write(|it| it.serialize_unit_variant(name, index, variant).is_ok());
         let written = self.outline.variants.entry((name, Some(index)));
-        written.or_default().insert(variant);
+        written.or_default().push(variant);
         Ok(hash_of((name, index, variant)))
     }
 
