@@ -132,7 +132,8 @@ pub struct ClientOptions {
     pub pinned: bool,
     /// Connect to the leader before the first request. Worthwhile for many writes.
     pub prefer_leader: bool,
-    /// Wait and retry when the cluster is overloaded, instead of failing the call.
+    /// Wait and retry when the cluster is overloaded, instead of failing the call. A write always
+    /// waits for its turn at a busy follower.
     pub retry_overloaded: bool,
 }
 
