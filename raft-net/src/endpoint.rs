@@ -647,11 +647,10 @@ fn open(
     server: quinn::ServerConfig,
     impairer: &Arc<Impairer>,
 ) -> io::Result<quinn::Endpoint> {
-    let runtime = Arc::new(crate::runtime::Runtime::default());
+    let runtime = Arc::new(crate::runtime::Runtime);
     let socket = socket::bind_server(options.listen, options.socket_buffer_bytes)?;
     let socket = runtime.wrap_udp_socket(socket)?;
     socket::warn_without_offload(socket.max_transmit_segments());
-    let has_backlog = runtime.has_backlog.clone();
-    let socket = Arc::new(ImpairedSocket::new(socket, impairer.clone(), has_backlog));
+    let socket = Arc::new(ImpairedSocket::new(socket, impairer.clone()));
     quinn::Endpoint::new_with_abstract_socket(config, Some(server), socket, runtime)
 }
