@@ -180,6 +180,11 @@ fn refusal_names_the_attribute_and_json_carries_the_type() {
     }
 }
 
+/// Whether the untyped `store` takes a value after a load of its type.
+fn store_takes<T: Serialize + DeserializeOwned>(value: &T) -> bool {
+    faithful::encode_for(value, Some(faithful::is_readable::<T>)).is_ok()
+}
+
 /// Runs a function as its only command.
 struct Runs(fn(&mut State<'_>));
 
@@ -263,19 +268,60 @@ fn shifted_variant_is_found_behind_an_alias_and_in_another_case() {
         #[serde(rename_all(serialize = "lowercase"))]
         enum Order { #[serde(alias = "Created")] New, #[serde(skip)] Draft, Paid, Refunded }
     }
-    let is_taken = |it| faithful::encode_for(&it, Some(faithful::is_readable::<Order>)).is_ok();
-    assert!(is_taken(Order::New) && !is_taken(Order::Paid));
+    assert!(store_takes(&Order::New) && !store_takes(&Order::Paid));
 }
 
 #[test]
 fn shifted_variant_is_found_beside_an_enum_of_the_same_name() {
     types! { #[serde(rename = "Shifted")] enum Sound { Debit, Credit } }
-    let check = faithful::is_readable::<(Sound, Shifted)>;
-    assert!(faithful::encode_for(&(Sound::Credit, Shifted::Debit), Some(check)).is_err());
+    assert!(!store_takes(&(Sound::Credit, Shifted::Debit)));
 
     types! { #[serde(rename = "Shifted")] enum Turned { Credit, Debit } }
-    let check = faithful::is_readable::<(Sound, Turned)>;
-    assert!(faithful::encode_for(&(Sound::Credit, Turned::Debit), Some(check)).is_ok());
+    assert!(store_takes(&(Sound::Credit, Turned::Debit)));
+}
+
+#[test]
+fn shifted_variant_is_found_beside_an_enum_that_reads_only_numbers() {
+    #[derive(Serialize)]
+    enum Numbered {
+        Only,
+    }
+    impl<'de> serde::de::Visitor<'de> for Numbered {
+        type Value = Numbered;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a variant")
+        }
+
+        fn visit_enum<A: serde::de::EnumAccess<'de>>(self, access: A) -> Result<Self, A::Error> {
+            access.variant::<u32>().map(|_| self)
+        }
+    }
+    impl<'de> Deserialize<'de> for Numbered {
+        fn deserialize<D: serde::Deserializer<'de>>(source: D) -> Result<Self, D::Error> {
+            source.deserialize_enum("Numbered", &["Only"], Numbered::Only)
+        }
+    }
+    assert!(store_takes(&Numbered::Only) && !store_takes(&(Numbered::Only, Shifted::Debit)));
+}
+
+#[test]
+fn shifted_variant_is_found_if_the_enum_is_read_under_another_name() {
+    types! {
+        #[expect(dead_code, reason = "it shifts the numbers of the other variants")]
+        #[serde(rename(deserialize = "Raw"))]
+        enum Order { New, #[serde(skip)] Draft, Paid, Refunded }
+    }
+    assert!(store_takes(&Order::New) && !store_takes(&Order::Paid));
+}
+
+#[test]
+fn tuple_that_is_written_in_another_order_is_refused() {
+    fn swapped<S: serde::Serializer>(pair: &(u64, u64), target: S) -> Result<S::Ok, S::Error> {
+        (pair.1, pair.0).serialize(target)
+    }
+    types! { struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
+    assert!(!arrives_or_is_refused(&Point((52, 13))));
 }
 
 #[test]
@@ -288,10 +334,11 @@ fn field_that_moves_between_two_skipped_ones_is_found() {
         #[derive(Default)]
         struct Renamed { #[serde(rename(serialize = "x"), alias = "y")] a: u8, b: u8 }
     }
-    fn is_taken<T: Default + Serialize + DeserializeOwned>() -> bool {
-        faithful::encode_for(&T::default(), Some(faithful::is_readable::<T>)).is_ok()
-    }
-    assert!(!is_taken::<Early>() && !is_taken::<Late>() && is_taken::<Renamed>());
+    assert!(
+        !store_takes(&Early::default())
+            && !store_takes(&Late::default())
+            && store_takes(&Renamed::default())
+    );
 }
 
 #[test]

@@ -18,8 +18,8 @@ pub(super) type Names = &'static [&'static str];
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Outline {
-    /// The name at each occurrence, in the order of the bytes.
-    pub(super) variants: BTreeMap<Group, Vec<&'static str>>,
+    /// Each variant with its name, in the order of the bytes.
+    pub(super) variants: Vec<(Group, &'static str)>,
     /// The names of the fields that wrote at least one byte. A tuple field has an empty name.
     pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
     pub(super) numbers: Numbers,
@@ -41,8 +41,9 @@ pub(super) struct Pass {
     /// The calls that have taken bytes.
     pub(super) reads: usize,
     pub(super) numbers: Numbers,
-    /// How often each variant has been read.
-    occurrences: BTreeMap<Group, usize>,
+    /// The enums that have refused a name, as a hand-written one may. They are given numbers.
+    pub(super) nameless: BTreeSet<&'static str>,
+    next_variant: usize,
     has_other_fields: bool,
     has_other_names: bool,
 }
@@ -64,18 +65,25 @@ impl Outline {
     }
 
     fn contradicts<T: DeserializeOwned>(&self, bytes: &[u8], read: &Pass) -> bool {
-        // A type that cannot read names, as a hand-written one may, proves nothing.
         let differs = |it: Pass| it.chosen_variants.finish() != read.chosen_variants.finish();
         read.has_other_fields
             || !self.variants.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
     }
 
     fn pass<T: DeserializeOwned>(&self, bytes: &[u8], by_name: bool) -> Option<Pass> {
-        let pass = Pass {
-            by_name,
-            ..Pass::default()
-        };
-        traced::decode::<T>(bytes, self, pass)
+        let mut nameless = BTreeSet::new();
+        loop {
+            let count = nameless.len();
+            let pass = Pass {
+                by_name,
+                nameless,
+                ..Pass::default()
+            };
+            match traced::decode::<T>(bytes, self, pass) {
+                (false, failed) if failed.nameless.len() > count => nameless = failed.nameless,
+                (is_decoded, pass) => return is_decoded.then_some(pass),
+            }
+        }
     }
 }
 
@@ -101,11 +109,13 @@ impl Pass {
         group: Group,
         known: Names,
     ) -> Option<&'static str> {
-        let occurrence = self.occurrences.entry(group).or_default();
-        let name = name_among(known, outline.variants.get(&group)?.get(*occurrence)?);
-        *occurrence += 1;
-        self.has_other_names |= name.is_none();
-        name
+        // With `#[serde(from)]`, an enum is read under another name than it is written.
+        let next = outline.variants.get(self.next_variant);
+        let (written, variant) = next.filter(|((_, number), _)| *number == group.1)?;
+        self.next_variant += 1;
+        let name = name_among(known, variant);
+        self.has_other_names |= name.is_none() && *written == group;
+        name.filter(|_| !self.nameless.contains(group.0))
     }
 
     pub(super) fn note_fields(

@@ -2,9 +2,10 @@
 //!
 //! Both happen in one pass, because a value that drains an iterator can be serialized only once.
 
-use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::hash::{BuildHasher as _, Hash};
 
 use postcard::ser_flavors::Flavor;
+use rustc_hash::FxBuildHasher;
 use serde::ser::{self, Serialize};
 
 use super::outline::{Group, Outline};
@@ -12,8 +13,8 @@ use super::outline::{Group, Outline};
 /// The name of a newtype that checks its own content, whose text may differ between equal values.
 pub(crate) const OPAQUE: &str = "$kvd::Opaque";
 
-/// An encoded value, with a hash of its names, types and contents. The order of elements does not
-/// count, because that of a `HashSet` differs from one instance to the next.
+/// An encoded value, with a hash of its names, types and contents. The order in a sequence or map
+/// does not count, because that of a `HashSet` differs from one instance to the next.
 #[derive(Debug, Default)]
 pub(crate) struct Shape {
     hash: u64,
@@ -72,6 +73,15 @@ impl Shape {
 }
 
 impl Compound<'_> {
+    fn add_in_order<T: Serialize + ?Sized>(
+        &mut self,
+        name: &'static str,
+        value: &T,
+    ) -> Outcome<()> {
+        self.hash = hash_of(self.hash);
+        self.add(name, value)
+    }
+
     fn add<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Outcome<()> {
         let before = self.shape.bytes.len();
         self.hash = self.hash.wrapping_add(self.shape.part(name, value)?);
@@ -96,10 +106,11 @@ impl Compound<'_> {
     }
 }
 
+#[inline]
 fn hash_of(content: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    content.hash(&mut hasher);
-    hasher.finish()
+    // This hasher is nearly linear, so without the shifts 1 and 4 would add up like 2 and 3.
+    let mix = |hash: u64| FxBuildHasher.hash_one(hash ^ (hash >> 29));
+    mix(mix(FxBuildHasher.hash_one(content)))
 }
 
 impl PartialEq for Shape {
@@ -117,10 +128,12 @@ impl ser::Error for Failed {
 impl Flavor for Output<'_> {
     type Output = ();
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
         self.try_extend(&[byte])
     }
 
+    #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         self.0.extend_from_slice(bytes);
         Ok(())
@@ -133,6 +146,7 @@ impl Flavor for Output<'_> {
 
 macro_rules! leaves {
     ($($method:ident($($value:ident: $type:ty $(as $bits:ident)?)?);)*) => {$(
+        #[inline]
         fn $method(self, $($value: $type)?) -> Outcome {
             self.write(|it| it.$method($($value)?).is_ok());
             self.outline.numbers.note(stringify!($method));
@@ -212,8 +226,7 @@ impl<'a> ser::Serializer for &'a mut Shape {
         variant: &'static str,
     ) -> Outcome {
         self.write(|it| it.serialize_unit_variant(name, index, variant).is_ok());
-        let written = self.outline.variants.entry((name, Some(index)));
-        written.or_default().push(variant);
+        self.outline.variants.push(((name, Some(index)), variant));
         Ok(hash_of((name, index, variant)))
     }
 
@@ -248,13 +261,13 @@ impl<'a> ser::Serializer for &'a mut Shape {
 }
 
 macro_rules! elements {
-    ($($compound:ident: $($method:ident as $name:literal),*;)*) => {$(
+    ($($compound:ident, $add:ident: $($method:ident as $name:literal),*;)*) => {$(
         impl ser::$compound for Compound<'_> {
             type Ok = u64;
             type Error = Failed;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
-                self.add($name, value)
+                self.$add($name, value)
             })*
 
             fn end(self) -> Outcome {
@@ -265,11 +278,11 @@ macro_rules! elements {
 }
 
 elements! {
-    SerializeSeq: serialize_element as "";
-    SerializeTuple: serialize_element as "";
-    SerializeTupleStruct: serialize_field as "";
-    SerializeTupleVariant: serialize_field as "";
-    SerializeMap: serialize_key as "key", serialize_value as "value";
+    SerializeSeq, add: serialize_element as "";
+    SerializeTuple, add_in_order: serialize_element as "";
+    SerializeTupleStruct, add_in_order: serialize_field as "";
+    SerializeTupleVariant, add_in_order: serialize_field as "";
+    SerializeMap, add: serialize_key as "key", serialize_value as "value";
 }
 
 macro_rules! fields {

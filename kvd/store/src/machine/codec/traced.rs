@@ -26,12 +26,12 @@ struct Place<'a> {
     fields: usize,
 }
 
-/// Returns nothing if the bytes cannot be decoded.
+/// Returns whether the bytes can be decoded, and what was met on the way.
 pub(super) fn decode<T: DeserializeOwned>(
     bytes: &[u8],
     outline: &Outline,
     pass: Pass,
-) -> Option<Pass> {
+) -> (bool, Pass) {
     let pass = RefCell::new(pass);
     let at = Place {
         outline,
@@ -41,8 +41,8 @@ pub(super) fn decode<T: DeserializeOwned>(
         fields: 0,
     };
     let inner = &mut postcard::Deserializer::from_bytes(bytes);
-    T::deserialize(Traced { inner, at }).ok()?;
-    Some(pass.into_inner())
+    let is_decoded = T::deserialize(Traced { inner, at }).is_ok();
+    (is_decoded, pass.into_inner())
 }
 
 impl<'a, X> Traced<'a, X> {
@@ -210,7 +210,9 @@ impl<'a, 'de, X: de::EnumAccess<'de>> de::EnumAccess<'de> for Traced<'a, X> {
         let at = Place { group, ..self.at };
         let mut pass = at.pass.borrow_mut();
         let variant = match pass.note_variant(at.outline, group, at.known) {
-            Some(name) if pass.by_name => seed.deserialize(name.into_deserializer()),
+            Some(name) if pass.by_name => seed
+                .deserialize(name.into_deserializer())
+                .inspect_err(|_| _ = pass.nameless.insert(group.0)),
             _ => seed.deserialize(IntoDeserializer::<X::Error>::into_deserializer(number)),
         }?;
         std::mem::discriminant(&variant).hash(&mut pass.chosen_variants);
