@@ -50,7 +50,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 /// The checks take more stack for each level of a value than postcard does. They must not stop a
 /// node at a value that postcard can carry.
 fn with_stack<R>(level: impl FnOnce() -> R) -> R {
-    const FREE_BYTES_MIN: usize = 100 << 10;
+    const FREE_BYTES_MIN: usize = 256 << 10;
     const GROWTH_BYTES: usize = 2 << 20;
     stacker::maybe_grow(FREE_BYTES_MIN, GROWTH_BYTES, level)
 }

@@ -306,13 +306,28 @@ fn shifted_variant_is_found_beside_an_enum_that_reads_only_numbers() {
 }
 
 #[test]
-fn shifted_variant_is_found_if_the_enum_is_read_under_another_name() {
+fn enum_that_is_read_as_a_number_does_not_affect_the_next_one() {
     types! {
-        #[expect(dead_code, reason = "it shifts the numbers of the other variants")]
-        #[serde(rename(deserialize = "Raw"))]
-        enum Order { New, #[serde(skip)] Draft, Paid, Refunded }
+        #[serde(from = "u8")] enum Level { Low }
+        enum Risk { High, Low }
     }
-    assert!(store_takes(&Order::New) && !store_takes(&Order::Paid));
+    impl From<u8> for Level {
+        fn from(_: u8) -> Level {
+            Level::Low
+        }
+    }
+    assert!(store_takes(&(Level::Low, Risk::High)) && !store_takes(&(Level::Low, Shifted::Debit)));
+}
+
+#[test]
+fn map_that_is_written_with_other_pairs_is_refused() {
+    fn inverted<S: serde::Serializer>(map: &HashMap<u8, u8>, target: S) -> Result<S::Ok, S::Error> {
+        target.collect_map(map.iter().map(|(key, value)| (value, key)))
+    }
+    types! { struct Next(#[serde(serialize_with = "inverted")] HashMap<u8, u8>); }
+    assert!(!arrives_or_is_refused(&Next(
+        [(1, 2), (2, 3), (3, 1)].into()
+    )));
 }
 
 #[test]

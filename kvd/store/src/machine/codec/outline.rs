@@ -18,8 +18,8 @@ pub(super) type Names = &'static [&'static str];
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Outline {
-    /// Each variant with its name, in the order of the bytes.
-    pub(super) variants: Vec<(Group, &'static str)>,
+    /// The name at each occurrence, in the order of the bytes.
+    pub(super) variants: BTreeMap<Group, Vec<&'static str>>,
     /// The names of the fields that wrote at least one byte. A tuple field has an empty name.
     pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
     pub(super) numbers: Numbers,
@@ -43,7 +43,8 @@ pub(super) struct Pass {
     pub(super) numbers: Numbers,
     /// The enums that have refused a name, as a hand-written one may. They are given numbers.
     pub(super) nameless: BTreeSet<&'static str>,
-    next_variant: usize,
+    /// How often each variant has been read.
+    occurrences: BTreeMap<Group, usize>,
     has_other_fields: bool,
     has_other_names: bool,
 }
@@ -109,12 +110,10 @@ impl Pass {
         group: Group,
         known: Names,
     ) -> Option<&'static str> {
-        // With `#[serde(from)]`, an enum is read under another name than it is written.
-        let next = outline.variants.get(self.next_variant);
-        let (written, variant) = next.filter(|((_, number), _)| *number == group.1)?;
-        self.next_variant += 1;
-        let name = name_among(known, variant);
-        self.has_other_names |= name.is_none() && *written == group;
+        let occurrence = self.occurrences.entry(group).or_default();
+        let name = name_among(known, outline.variants.get(&group)?.get(*occurrence)?);
+        *occurrence += 1;
+        self.has_other_names |= name.is_none();
         name.filter(|_| !self.nameless.contains(group.0))
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Compound<'a> {
     hash: u64,
     group: Option<Group>,
     fields: Vec<&'static str>,
+    /// The hash of the last key of a map.
+    key: u64,
 }
 
 struct Output<'a>(&'a mut Vec<u8>);
@@ -68,6 +70,7 @@ impl Shape {
             hash,
             group,
             fields: Vec::new(),
+            key: 0,
         }
     }
 }
@@ -226,7 +229,8 @@ impl<'a> ser::Serializer for &'a mut Shape {
         variant: &'static str,
     ) -> Outcome {
         self.write(|it| it.serialize_unit_variant(name, index, variant).is_ok());
-        self.outline.variants.push(((name, Some(index)), variant));
+        let written = self.outline.variants.entry((name, Some(index)));
+        written.or_default().push(variant);
         Ok(hash_of((name, index, variant)))
     }
 
@@ -261,14 +265,14 @@ impl<'a> ser::Serializer for &'a mut Shape {
 }
 
 macro_rules! elements {
-    ($($compound:ident, $add:ident: $($method:ident as $name:literal),*;)*) => {$(
+    ($($compound:ident: $method:ident by $add:ident;)*) => {$(
         impl ser::$compound for Compound<'_> {
             type Ok = u64;
             type Error = Failed;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
-                self.$add($name, value)
-            })*
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
+                self.$add("", value)
+            }
 
             fn end(self) -> Outcome {
                 Ok(self.close())
@@ -278,11 +282,30 @@ macro_rules! elements {
 }
 
 elements! {
-    SerializeSeq, add: serialize_element as "";
-    SerializeTuple, add_in_order: serialize_element as "";
-    SerializeTupleStruct, add_in_order: serialize_field as "";
-    SerializeTupleVariant, add_in_order: serialize_field as "";
-    SerializeMap, add: serialize_key as "key", serialize_value as "value";
+    SerializeSeq: serialize_element by add;
+    SerializeTuple: serialize_element by add_in_order;
+    SerializeTupleStruct: serialize_field by add_in_order;
+    SerializeTupleVariant: serialize_field by add_in_order;
+}
+
+impl ser::SerializeMap for Compound<'_> {
+    type Ok = u64;
+    type Error = Failed;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Outcome<()> {
+        self.key = self.shape.part("key", key)?;
+        Ok(())
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
+        let pair = (self.key, self.shape.part("value", value)?);
+        self.hash = self.hash.wrapping_add(hash_of(pair));
+        Ok(())
+    }
+
+    fn end(self) -> Outcome {
+        Ok(self.close())
+    }
 }
 
 macro_rules! fields {
