@@ -32,8 +32,11 @@ fn etcd_api_writes_only_when_all_members_can_read_its_commands() {
 
         // The first refusal comes from an old leader, the second from a new one.
         for leader in ["n2", "n1"] {
-            cluster.leader();
-            cluster.kvctl(&["leader", "transfer", leader]).ok();
+            // The first release refuses a transfer to the leader itself.
+            let present = cluster.leader();
+            if cluster.nodes[present].name != leader {
+                cluster.kvctl(&["leader", "transfer", leader]).ok();
+            }
             let status = put().unwrap_err();
             assert_eq!(status.code(), Code::Unavailable, "{status}");
             assert!(
