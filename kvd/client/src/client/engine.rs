@@ -23,7 +23,8 @@ use super::pulse::Pulse;
 use super::requests::{Call, CallError, Requests, Step, Ticket};
 use super::seeds::Seeds;
 
-/// How long one attempt to connect may take, including the greeting.
+/// How long one attempt to connect may take, including the greeting, unless its
+/// head start is longer.
 const DIAL_MAX: Duration = Duration::from_secs(2);
 /// After this silence, the engine checks whether the port of the node is still open. This detects a
 /// killed process.
@@ -43,8 +44,11 @@ const OWN_FRAME: u64 = 0;
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// See [`BACKOFF_MIN`].
 const BACKOFF_MAX: Duration = Duration::from_millis(400);
-/// Further redirections give the leader no more time.
-const REDIRECTIONS_MAX: u32 = 4;
+/// The head start of the leader after each redirection, in units of [`STAGGER`]. It grows slowly at
+/// first, because the leader may have just died. An overloaded one needs seconds.
+const HEAD_STARTS: [u32; 8] = [0, 1, 2, 3, 4, 8, 16, 32];
+/// The redirections that still count after their call has timed out.
+const REDIRECTIONS_KEPT: usize = 4;
 
 /// The longest time between two turns of the loop.
 const IDLE_WAKE: Duration = Duration::from_secs(3600);
@@ -149,7 +153,7 @@ pub(crate) struct Engine {
     backoff: Duration,
     /// How often nodes have named the leader since the last answer. Each time it gets longer to
     /// answer before the others are dialled, because the way to it may lead through them.
-    redirections: u32,
+    redirections: usize,
     began: Instant,
     /// The client still exists.
     open: bool,
@@ -260,6 +264,7 @@ impl Engine {
 
     fn expire(&mut self, now: Instant) {
         for (ticket, failed) in self.requests.expire(now - self.began) {
+            self.redirections = self.redirections.min(REDIRECTIONS_KEPT);
             self.reply(ticket, Err(failed));
         }
         let over = self
@@ -423,7 +428,7 @@ impl Engine {
             .as_ref()
             .is_some_and(|it| it.leaving.is_none())
         {
-            self.redirections = (self.redirections + 1).min(REDIRECTIONS_MAX);
+            self.redirections = (self.redirections + 1).min(HEAD_STARTS.len() - 1);
         }
         self.begin_to_leave();
         self.addresses.prefer(leader);
@@ -536,7 +541,7 @@ impl Engine {
         }
         if self.attempts.is_over() && now >= self.not_before {
             self.attempts.begin(self.addresses.targets(), now);
-            self.attempts.favour_first(STAGGER * self.redirections);
+            self.attempts.favour_first(self.head_start());
             // Delays the next round, in case all targets fail.
             self.back_off();
         }
@@ -545,13 +550,18 @@ impl Engine {
         }
     }
 
+    fn head_start(&self) -> Duration {
+        STAGGER * HEAD_STARTS[self.redirections]
+    }
+
     fn start_dial(&mut self, target: Target) {
+        let patience = DIAL_MAX.max(self.head_start());
         let dial = self.dial.clone();
         let cluster = self.options.cluster;
         self.tasks.spawn(async move {
             let refused = dial.refused(target.clone());
             let result = tokio::select! {
-                result = tokio::time::timeout(DIAL_MAX, reach(&*dial, target.clone(), cluster)) => {
+                result = tokio::time::timeout(patience, reach(&*dial, target.clone(), cluster)) => {
                     result.unwrap_or(Err(Reachability::TimedOut))
                 }
                 () = refused => Err(Reachability::ConnectionRefused),

@@ -245,6 +245,12 @@ async fn the_client_goes_to_the_leader_that_a_node_names() {
     let (client, seen) = nodes(&["n1", "n2", "n3"], script).client(&["n1"], |_| {});
     client.write(put("a")).await.unwrap();
     assert_eq!(seen.lock().unwrap().dialled, ["n1", "n3"]);
+
+    // The followers greet at once, and a busy leader takes its time.
+    let mut busy = nodes(&["n1", "n2", "n3"], script);
+    busy.delays.insert("n3".to_owned(), Duration::from_secs(4));
+    let (client, _) = busy.client(&["n1"], |it| it.timeout = Duration::from_secs(30));
+    client.write(put("a")).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
