@@ -44,5 +44,6 @@ fn compiler_names_each_place_of_a_new_command_and_older_members_are_spared() {
         }
     }
     let printed = run_build(&mut cargo(&patch.suites[0]));
-    assert!(printed.contains("2 passed"), "{printed}");
+    let passed = "next_command_is_refused_until_every_member_knows_it ... ok";
+    assert!(printed.contains(passed), "{printed}");
 }
