@@ -44,6 +44,10 @@ fn compiler_names_each_place_of_a_new_command_and_older_members_are_spared() {
         }
     }
     let printed = run_build(&mut cargo(&patch.suites[0]));
-    let passed = "next_command_is_refused_until_every_member_knows_it ... ok";
-    assert!(printed.contains(passed), "{printed}");
+    for passed in [
+        "next_command_is_refused_until_every_member_knows_it ... ok",
+        "snapshot_has_the_version_of_its_parts_and_not_that_of_the_program ... ok",
+    ] {
+        assert!(printed.contains(passed), "{printed}");
+    }
 }
