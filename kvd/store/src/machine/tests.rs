@@ -137,8 +137,7 @@ proptest! {
 
     #[test]
     fn untyped_check_takes_the_values_that_come_back(tree in trees()) {
-        let untyped = faithful::encode_for(&tree, Some(faithful::is_readable::<Tree>));
-        prop_assert_eq!(untyped.is_ok(), codec::encode_checked(&tree).is_ok());
+        prop_assert_eq!(store_takes(&tree), codec::encode_checked(&tree).is_ok());
     }
 
     #[test]
