@@ -148,8 +148,11 @@ impl Node {
         };
         let own = controls.downgrade();
         let name = config.node.name.clone();
-        let thread = std::thread::Builder::new()
-            .name(format!("kvd-{}", config.node.name))
+        let mut builder = std::thread::Builder::new().name(format!("kvd-{name}"));
+        if machines.iter().next().is_some() {
+            builder = builder.stack_size(kvd_store::machine::codec::STACK_BYTES);
+        }
+        let thread = builder
             .spawn(move || {
                 let _alive = (alive, running);
                 event_loop::run(&config, machines, own, inputs, ready)

@@ -260,8 +260,8 @@ impl<M: StateMachine> Handle<M> {
             .ask_machine(asked, consistency)
             .await
             .map_err(AskError::Failed)?;
-        let reply =
-            codec::decode(&reply).map_err(|error| AskError::Unreadable(error.to_string()))?;
+        let reply = codec::decode_received(&reply)
+            .map_err(|error| AskError::Unreadable(error.to_string()))?;
         Ok(Replied { reply, applied })
     }
 }
@@ -286,8 +286,8 @@ fn answer<A: DeserializeOwned, R: DeserializeOwned>(
     };
     let unreadable = |error: codec::CodecError| SubmitError::Unreadable(error.to_string());
     match result.results.into_iter().next() {
-        Some(OpResult::Answered { answer }) => codec::decode(&answer).map_err(unreadable),
-        Some(OpResult::Rejected { rejection }) => match codec::decode(&rejection) {
+        Some(OpResult::Answered { answer }) => codec::decode_received(&answer).map_err(unreadable),
+        Some(OpResult::Rejected { rejection }) => match codec::decode_received(&rejection) {
             Ok(rejection) => Err(SubmitError::Rejected(rejection)),
             Err(error) => Err(SubmitError::Undone(format!("rejected; {error}"))),
         },

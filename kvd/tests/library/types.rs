@@ -1,6 +1,7 @@
 //! Common serde types come back as they were, or are refused. None stops the node.
 
 use kvd::client::Consistency;
+use kvd::kv::command::{Command, Custom};
 use kvd::machine::{Json, Never, State, StateMachine, SubmitError, View};
 use kvd::node::Node;
 use kvd_client::backup::BackupScan;
@@ -115,4 +116,45 @@ async fn summary_of_a_backup_names_the_machine() {
         scan.push(&piece).unwrap();
     }
     assert_eq!(scan.finish().unwrap().snapshot.machines, ["cell"]);
+}
+
+#[derive(Serialize, Deserialize)]
+struct Link(Option<Box<Link>>);
+
+fn chain(links: usize) -> Link {
+    (0..links).fold(Link(None), |next, _| Link(Some(next.into())))
+}
+
+#[tokio::test]
+async fn deep_values_stop_no_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open_with(dir.path(), Cell(|| chain(65_536))).unwrap();
+    let client = node.client(PATIENCE);
+    let endless = Custom {
+        machine: "cell".to_owned(),
+        version: 1,
+        command: vec![1; 1_000_000].into(),
+    };
+    let error = client.write(Command::Custom(endless)).await.unwrap_err();
+    assert!(error.to_string().contains("nested too deeply"), "{error}");
+
+    let cell = client.machine::<Cell<Link>>();
+    cell.submit(&Some(chain(500))).await.unwrap();
+    // The second command loads the deepest value that can be stored.
+    cell.submit(&None).await.unwrap();
+    cell.submit(&None).await.unwrap();
+    let error = cell.ask(&()).await.map(drop).unwrap_err();
+    assert!(error.to_string().contains("65536 levels"), "{error}");
+    node.stop().unwrap();
+}
+
+#[tokio::test]
+async fn deep_reply_does_not_end_the_program_that_asked() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open_with(dir.path(), Cell(|| chain(65_000))).unwrap();
+    let cell = node.client(PATIENCE).machine::<Cell<Link>>();
+    cell.submit(&None).await.unwrap();
+    let error = cell.ask(&()).await.map(drop).unwrap_err();
+    assert!(error.to_string().contains("nested too deeply"), "{error}");
+    node.stop().unwrap();
 }

@@ -3,6 +3,7 @@
 pub(crate) mod faithful;
 pub(crate) mod outline;
 pub(crate) mod shape;
+mod source;
 mod traced;
 
 use kvd_api::wording::counted;
@@ -10,6 +11,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::faithful::encode_checked;
+use self::source::Source;
+
+/// The deepest nesting of a checked value. It is part of the format.
+const LEVELS_MAX: usize = 1 << 16;
+/// The stack that is set aside to decode and drop one level.
+const LEVEL_BYTES: usize = 4 << 10;
+
+/// The stack of a thread that runs state machines. Only its used part takes memory.
+#[doc(hidden)]
+pub const STACK_BYTES: usize = LEVELS_MAX * LEVEL_BYTES;
 
 /// Why a value cannot be encoded or decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +52,29 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     let (value, rest) =
         postcard::take_from_bytes(bytes).map_err(|error| CodecError::Decode(error.to_string()))?;
+    whole(value, rest)
+}
+
+/// Decodes what another program has sent, which may be nested to any depth. The result depends on
+/// the build, so it must not decide the outcome of a log entry.
+///
+/// # Errors
+/// The bytes are not a value of this type, or it takes too much stack.
+#[doc(hidden)]
+pub fn decode_received<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    /// The stack of a member that runs 0.1.1.
+    const STACK_BYTES_MAX: usize = 2 << 20;
+    let free = stacker::remaining_stack().map_or(STACK_BYTES_MAX, |it| it.min(STACK_BYTES_MAX));
+    let source = Source::new(bytes, free - free / 16);
+    let decoded = T::deserialize(&mut postcard::Deserializer::from_flavor(&source));
+    if source.is_too_deep.get() {
+        return Err(CodecError::Decode("it is nested too deeply".to_owned()));
+    }
+    let value = decoded.map_err(|error| CodecError::Decode(error.to_string()))?;
+    whole(value, source.rest())
+}
+
+fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
     match rest.len() {
         0 => Ok(value),
         more => Err(CodecError::Trailing(more)),
@@ -49,8 +83,9 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 
 /// The checks take more stack for each level of a value than postcard does. They must not stop a
 /// node at a value that postcard can carry.
-fn with_stack<R>(level: impl FnOnce() -> R) -> R {
+fn with_stack_for<R>(levels: usize, run: impl FnOnce() -> R) -> R {
     const FREE_BYTES_MIN: usize = 256 << 10;
     const GROWTH_BYTES: usize = 2 << 20;
-    stacker::maybe_grow(FREE_BYTES_MIN, GROWTH_BYTES, level)
+    let bytes = levels * LEVEL_BYTES;
+    stacker::maybe_grow(bytes + FREE_BYTES_MIN, bytes + GROWTH_BYTES, run)
 }

@@ -113,7 +113,7 @@ impl<M: StateMachine> Erased for Typed<M> {
     }
 
     fn check(&self, command: &[u8]) -> Result<(), MachineError> {
-        catch_panic(|| decoded::<M::Command>(command).map(drop))
+        catch_panic(|| received::<M::Command>(command).map(drop))
     }
 
     fn apply(&self, state: &mut State<'_>, command: &[u8]) -> Result<Outcome, MachineError> {
@@ -125,7 +125,7 @@ impl<M: StateMachine> Erased for Typed<M> {
 
     fn query(&self, view: &View<'_>, question: &[u8]) -> Result<Vec<u8>, MachineError> {
         catch_panic(|| {
-            codec::encode_checked(&self.0.query(view, decoded(question)?))
+            codec::encode_checked(&self.0.query(view, received(question)?))
                 .map_err(|error| MachineError::Panicked(format!("its answer: {error}")))
         })
     }
@@ -133,6 +133,10 @@ impl<M: StateMachine> Erased for Typed<M> {
 
 fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MachineError> {
     codec::decode(bytes).map_err(MachineError::Undecodable)
+}
+
+fn received<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MachineError> {
+    codec::decode_received(bytes).map_err(MachineError::Undecodable)
 }
 
 fn encoded<T: Serialize + DeserializeOwned>(

@@ -31,8 +31,11 @@ pub struct Json<T>(pub T);
 
 fn faithful_text<T: Serialize + DeserializeOwned>(value: &T) -> Option<String> {
     let text = serde_json::to_string(value).ok()?;
-    let read: T = serde_json::from_str(&text).ok()?;
-    (Shape::of(&read).ok()? == Shape::of(value).ok()?).then_some(text)
+    let read = || serde_json::from_str::<T>(&text).ok();
+    Shape::of(value, false)
+        .ok()?
+        .is_given_by(read)
+        .then_some(text)
 }
 
 impl<T: Serialize + DeserializeOwned> Serialize for Json<T> {

@@ -57,7 +57,7 @@ pub struct State<'a> {
     tree: &'a mut dyn Write,
     context: Context,
     pub(super) checks: Option<&'a Checks>,
-    watcher: Watcher<'a>,
+    watcher: Option<Watcher<'a>>,
 }
 
 /// The state of a state machine between two commands, for reading.
@@ -76,7 +76,7 @@ pub struct View<'a> {
     tree: &'a dyn Read,
     context: Context,
     checks: Option<&'a Checks>,
-    watcher: Watcher<'a>,
+    watcher: Option<Watcher<'a>>,
 }
 
 impl std::fmt::Debug for State<'_> {
@@ -97,7 +97,7 @@ impl<'a> View<'a> {
             tree,
             context,
             checks: None,
-            watcher: &|_| {},
+            watcher: None,
         }
     }
 
@@ -105,18 +105,23 @@ impl<'a> View<'a> {
     #[doc(hidden)]
     #[must_use]
     pub fn watched(self, watcher: Watcher<'a>) -> View<'a> {
-        View { watcher, ..self }
+        View {
+            watcher: Some(watcher),
+            ..self
+        }
     }
 
     fn decoded<T: DeserializeOwned>(&self, key: &[u8], value: &[u8]) -> Option<T> {
-        (self.watcher)(TypeUse {
-            key,
-            value,
-            type_name: type_name::<T>(),
-            access: Access::Load {
-                misreads: Outline::seems_misread::<T>,
-            },
-        });
+        if let Some(watcher) = self.watcher {
+            watcher(TypeUse {
+                key,
+                value,
+                type_name: type_name::<T>(),
+                access: Access::Load {
+                    misreads: Outline::seems_misread::<T>,
+                },
+            });
+        }
         let refuse = |error| match self.checks.zip(faithful::fault_of_type::<T>(value)) {
             Some((checks, why)) => {
                 checks.refuse(format!("the value of {}: {why}", key.escape_ascii()))
@@ -202,7 +207,7 @@ impl<'a> State<'a> {
             tree,
             context,
             checks,
-            watcher: &|_| {},
+            watcher: None,
         }
     }
 
@@ -213,7 +218,7 @@ impl<'a> State<'a> {
             tree: &mut *self.tree,
             context: self.context,
             checks: self.checks,
-            watcher,
+            watcher: Some(watcher),
         }
     }
 
@@ -307,11 +312,8 @@ impl<'a> State<'a> {
     /// one, only the simulator finds a type that reads something else than it writes. Use
     /// [`State::write`] for new commands: it reads every value back, and compares it.
     pub fn store<T: Serialize + ?Sized>(&mut self, key: impl AsRef<[u8]>, value: &T) {
-        self.store_for(
-            key.as_ref(),
-            value,
-            self.checks.and_then(Checks::reader_of::<T>),
-        );
+        let reader = self.checks.and_then(Checks::reader_of::<T>);
+        self.store_for(key.as_ref(), value, reader, reader.is_some());
     }
 
     pub(super) fn store_for<T: Serialize + ?Sized>(
@@ -319,21 +321,25 @@ impl<'a> State<'a> {
         key: &[u8],
         value: &T,
         check: Option<ReadBack>,
+        needs_outline: bool,
     ) {
+        let needs_outline = needs_outline || self.watcher.is_some();
         let encoded = self.checks.map_or_else(
             || codec::encode(value).map(|bytes| (bytes, None)),
-            |_| faithful::encode_for(value, check).map(|it| (it.bytes, Some(it.outline))),
+            |_| faithful::encode_for(value, check, needs_outline).map(|it| (it.bytes, it.outline)),
         );
         let told = |error| format!("the value for {}: {error}", key.escape_ascii());
         match (encoded.map_err(told), self.checks) {
             (Ok((bytes, outline)), _) => {
                 let outline = outline.as_ref();
-                (self.watcher)(TypeUse {
-                    key,
-                    value: &bytes,
-                    type_name: type_name::<T>(),
-                    access: Access::Store { outline },
-                });
+                if let Some(watcher) = self.watcher {
+                    watcher(TypeUse {
+                        key,
+                        value: &bytes,
+                        type_name: type_name::<T>(),
+                        access: Access::Store { outline },
+                    });
+                }
                 self.put(key, bytes);
             }
             (Err(why), Some(checks)) => checks.refuse(why),

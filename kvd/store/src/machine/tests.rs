@@ -181,7 +181,7 @@ fn refusal_names_the_attribute_and_json_carries_the_type() {
 
 /// Whether the untyped `store` takes a value after a load of its type.
 fn store_takes<T: Serialize + DeserializeOwned>(value: &T) -> bool {
-    faithful::encode_for(value, Some(faithful::is_readable::<T>)).is_ok()
+    faithful::encode_for(value, Some(faithful::is_readable::<T>), true).is_ok()
 }
 
 /// Runs a function as its only command.
@@ -336,6 +336,7 @@ fn tuple_that_is_written_in_another_order_is_refused() {
     }
     types! { struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
     assert!(!arrives_or_is_refused(&Point((52, 13))));
+    assert!(!arrives_or_is_refused(&[Point((1, 2)), Point((2, 1))]));
 }
 
 #[test]
@@ -371,14 +372,15 @@ fn tagged_struct_is_refused_without_a_decoder() {
         #[serde(tag = "type")] struct Event { number: u8 }
         struct User { name: String }
     }
-    let error = faithful::encode_for(&Event { number: 1 }, None).unwrap_err();
+    let error = faithful::encode_for(&Event { number: 1 }, None, false).unwrap_err();
     assert!(error.to_string().contains("(tag)"), "{error}");
     assert!(
         faithful::encode_for(
             &User {
                 name: "User".into()
             },
-            None
+            None,
+            false
         )
         .is_ok()
     );
@@ -389,8 +391,8 @@ fn deep_value_is_checked_without_overflowing_the_stack() {
     types! { struct Link(Option<Box<Link>>, Shifted); }
     let last = Link(None, Shifted::Debit);
     let list = (0..8_000).fold(last, |next, _| Link(Some(next.into()), Shifted::Debit));
-    let shape = faithful::encode_for(&list, None).unwrap();
-    assert!(shape.outline.is_misread::<Link>(&shape.bytes));
+    let shape = faithful::encode_for(&list, None, true).unwrap();
+    assert!(shape.outline.unwrap().is_misread::<Link>(&shape.bytes));
 }
 
 #[test]
@@ -451,8 +453,8 @@ fn simulator_sees_what_a_namesake_reads_differently() {
         #[serde(rename = "Side")] enum Turned { Credit, Debit }
     }
     fn differs<T: DeserializeOwned>(value: &impl Serialize) -> bool {
-        let shape = faithful::encode_for(value, None).unwrap();
-        shape.outline.seems_misread::<T>(&shape.bytes)
+        let shape = faithful::encode_for(value, None, true).unwrap();
+        shape.outline.unwrap().seems_misread::<T>(&shape.bytes)
     }
     let row = Row { from: 1, to: 2 };
     assert!(!differs::<Aliased>(&row) && differs::<Swapped>(&row) && differs::<Signed>(&row));
@@ -481,4 +483,53 @@ fn prefix_is_read_from_both_ends_and_deleted_alone() {
         );
     });
     assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+}
+
+#[test]
+fn field_that_is_neither_written_nor_read_is_taken() {
+    types! {
+        struct Row {
+            #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")] note: Option<u8>,
+            number: u8,
+        }
+        struct Crossed {
+            #[serde(skip_serializing_if = "Option::is_none")] fee: Option<u8>,
+            #[serde(skip_deserializing)] tip: Option<u8>,
+        }
+    }
+    let row = |note| Row { note, number: 1 };
+    assert!(arrives_or_is_refused(&row(None)) && store_takes(&row(None)));
+    assert!(!arrives_or_is_refused(&row(Some(1))) && !store_takes(&row(Some(1))));
+    let crossed = Crossed {
+        fee: None,
+        tip: Some(1),
+    };
+    assert!(!arrives_or_is_refused(&crossed) && !store_takes(&crossed));
+}
+
+#[test]
+fn struct_that_is_written_under_another_name_is_not_taken_for_its_namesake() {
+    types! {
+        #[serde(rename(serialize = "Wire"))] struct Row { from: u8, to: u8 }
+        #[serde(rename = "Row")] struct Short { number: u8 }
+    }
+    assert!(store_takes(&(Short { number: 1 }, Row { from: 2, to: 3 })));
+}
+
+#[test]
+fn set_that_is_written_as_a_tuple_is_taken() {
+    types! {
+        #[serde(into = "[u8; 2]", from = "[u8; 2]")] struct Couple(HashSet<u8>);
+    }
+    impl From<[u8; 2]> for Couple {
+        fn from(both: [u8; 2]) -> Couple {
+            Couple(both.into())
+        }
+    }
+    impl From<Couple> for [u8; 2] {
+        fn from(couple: Couple) -> [u8; 2] {
+            Vec::from_iter(couple.0).try_into().expect("two members")
+        }
+    }
+    assert!((1..100).all(|it| arrives_or_is_refused(&Couple::from([0, it]))));
 }

@@ -107,7 +107,7 @@ impl<'a> State<'a> {
 
     /// Sets a key. A value that would not be read back as it is undoes the command.
     pub fn write<T: Serialize + DeserializeOwned>(&mut self, key: &Key<T>, value: &T) {
-        self.store_for(key.bytes(), value, Some(faithful::is_same::<T>));
+        self.store_for(key.bytes(), value, Some(faithful::is_same::<T>), false);
     }
 
     /// Removes a key. Returns whether it existed.

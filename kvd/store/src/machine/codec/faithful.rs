@@ -23,44 +23,49 @@ pub(crate) type ReadBack = fn(&Shape) -> Result<(), CodecError>;
 /// # Errors
 /// The encoding cannot carry the value. The message names the attributes that cause this.
 pub fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, CodecError> {
-    encode_for(value, Some(is_same::<T>)).map(|it| it.bytes)
+    encode_for(value, Some(is_same::<T>), false).map(|it| it.bytes)
 }
 
-/// Encodes a value without a gap, with the best check that the caller has for its type.
+/// Encodes a value, with the best check that the caller has for its type.
 pub(crate) fn encode_for<T: Serialize + ?Sized>(
     value: &T,
     check: Option<ReadBack>,
+    needs_outline: bool,
 ) -> Result<Shape, CodecError> {
-    let shape = Shape::of(value).map_err(refused)?;
-    if let Some(field) = shape.skipped {
-        return Err(refused(format_args!(
-            "#[serde(skip_serializing_if)] on the field {field} needs Json<T>"
-        )));
-    }
+    let shape = Shape::of(value, needs_outline).map_err(refused)?;
     if shape.lacks_length {
         return Err(refused(NEEDS_LENGTH));
     }
-    match check.map(|check| check(&shape)) {
-        None | Some(Err(_)) if shape.has_tag => Err(refused(NEEDS_NAMES)),
-        Some(Err(error)) => Err(error),
-        None | Some(Ok(())) => Ok(shape),
+    let checked = check.map(|check| super::with_stack_for(shape.levels, || check(&shape)));
+    match (checked, shape.skipped) {
+        (Some(Ok(())), _) => Ok(shape),
+        (_, Some(field)) => Err(refused(format_args!(
+            "#[serde(skip_serializing_if)] on the field {field} needs Json<T>"
+        ))),
+        _ if shape.has_tag => Err(refused(NEEDS_NAMES)),
+        (Some(Err(error)), _) => Err(error),
+        (None, _) => Ok(shape),
     }
 }
 
-/// The check for a type that may not implement `Serialize`.
+/// The check for a type that may not implement `Serialize`. It needs an outline.
 pub(crate) fn is_readable<T: DeserializeOwned>(shape: &Shape) -> Result<(), CodecError> {
-    read_back::<T>(&shape.bytes)?;
-    if shape.outline.is_misread::<T>(&shape.bytes) {
+    super::decode::<T>(&shape.bytes).map_err(|_| misread::<T>(shape))?;
+    let outline = shape.outline.as_ref().expect("the caller has asked for it");
+    let is_misread = match shape.skipped {
+        // Only the names tell whether the field that was left out is read.
+        Some(_) => outline.seems_misread::<T>(&shape.bytes),
+        None => outline.is_misread::<T>(&shape.bytes),
+    };
+    if is_misread {
         return Err(refused(ALTERED));
     }
     Ok(())
 }
 
 pub(crate) fn is_same<T: Serialize + DeserializeOwned>(shape: &Shape) -> Result<(), CodecError> {
-    match Shape::of(&read_back::<T>(&shape.bytes)?) {
-        Ok(read) if read == *shape => Ok(()),
-        _ => Err(refused(ALTERED)),
-    }
+    let is_same = shape.is_given_by(|| super::decode::<T>(&shape.bytes).ok());
+    is_same.then_some(()).ok_or_else(|| misread::<T>(shape))
 }
 
 /// Why a type cannot be read, if that is its own fault and not that of the bytes.
@@ -72,8 +77,8 @@ pub(crate) fn fault_of_type<T: DeserializeOwned>(bytes: &[u8]) -> Option<&'stati
     .then_some(NEEDS_NAMES)
 }
 
-fn read_back<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    super::decode(bytes).map_err(|_| refused(fault_of_type::<T>(bytes).unwrap_or(ALTERED)))
+fn misread<T: DeserializeOwned>(shape: &Shape) -> CodecError {
+    refused(fault_of_type::<T>(&shape.bytes).unwrap_or(ALTERED))
 }
 
 fn refused(why: impl ToString) -> CodecError {

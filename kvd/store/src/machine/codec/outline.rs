@@ -18,15 +18,18 @@ pub(super) type Names = &'static [&'static str];
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Outline {
-    /// The name at each occurrence, in the order of the bytes.
-    pub(super) variants: BTreeMap<Group, Vec<&'static str>>,
+    pub(super) variants: Occurrences<&'static str>,
     /// The names of the fields that wrote at least one byte. A tuple field has an empty name.
-    pub(super) fields: BTreeMap<Group, BTreeSet<Vec<&'static str>>>,
+    pub(super) fields: Occurrences<Vec<&'static str>>,
     pub(super) numbers: Numbers,
 }
 
 /// The name of a struct, or that of an enum with the number of a variant.
 pub(super) type Group = (&'static str, Option<u32>);
+
+/// The forms that each group was written in, with their offsets in the bytes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Occurrences<F>(BTreeMap<Group, BTreeMap<F, BTreeSet<u32>>>);
 
 /// A hash of the encodings of the integers in a value, in their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -38,13 +41,9 @@ pub(super) struct Pass {
     /// Whether the type is given the written names of variants instead of their numbers.
     pub(super) by_name: bool,
     pub(super) chosen_variants: DefaultHasher,
-    /// The calls that have taken bytes.
-    pub(super) reads: usize,
     pub(super) numbers: Numbers,
     /// The enums that have refused a name, as a hand-written one may. They are given numbers.
     pub(super) nameless: BTreeSet<&'static str>,
-    /// How often each variant has been read.
-    occurrences: BTreeMap<Group, usize>,
     has_other_fields: bool,
     has_other_names: bool,
 }
@@ -56,7 +55,7 @@ impl Outline {
             .is_some_and(|read| self.contradicts::<T>(bytes, &read))
     }
 
-    /// Also compares names and signs. A sound type may differ in them, so no node asks this.
+    /// Also compares names and signs. A sound type may differ in them.
     pub(crate) fn seems_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
         self.pass::<T>(bytes, false).is_some_and(|read| {
             read.has_other_names
@@ -68,7 +67,7 @@ impl Outline {
     fn contradicts<T: DeserializeOwned>(&self, bytes: &[u8], read: &Pass) -> bool {
         let differs = |it: Pass| it.chosen_variants.finish() != read.chosen_variants.finish();
         read.has_other_fields
-            || !self.variants.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
+            || !self.variants.0.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
     }
 
     fn pass<T: DeserializeOwned>(&self, bytes: &[u8], by_name: bool) -> Option<Pass> {
@@ -85,6 +84,19 @@ impl Outline {
                 (is_decoded, pass) => return is_decoded.then_some(pass),
             }
         }
+    }
+}
+
+impl<F: Ord> Occurrences<F> {
+    pub(super) fn note(&mut self, group: Group, offset: usize, form: F) {
+        let forms = self.0.entry(group).or_default();
+        forms.entry(form).or_default().insert(offset as u32);
+    }
+
+    /// There are several if a struct begins with its namesake.
+    fn at(&self, group: Group, offset: usize) -> impl Iterator<Item = &F> {
+        let forms = self.0.get(&group).into_iter().flatten();
+        forms.filter_map(move |(form, offsets)| offsets.contains(&(offset as u32)).then_some(form))
     }
 }
 
@@ -108,11 +120,10 @@ impl Pass {
         &mut self,
         outline: &Outline,
         group: Group,
+        offset: usize,
         known: Names,
     ) -> Option<&'static str> {
-        let occurrence = self.occurrences.entry(group).or_default();
-        let name = name_among(known, outline.variants.get(&group)?.get(*occurrence)?);
-        *occurrence += 1;
+        let name = name_among(known, outline.variants.at(group, offset).next()?);
         self.has_other_names |= name.is_none();
         name.filter(|_| !self.nameless.contains(group.0))
     }
@@ -121,16 +132,15 @@ impl Pass {
         &mut self,
         outline: &Outline,
         group: Group,
+        offset: usize,
         known: Names,
         count: usize,
     ) {
-        let Some(written) = outline.fields.get(&group) else {
-            return;
-        };
-        self.has_other_fields |= written
-            .iter()
-            .all(|it| it.len() != count || have_moved(it, known));
-        self.has_other_names |= !written.iter().any(|it| are_in_order(it, known));
+        let written = || outline.fields.at(group, offset);
+        if written().next().is_some() {
+            self.has_other_fields |= written().all(|it| it.len() != count || have_moved(it, known));
+            self.has_other_names |= !written().any(|it| are_in_order(it, known));
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use postcard::ser_flavors::Flavor;
 use rustc_hash::FxBuildHasher;
 use serde::ser::{self, Serialize};
 
+use super::LEVELS_MAX;
 use super::outline::{Group, Outline};
 
 /// The name of a newtype that checks its own content, whose text may differ between equal values.
@@ -18,12 +19,18 @@ pub(crate) const OPAQUE: &str = "$kvd::Opaque";
 #[derive(Debug, Default)]
 pub(crate) struct Shape {
     hash: u64,
+    /// A hash in which the order in tuples and arrays counts too. Each part begins it anew.
+    order: u64,
     pub(crate) bytes: Vec<u8>,
     /// Whether postcard has refused a sequence or map. The hash is still valid.
     pub(crate) lacks_length: bool,
     /// The first by name of the fields that were left out.
     pub(crate) skipped: Option<&'static str>,
-    pub(crate) outline: Outline,
+    pub(crate) outline: Option<Outline>,
+    /// The deepest nesting. A part that begins at the same byte as its parent adds no level.
+    pub(crate) levels: usize,
+    /// The level and the first byte of the part that is being written.
+    part: (usize, usize),
     /// Whether a struct begins with its own name, as `#[serde(tag)]` writes it.
     pub(crate) has_tag: bool,
 }
@@ -39,6 +46,7 @@ type Outcome<T = u64> = Result<T, Failed>;
 pub(crate) struct Compound<'a> {
     shape: &'a mut Shape,
     hash: u64,
+    start: usize,
     group: Option<Group>,
     fields: Vec<&'static str>,
     /// The hash of the last key of a map.
@@ -48,10 +56,27 @@ pub(crate) struct Compound<'a> {
 struct Output<'a>(&'a mut Vec<u8>);
 
 impl Shape {
-    pub(crate) fn of<T: Serialize + ?Sized>(value: &T) -> Outcome<Shape> {
-        let mut shape = Shape::default();
-        shape.hash = value.serialize(&mut shape)?;
+    /// An outline takes time and memory, so it is made only on request.
+    pub(crate) fn of<T: Serialize + ?Sized>(value: &T, needs_outline: bool) -> Outcome<Shape> {
+        let mut shape = Shape {
+            outline: needs_outline.then(Outline::default),
+            ..Shape::default()
+        };
+        shape.hash = shape.part("", value)?;
         Ok(shape)
+    }
+
+    /// Whether `read` gives this value. The order in tuples does not count if it differs from one
+    /// reading to the next, as that of a `HashSet` does.
+    pub(crate) fn is_given_by<T: Serialize>(&self, read: impl Fn() -> Option<T>) -> bool {
+        /// Two members of a set keep their order so often with a chance of 2 to the -64.
+        const READINGS: usize = 64;
+        let reading = || Shape::of(&read()?, false).ok();
+        let varies = |order| (0..READINGS).any(|_| reading().is_some_and(|it| it.order != order));
+        reading().is_some_and(|it| {
+            (it.hash, it.skipped) == (self.hash, self.skipped)
+                && (it.order == self.order || varies(it.order))
+        })
     }
 
     fn write(&mut self, call: impl FnOnce(&mut postcard::Serializer<Output<'_>>) -> bool) {
@@ -59,13 +84,26 @@ impl Shape {
         self.lacks_length |= !call(&mut postcard::Serializer { output });
     }
 
-    fn part<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Outcome {
-        let inner = super::with_stack(|| value.serialize(self))?;
-        Ok(hash_of((name, inner)))
+    fn part<T: Serialize + ?Sized>(&mut self, name: impl Hash, value: &T) -> Outcome {
+        let parent @ (level, start) = self.part;
+        let level = level + usize::from(self.bytes.len() > start);
+        if level > LEVELS_MAX {
+            return Err(Failed(format!(
+                "it is nested deeper than {LEVELS_MAX} levels"
+            )));
+        }
+        (self.part, self.levels) = ((level, self.bytes.len()), self.levels.max(level));
+        let outer_order = std::mem::take(&mut self.order);
+        let inner = super::with_stack_for(1, || value.serialize(&mut *self))?;
+        self.part = parent;
+        let hash = hash_of((name, inner));
+        self.order = outer_order.wrapping_add(hash_of((hash, self.order)));
+        Ok(hash)
     }
 
     fn open(&mut self, hash: u64, group: Option<Group>) -> Compound<'_> {
         Compound {
+            start: self.bytes.len(),
             shape: self,
             hash,
             group,
@@ -82,6 +120,15 @@ impl Compound<'_> {
         value: &T,
     ) -> Outcome<()> {
         self.hash = hash_of(self.hash);
+        self.add_to_tuple(name, value)
+    }
+
+    fn add_to_tuple<T: Serialize + ?Sized>(
+        &mut self,
+        name: &'static str,
+        value: &T,
+    ) -> Outcome<()> {
+        self.shape.order = hash_of(self.shape.order);
         self.add(name, value)
     }
 
@@ -92,18 +139,19 @@ impl Compound<'_> {
             && self.shape.bytes.len() > before
         {
             // No derived field is a plain `str`. The first byte is its length.
-            self.shape.has_tag |= self.fields.is_empty()
+            self.shape.has_tag |= before == self.start
                 && typeid::of::<T>() == typeid::of::<str>()
                 && self.shape.bytes[before + 1..] == *own_name.as_bytes();
-            self.fields.push(name);
+            if self.shape.outline.is_some() {
+                self.fields.push(name);
+            }
         }
         Ok(())
     }
 
     fn close(self) -> u64 {
-        if let Some(group) = self.group {
-            let written = self.shape.outline.fields.entry(group).or_default();
-            written.insert(self.fields);
+        if let Some((outline, group)) = self.shape.outline.as_mut().zip(self.group) {
+            outline.fields.note(group, self.start, self.fields);
         }
         self.hash
     }
@@ -114,12 +162,6 @@ fn hash_of(content: impl Hash) -> u64 {
     // This hasher is nearly linear, so without the shifts 1 and 4 would add up like 2 and 3.
     let mix = |hash: u64| FxBuildHasher.hash_one(hash ^ (hash >> 29));
     mix(mix(FxBuildHasher.hash_one(content)))
-}
-
-impl PartialEq for Shape {
-    fn eq(&self, other: &Shape) -> bool {
-        (self.hash, self.skipped) == (other.hash, other.skipped)
-    }
 }
 
 impl ser::Error for Failed {
@@ -152,7 +194,9 @@ macro_rules! leaves {
         #[inline]
         fn $method(self, $($value: $type)?) -> Outcome {
             self.write(|it| it.$method($($value)?).is_ok());
-            self.outline.numbers.note(stringify!($method));
+            if let Some(outline) = &mut self.outline {
+                outline.numbers.note(stringify!($method));
+            }
             Ok(hash_of((stringify!($method), $($value$(.$bits())?)?)))
         }
     )*};
@@ -229,8 +273,11 @@ impl<'a> ser::Serializer for &'a mut Shape {
         variant: &'static str,
     ) -> Outcome {
         self.write(|it| it.serialize_unit_variant(name, index, variant).is_ok());
-        let written = self.outline.variants.entry((name, Some(index)));
-        written.or_default().push(variant);
+        if let Some(outline) = &mut self.outline {
+            outline
+                .variants
+                .note((name, Some(index)), self.bytes.len(), variant);
+        }
         Ok(hash_of((name, index, variant)))
     }
 
@@ -245,7 +292,11 @@ impl<'a> ser::Serializer for &'a mut Shape {
         value: &T,
     ) -> Outcome {
         let hash = self.part(name, value)?;
-        Ok(if name == OPAQUE { hash_of(name) } else { hash })
+        if name == OPAQUE {
+            self.order = 0;
+            return Ok(hash_of(name));
+        }
+        Ok(hash)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -283,7 +334,7 @@ macro_rules! elements {
 
 elements! {
     SerializeSeq: serialize_element by add;
-    SerializeTuple: serialize_element by add_in_order;
+    SerializeTuple: serialize_element by add_to_tuple;
     SerializeTupleStruct: serialize_field by add_in_order;
     SerializeTupleVariant: serialize_field by add_in_order;
 }
@@ -298,8 +349,8 @@ impl ser::SerializeMap for Compound<'_> {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
-        let pair = (self.key, self.shape.part("value", value)?);
-        self.hash = self.hash.wrapping_add(hash_of(pair));
+        let pair = self.shape.part(self.key, value)?;
+        self.hash = self.hash.wrapping_add(pair);
         Ok(())
     }
 

@@ -1,12 +1,13 @@
 //! Decodes a value, and reports the enums and structs that its type asks for.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::hash::Hash as _;
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 
 use super::outline::{Group, Names, Outline, Pass};
+use super::source::Source;
 
 /// Wraps each part of serde's protocol, to reach the types inside a value.
 struct Traced<'a, X> {
@@ -19,6 +20,7 @@ struct Traced<'a, X> {
 struct Place<'a> {
     outline: &'a Outline,
     pass: &'a RefCell<Pass>,
+    offset: &'a Cell<usize>,
     /// A collection has an empty name.
     group: Group,
     known: Names,
@@ -33,14 +35,16 @@ pub(super) fn decode<T: DeserializeOwned>(
     pass: Pass,
 ) -> (bool, Pass) {
     let pass = RefCell::new(pass);
+    let source = Source::new(bytes, usize::MAX);
     let at = Place {
         outline,
+        offset: &source.offset,
         pass: &pass,
         group: Group::default(),
         known: &[],
         fields: 0,
     };
-    let inner = &mut postcard::Deserializer::from_bytes(bytes);
+    let inner = &mut postcard::Deserializer::from_flavor(&source);
     let is_decoded = T::deserialize(Traced { inner, at }).is_ok();
     (is_decoded, pass.into_inner())
 }
@@ -55,25 +59,22 @@ impl<'a, X> Traced<'a, X> {
 macro_rules! leaves {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, X::Error> {
-            self.at.pass.borrow_mut().reads += 1;
             self.at.pass.borrow_mut().numbers.note(stringify!($method));
             self.inner.$method(visitor)
         }
     )*};
 }
 
-/// A container with a head begins with a tag or a length.
 macro_rules! containers {
-    (head: $head:literal;
+    (
         $($method:ident($($argument:ident: $type:ty),*) knows $known:expr $(, as $name:expr)?;)*
     ) => {$(
         fn $method<V>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, X::Error>
         where
             V: Visitor<'de>,
         {
-            self.at.pass.borrow_mut().reads += usize::from($head);
             let at = Place { $(group: ($name, None),)? known: $known, fields: 0, ..self.at };
-            super::with_stack(|| self.inner.$method($($argument,)* Traced { inner: visitor, at }))
+            super::with_stack_for(1, || self.inner.$method($($argument,)* Traced { inner: visitor, at }))
         }
     )*};
 }
@@ -90,15 +91,10 @@ impl<'de, X: Deserializer<'de>> Deserializer<'de> for Traced<'_, X> {
     }
 
     containers! {
-        head: true;
         deserialize_option() knows &[];
         deserialize_seq() knows &[], as "";
         deserialize_map() knows &[];
         deserialize_enum(name: &'static str, variants: Names) knows variants, as name;
-    }
-
-    containers! {
-        head: false;
         deserialize_unit() knows &[];
         deserialize_tuple(len: usize) knows &[], as "";
         deserialize_unit_struct(name: &'static str) knows &[];
@@ -132,12 +128,12 @@ impl<'de, X: Visitor<'de>> Visitor<'de> for Traced<'_, X> {
     }
 
     fn visit_seq<A: de::SeqAccess<'de>>(self, access: A) -> Result<X::Value, A::Error> {
-        let mut access = self.wrap(access);
+        let (start, mut access) = (self.at.offset.get(), self.wrap(access));
         let value = self.inner.visit_seq(&mut access)?;
         let at = access.at;
         at.pass
             .borrow_mut()
-            .note_fields(at.outline, at.group, at.known, at.fields);
+            .note_fields(at.outline, at.group, start, at.known, at.fields);
         Ok(value)
     }
 
@@ -167,9 +163,9 @@ impl<'de, X: de::SeqAccess<'de>> de::SeqAccess<'de> for Traced<'_, X> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, X::Error> {
-        let before = self.at.pass.borrow().reads;
+        let before = self.at.offset.get();
         let element = self.inner.next_element_seed(self.wrap(seed))?;
-        self.at.fields += usize::from(self.at.pass.borrow().reads > before);
+        self.at.fields += usize::from(self.at.offset.get() > before);
         Ok(element)
     }
 
@@ -209,7 +205,7 @@ impl<'a, 'de, X: de::EnumAccess<'de>> de::EnumAccess<'de> for Traced<'a, X> {
         let group = (self.at.group.0, Some(number));
         let at = Place { group, ..self.at };
         let mut pass = at.pass.borrow_mut();
-        let variant = match pass.note_variant(at.outline, group, at.known) {
+        let variant = match pass.note_variant(at.outline, group, at.offset.get(), at.known) {
             Some(name) if pass.by_name => seed
                 .deserialize(name.into_deserializer())
                 .inspect_err(|_| _ = pass.nameless.insert(group.0)),
@@ -224,7 +220,6 @@ impl<'de, X: de::VariantAccess<'de>> de::VariantAccess<'de> for Traced<'_, X> {
     type Error = X::Error;
 
     containers! {
-        head: false;
         tuple_variant(len: usize) knows &[];
         struct_variant(fields: Names) knows fields;
     }
