@@ -91,7 +91,8 @@ impl<M: StateMachine> Alone<M> {
             command: &command,
         }
         .encode();
-        self.store.apply(self.store.applied_index() + 1, &payload)
+        let index = self.store.applied_index() + 1;
+        stacker::grow(codec::STACK_BYTES, || self.store.apply(index, &payload))
     }
 
     /// Queries the state machine.
@@ -113,7 +114,7 @@ impl<M: StateMachine> Alone<M> {
             version: M::VERSION,
             command: encoded.into(),
         };
-        match self.store.query_machine(&asked) {
+        match stacker::grow(codec::STACK_BYTES, || self.store.query_machine(&asked)) {
             Ok(reply) => decoded(&reply),
             Err(refusal) => panic!("the question is refused: {refusal}"),
         }

@@ -62,10 +62,15 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 /// The bytes are not a value of this type, or it takes too much stack.
 #[doc(hidden)]
 pub fn decode_received<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    /// The stack of a member that runs 0.1.1.
-    const STACK_BYTES_MAX: usize = 2 << 20;
-    let free = stacker::remaining_stack().map_or(STACK_BYTES_MAX, |it| it.min(STACK_BYTES_MAX));
-    let source = Source::new(bytes, free - free / 16);
+    decode_within(bytes, usize::MAX)
+}
+
+pub(super) fn decode_within<T: DeserializeOwned>(
+    bytes: &[u8],
+    stack_bytes: usize,
+) -> Result<T, CodecError> {
+    let free = stacker::remaining_stack().unwrap_or(stack_bytes);
+    let source = Source::new(bytes, stack_bytes.min(free - free / 16));
     let decoded = T::deserialize(&mut postcard::Deserializer::from_flavor(&source));
     if source.is_too_deep.get() {
         return Err(CodecError::Decode("it is nested too deeply".to_owned()));

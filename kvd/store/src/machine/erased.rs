@@ -136,7 +136,9 @@ fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MachineError> {
 }
 
 fn received<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MachineError> {
-    codec::decode_received(bytes).map_err(MachineError::Undecodable)
+    /// The stack of a member that runs 0.1.1.
+    const STACK_BYTES_MAX: usize = 2 << 20;
+    codec::decode_within(bytes, STACK_BYTES_MAX).map_err(MachineError::Undecodable)
 }
 
 fn encoded<T: Serialize + DeserializeOwned>(

@@ -334,9 +334,11 @@ fn tuple_that_is_written_in_another_order_is_refused() {
     fn swapped<S: serde::Serializer>(pair: &(u64, u64), target: S) -> Result<S::Ok, S::Error> {
         (pair.1, pair.0).serialize(target)
     }
-    types! { struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
+    types! { #[derive(Eq, Hash)] struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
     assert!(!arrives_or_is_refused(&Point((52, 13))));
     assert!(!arrives_or_is_refused(&[Point((1, 2)), Point((2, 1))]));
+    let edges = HashMap::from([(Point((1, 2)), 10), (Point((2, 1)), 20)]);
+    assert!(!arrives_or_is_refused(&edges));
 }
 
 #[test]
@@ -532,4 +534,21 @@ fn set_that_is_written_as_a_tuple_is_taken() {
         }
     }
     assert!((1..100).all(|it| arrives_or_is_refused(&Couple::from([0, it]))));
+}
+
+#[test]
+fn gap_is_refused_if_its_struct_is_read_under_another_name() {
+    types! {
+        #[serde(rename(serialize = "Wire"))]
+        struct Pay {
+            #[serde(skip_serializing_if = "Option::is_none")] fee: Option<u8>,
+            to: u8,
+            rest: Vec<u8>,
+        }
+    }
+    assert!(!store_takes(&Pay {
+        fee: None,
+        to: 0,
+        rest: vec![1, 9]
+    }));
 }

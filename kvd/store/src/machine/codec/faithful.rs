@@ -52,12 +52,7 @@ pub(crate) fn encode_for<T: Serialize + ?Sized>(
 pub(crate) fn is_readable<T: DeserializeOwned>(shape: &Shape) -> Result<(), CodecError> {
     super::decode::<T>(&shape.bytes).map_err(|_| misread::<T>(shape))?;
     let outline = shape.outline.as_ref().expect("the caller has asked for it");
-    let is_misread = match shape.skipped {
-        // Only the names tell whether the field that was left out is read.
-        Some(_) => outline.seems_misread::<T>(&shape.bytes),
-        None => outline.is_misread::<T>(&shape.bytes),
-    };
-    if is_misread {
+    if outline.is_misread::<T>(&shape.bytes) {
         return Err(refused(ALTERED));
     }
     Ok(())

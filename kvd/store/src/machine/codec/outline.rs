@@ -21,6 +21,8 @@ pub struct Outline {
     pub(super) variants: Occurrences<&'static str>,
     /// The names of the fields that wrote at least one byte. A tuple field has an empty name.
     pub(super) fields: Occurrences<Vec<&'static str>>,
+    /// The structs that left a field out, with their offsets.
+    pub(super) gaps: BTreeSet<(Group, usize)>,
     pub(super) numbers: Numbers,
 }
 
@@ -29,7 +31,7 @@ pub(super) type Group = (&'static str, Option<u32>);
 
 /// The forms that each group was written in, with their offsets in the bytes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Occurrences<F>(BTreeMap<Group, BTreeMap<F, BTreeSet<u32>>>);
+pub(super) struct Occurrences<F>(BTreeMap<Group, BTreeMap<F, Vec<u32>>>);
 
 /// A hash of the encodings of the integers in a value, in their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -44,6 +46,8 @@ pub(super) struct Pass {
     pub(super) numbers: Numbers,
     /// The enums that have refused a name, as a hand-written one may. They are given numbers.
     pub(super) nameless: BTreeSet<&'static str>,
+    /// The structs with a gap that have read just the fields that they wrote.
+    harmless_gaps: BTreeSet<(Group, usize)>,
     has_other_fields: bool,
     has_other_names: bool,
 }
@@ -55,7 +59,7 @@ impl Outline {
             .is_some_and(|read| self.contradicts::<T>(bytes, &read))
     }
 
-    /// Also compares names and signs. A sound type may differ in them.
+    /// Also compares names and signs. A sound type may differ in them, so no node asks this.
     pub(crate) fn seems_misread<T: DeserializeOwned>(&self, bytes: &[u8]) -> bool {
         self.pass::<T>(bytes, false).is_some_and(|read| {
             read.has_other_names
@@ -67,6 +71,7 @@ impl Outline {
     fn contradicts<T: DeserializeOwned>(&self, bytes: &[u8], read: &Pass) -> bool {
         let differs = |it: Pass| it.chosen_variants.finish() != read.chosen_variants.finish();
         read.has_other_fields
+            || read.harmless_gaps != self.gaps
             || !self.variants.0.is_empty() && self.pass::<T>(bytes, true).is_some_and(differs)
     }
 
@@ -90,13 +95,24 @@ impl Outline {
 impl<F: Ord> Occurrences<F> {
     pub(super) fn note(&mut self, group: Group, offset: usize, form: F) {
         let forms = self.0.entry(group).or_default();
-        forms.entry(form).or_default().insert(offset as u32);
+        forms.entry(form).or_default().push(offset as u32);
+    }
+
+    /// A struct is noted at its end, and so after those inside it.
+    pub(super) fn sort(&mut self) {
+        let all = self.0.values_mut().flat_map(BTreeMap::values_mut);
+        all.for_each(|offsets| offsets.sort_unstable());
     }
 
     /// There are several if a struct begins with its namesake.
     fn at(&self, group: Group, offset: usize) -> impl Iterator<Item = &F> {
         let forms = self.0.get(&group).into_iter().flatten();
-        forms.filter_map(move |(form, offsets)| offsets.contains(&(offset as u32)).then_some(form))
+        forms.filter_map(move |(form, offsets)| {
+            offsets
+                .binary_search(&(offset as u32))
+                .is_ok()
+                .then_some(form)
+        })
     }
 }
 
@@ -140,6 +156,12 @@ impl Pass {
         if written().next().is_some() {
             self.has_other_fields |= written().all(|it| it.len() != count || have_moved(it, known));
             self.has_other_names |= !written().any(|it| are_in_order(it, known));
+            if outline.gaps.contains(&(group, offset))
+                && !known.is_empty()
+                && written().all(|it| it.len() == count && are_in_order(it, known))
+            {
+                self.harmless_gaps.insert((group, offset));
+            }
         }
     }
 }

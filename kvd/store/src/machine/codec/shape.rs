@@ -51,6 +51,8 @@ pub(crate) struct Compound<'a> {
     fields: Vec<&'static str>,
     /// The hash of the last key of a map.
     key: u64,
+    /// The hash of the order before that key.
+    order_before: u64,
 }
 
 struct Output<'a>(&'a mut Vec<u8>);
@@ -63,6 +65,9 @@ impl Shape {
             ..Shape::default()
         };
         shape.hash = shape.part("", value)?;
+        if let Some(outline) = &mut shape.outline {
+            outline.fields.sort();
+        }
         Ok(shape)
     }
 
@@ -71,11 +76,13 @@ impl Shape {
     pub(crate) fn is_given_by<T: Serialize>(&self, read: impl Fn() -> Option<T>) -> bool {
         /// Two members of a set keep their order so often with a chance of 2 to the -64.
         const READINGS: usize = 64;
+        /// So many readings of a longer value would hold up the node.
+        const BYTES_MAX: usize = 64 << 10;
         let reading = || Shape::of(&read()?, false).ok();
         let varies = |order| (0..READINGS).any(|_| reading().is_some_and(|it| it.order != order));
         reading().is_some_and(|it| {
             (it.hash, it.skipped) == (self.hash, self.skipped)
-                && (it.order == self.order || varies(it.order))
+                && (it.order == self.order || self.bytes.len() <= BYTES_MAX && varies(it.order))
         })
     }
 
@@ -109,6 +116,7 @@ impl Shape {
             group,
             fields: Vec::new(),
             key: 0,
+            order_before: 0,
         }
     }
 }
@@ -344,6 +352,7 @@ impl ser::SerializeMap for Compound<'_> {
     type Error = Failed;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Outcome<()> {
+        self.order_before = std::mem::take(&mut self.shape.order);
         self.key = self.shape.part("key", key)?;
         Ok(())
     }
@@ -351,6 +360,7 @@ impl ser::SerializeMap for Compound<'_> {
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Outcome<()> {
         let pair = self.shape.part(self.key, value)?;
         self.hash = self.hash.wrapping_add(pair);
+        self.shape.order = self.order_before.wrapping_add(hash_of(self.shape.order));
         Ok(())
     }
 
@@ -374,6 +384,9 @@ macro_rules! fields {
 
             fn skip_field(&mut self, name: &'static str) -> Outcome<()> {
                 self.shape.skipped = self.shape.skipped.into_iter().chain([name]).min();
+                if let Some(outline) = &mut self.shape.outline {
+                    outline.gaps.extend(self.group.map(|it| (it, self.start)));
+                }
                 Ok(())
             }
 
