@@ -29,6 +29,7 @@ mod memory;
 pub(crate) mod observe;
 mod orders;
 mod outlet;
+mod pace;
 mod replies;
 mod shared;
 mod tls;

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use tokio::sync::Semaphore;
+
 use crate::addresses::canonical;
 use crate::client::{ClientStream, accept_stream, close_refused};
 use crate::endpoint::Shared;
@@ -20,16 +22,20 @@ use crate::peer::close;
 use crate::question;
 use crate::tls::{CLIENT_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN, negotiated_alpn};
 
+/// The handshakes of clients that begin between two turns of the other tasks. Hundreds in a row
+/// would delay the messages of peers, and the first answers to the clients before them.
+const HANDSHAKES_PER_TURN: usize = 4;
+
 /// Accepts connections until the endpoint closes.
 pub(crate) async fn accept_all(shared: Arc<Shared>) {
+    let turns = Arc::new(Semaphore::new(HANDSHAKES_PER_TURN));
     while let Some(incoming) = shared.quinn.accept().await {
         let Some(place) = Gauge::enter(&shared.handshakes, shared.options.handshakes_max) else {
             incoming.refuse();
             continue;
         };
-        if place.count.max(unserved(&shared)) > shared.options.unserved_max
-            && !shared.has_peer_at(canonical(incoming.remote_address()))
-        {
+        let is_peer = shared.has_peer_at(canonical(incoming.remote_address()));
+        if place.count.max(unserved(&shared)) > shared.options.unserved_max && !is_peer {
             incoming.refuse();
             continue;
         }
@@ -40,7 +46,14 @@ pub(crate) async fn accept_all(shared: Arc<Shared>) {
             }
             continue;
         }
-        tokio::spawn(admit(shared.clone(), incoming, place));
+        let (shared, turns) = (shared.clone(), turns.clone());
+        tokio::spawn(async move {
+            if !is_peer {
+                let _turn = turns.acquire().await;
+                tokio::task::yield_now().await;
+            }
+            admit(shared, incoming, place).await;
+        });
     }
 }
 

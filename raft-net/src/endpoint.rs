@@ -647,10 +647,11 @@ fn open(
     server: quinn::ServerConfig,
     impairer: &Arc<Impairer>,
 ) -> io::Result<quinn::Endpoint> {
-    let runtime = Arc::new(crate::runtime::Runtime);
+    let runtime = Arc::new(crate::runtime::Runtime::default());
     let socket = socket::bind_server(options.listen, options.socket_buffer_bytes)?;
     let socket = runtime.wrap_udp_socket(socket)?;
     socket::warn_without_offload(socket.max_transmit_segments());
-    let socket = Arc::new(ImpairedSocket::new(socket, impairer.clone()));
+    let has_backlog = runtime.has_backlog.clone();
+    let socket = Arc::new(ImpairedSocket::new(socket, impairer.clone(), has_backlog));
     quinn::Endpoint::new_with_abstract_socket(config, Some(server), socket, runtime)
 }

@@ -105,6 +105,8 @@ impl Impairer {
 pub(crate) struct ImpairedSocket {
     inner: Arc<dyn AsyncUdpSocket>,
     impairer: Arc<Impairer>,
+    /// Shared with the [runtime](crate::runtime::Runtime).
+    has_backlog: Arc<AtomicBool>,
 }
 
 impl fmt::Debug for ImpairedSocket {
@@ -114,8 +116,16 @@ impl fmt::Debug for ImpairedSocket {
 }
 
 impl ImpairedSocket {
-    pub(crate) fn new(inner: Arc<dyn AsyncUdpSocket>, impairer: Arc<Impairer>) -> ImpairedSocket {
-        ImpairedSocket { inner, impairer }
+    pub(crate) fn new(
+        inner: Arc<dyn AsyncUdpSocket>,
+        impairer: Arc<Impairer>,
+        has_backlog: Arc<AtomicBool>,
+    ) -> ImpairedSocket {
+        ImpairedSocket {
+            inner,
+            impairer,
+            has_backlog,
+        }
     }
 
     /// Sends the datagrams of one transmit one by one, so that each can be dropped on its own.
@@ -197,6 +207,8 @@ impl AsyncUdpSocket for ImpairedSocket {
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         let received = self.inner.poll_recv(cx, bufs, meta);
+        let is_full = matches!(received, Poll::Ready(Ok(count)) if count == bufs.len());
+        self.has_backlog.store(is_full, Ordering::Relaxed);
         if let Poll::Ready(Ok(count)) = received
             && self.impairer.active.load(Ordering::Relaxed)
         {

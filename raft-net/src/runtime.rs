@@ -1,17 +1,24 @@
-//! tokio for quinn, with timers that do not wake an idle node in vain.
+//! tokio for quinn. Its timers do not wake an idle node in vain, and a busy node empties its socket.
 
 use std::io;
 use std::net::UdpSocket;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use quinn::{AsyncTimer, AsyncUdpSocket, TokioRuntime};
 use tokio::time::{Sleep, sleep_until};
 
-#[derive(Debug)]
-pub(crate) struct Runtime;
+/// The most polls in one turn of the task that reads the socket: a few milliseconds.
+const POLLS_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(crate) struct Runtime {
+    /// Set by the socket when a read has filled all its buffers.
+    pub(crate) has_backlog: Arc<AtomicBool>,
+}
 
 #[derive(Debug)]
 struct Timer(Pin<Box<Sleep>>);
@@ -21,8 +28,19 @@ impl quinn::Runtime for Runtime {
         Box::pin(Timer(Box::pin(sleep_until(time.into()))))
     }
 
-    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        TokioRuntime.spawn(future);
+    /// quinn reads for 50 µs in a poll, and then waits for all other tasks. Among hundreds of busy
+    /// clients, that would leave the packets of peers in the socket for seconds.
+    fn spawn(&self, mut future: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let has_backlog = self.has_backlog.clone();
+        tokio::spawn(std::future::poll_fn(move |context| {
+            for _ in 0..POLLS_MAX {
+                let outcome = future.as_mut().poll(context);
+                if outcome.is_ready() || !has_backlog.swap(false, Ordering::Relaxed) {
+                    return outcome;
+                }
+            }
+            Poll::Pending
+        }));
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {

@@ -25,7 +25,6 @@ mod list;
 mod live;
 mod login;
 mod openapi;
-mod pace;
 mod page;
 mod probe;
 mod secure;
@@ -47,7 +46,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
-use kvd_account::Holder;
+use kvd_account::{Holder, Kind};
 use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal};
 use kvd_api::cause::Phrase;
@@ -92,6 +91,9 @@ const RETRY_AFTER_S: &str = "1";
 /// A control character takes six bytes in JSON.
 const JSON_GROWTH: usize = 6;
 
+/// An answer up to this size becomes JSON without waiting for its turn.
+const SHORT_BYTES: usize = 2 << 10;
+
 /// What the endpoint serves.
 pub(super) struct Site {
     pub(super) asker: Asker,
@@ -102,7 +104,9 @@ pub(super) struct Site {
     pub(super) etcd: Option<kvd_etcd::Server>,
     pub(super) recent: Arc<Recent>,
     pub(super) live: LiveCache,
-    pub(super) pace: pace::Pace,
+    pub(super) pace: super::pace::Pace,
+    /// Held while a long page of a list becomes JSON.
+    pub(super) long_page: tokio::sync::Mutex<()>,
     pub(super) cluster: ClusterConfig,
     /// Name of this node.
     pub(super) node: String,
@@ -371,10 +375,11 @@ impl Endpoint {
             });
         }
         let response = self.connection.lock().await.ask_or_refuse(request).await;
-        self.site
-            .pace
-            .wait_for_turn(answer_bytes(&response), &self.holder)
-            .await;
+        let bytes = answer_bytes(&response);
+        if bytes > SHORT_BYTES {
+            let _waiting = self.holder.charge(Kind::Answer, bytes * JSON_GROWTH);
+            self.site.pace.wait_for_turn().await;
+        }
         response
     }
 

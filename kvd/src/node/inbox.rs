@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::intake::Intake;
 use super::outlet::Outlet;
+use super::pace::Pace;
 use kvd_core::driver::Input;
 
 /// Takes the answer to [`Input::View`].
@@ -59,6 +60,8 @@ pub(super) struct Inbox {
     pub(super) intake: Intake,
     /// Counts the memory of all clients.
     pub(super) account: Arc<Account>,
+    /// For bursts of watchers.
+    pub(super) pace: Arc<Pace>,
 }
 
 impl Inbox {
@@ -71,6 +74,7 @@ impl Inbox {
                 sender,
                 intake,
                 account: Arc::default(),
+                pace: Arc::default(),
             },
             receiver,
         )

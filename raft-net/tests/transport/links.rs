@@ -543,3 +543,33 @@ async fn loss_and_delay_slow_messages_down_but_lose_none_of_a_living_link() {
         begin.elapsed()
     );
 }
+
+/// The turns of other tasks can be long, and the packets of peers queue behind those of clients.
+#[tokio::test]
+async fn waiting_datagrams_are_read_in_one_turn() {
+    const DATAGRAMS: usize = 80;
+    let (node, _peer) = pair(&authority()).await;
+    let socket = std::net::UdpSocket::bind(any_port()).unwrap();
+    socket.set_nonblocking(true).unwrap();
+    // An endpoint answers an unknown version of QUIC as soon as it reads the packet.
+    let mut packet = [0; 1200];
+    packet[..5].copy_from_slice(&[0xc0, 0x1a, 0x1a, 0x1a, 0x1a]);
+    for _ in 0..DATAGRAMS {
+        socket.send_to(&packet, node.endpoint.local_addr()).unwrap();
+    }
+    let busy_task = tokio::spawn(std::future::poll_fn(move |context| {
+        if socket.peek(&mut packet).is_err() {
+            context.waker().wake_by_ref();
+            return std::task::Poll::Pending;
+        }
+        // Blocks the thread, so the endpoint gets no second turn.
+        socket.set_nonblocking(false).unwrap();
+        socket.set_read_timeout(Some(DEADLINE)).unwrap();
+        (0..DATAGRAMS)
+            .take_while(|_| socket.recv(&mut packet).is_ok())
+            .count()
+            .into()
+    }));
+    let answers = tokio::time::timeout(2 * DEADLINE, busy_task).await;
+    assert_eq!(answers.unwrap().unwrap(), DATAGRAMS);
+}

@@ -447,6 +447,53 @@ async fn address_validation_lets_honest_clients_and_peers_in() {
 }
 
 #[tokio::test]
+async fn handshakes_that_arrive_together_begin_in_several_turns() {
+    const CLIENTS: usize = 16;
+    let authority = authority();
+    let node = Node::start_with(
+        &node_credentials(&authority, 1),
+        hello(1, 1),
+        options(any_port()),
+    );
+    let (ops, mut relays) = (client_credentials(&authority, "ops"), Vec::new());
+    for _ in 0..CLIENTS {
+        let catcher = tokio::net::UdpSocket::bind(any_port()).await.unwrap();
+        let (address, mut packet) = (
+            catcher.local_addr().unwrap().to_string(),
+            Vec::with_capacity(2048),
+        );
+        tokio::select! {
+            _ = connect(&address, &ops, None) => panic!("the first packet has not come"),
+            caught = catcher.recv_buf(&mut packet) => caught.unwrap(),
+        };
+        let relay = tokio::net::UdpSocket::bind(any_port()).await.unwrap();
+        relay.connect(node.endpoint.local_addr()).await.unwrap();
+        relays.push((relay.into_std().unwrap(), packet));
+    }
+    for (relay, packet) in &relays {
+        relay.send(packet).unwrap();
+    }
+    let counting = tokio::spawn(async move {
+        let mut counts = std::collections::BTreeSet::new();
+        while !counts.contains(&CLIENTS) {
+            counts.insert(
+                relays
+                    .iter()
+                    .filter(|it| it.0.peek(&mut [0]).is_ok())
+                    .count(),
+            );
+            tokio::task::yield_now().await;
+        }
+        counts
+    });
+    let counts = tokio::time::timeout(DEADLINE, counting)
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(counts.len() >= 4, "answered so far: {counts:?}");
+}
+
+#[tokio::test]
 async fn stranger_that_opens_nothing_is_dropped_after_the_handshake_timeout() {
     let authority = authority();
     let mut hasty = options(any_port());

@@ -47,6 +47,13 @@ impl Open {
     }
 }
 
+pub(super) fn is_watcher(frame: &RequestFrame) -> bool {
+    matches!(
+        frame.body,
+        Request::Watch { .. } | Request::WatchAuthors { .. }
+    )
+}
+
 impl InFlight {
     pub(super) fn new(holder: Arc<Holder>) -> InFlight {
         InFlight {
@@ -85,10 +92,7 @@ impl InFlight {
     /// Moves an added request to the watchers, if it is one. Without room it is answered with a refusal,
     /// and the result is false.
     pub(super) fn admit(&self, frame: &RequestFrame, client: &WeakOutlet) -> bool {
-        if !matches!(
-            frame.body,
-            Request::Watch { .. } | Request::WatchAuthors { .. }
-        ) {
+        if !is_watcher(frame) {
             return true;
         }
         let mut open = self.open.lock();

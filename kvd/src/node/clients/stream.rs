@@ -11,7 +11,7 @@ use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::in_flight::InFlight;
+use super::in_flight::{InFlight, is_watcher};
 use crate::node::inbox::Inbox;
 use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, WeakOutlet};
@@ -19,6 +19,9 @@ use kvd_core::driver::{ClientId, Input};
 
 /// The most requests that follow another one into the inbox, where they share its place.
 const FOLLOWING_MAX: usize = 255;
+
+/// So many bytes of requests behind a watcher make a burst.
+const BURST_BYTES: usize = 256;
 
 /// A stream does not keep the buffer of a longer batch.
 const KEPT_BYTES: usize = 16 << 10;
@@ -69,6 +72,11 @@ async fn read_batch<R: AsyncRead + Unpin>(
     let permits = &in_flight.permits;
     let (frame, bytes) = next_request(receiver, outlet, &inbox.intake).await?;
     permits.acquire().await.map_err(|_| Ended::Closed)?.forget();
+    // Other requests wait for memory, but watchers are taken or refused as fast as they come.
+    if is_watcher(&frame) && receiver.buffered_bytes() >= BURST_BYTES {
+        let _waiting = in_flight.holder.charge(Kind::Request, bytes);
+        inbox.pace.wait_for_turn().await;
+    }
     let mut following = Vec::new();
     let most = if in_flight.has_memory_for(FOLLOWING_MAX) {
         FOLLOWING_MAX
@@ -210,6 +218,8 @@ mod tests {
 
     use bytes::Bytes;
     use kvd_api::auth::Role;
+    use kvd_api::command::KeyRange;
+    use kvd_api::history::{Position, WatchQuery};
     use kvd_api::protocol::Request;
 
     use super::*;
@@ -286,6 +296,41 @@ mod tests {
             0,
             "nothing was delivered"
         );
+    }
+
+    #[tokio::test]
+    async fn burst_of_watchers_lets_other_tasks_run_first() {
+        for (count, waits) in [(1, false), (100, true)] {
+            let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
+            let frame = |id| {
+                let query = WatchQuery::new(KeyRange::All, Position::at(1));
+                let body = Request::Watch {
+                    query,
+                    timeout_ms: 1,
+                };
+                RequestFrame { id, body }.encode()
+            };
+            let frames = Vec::from_iter((0..count).map(frame));
+            FrameSender::new(theirs, FRAME_BYTES)
+                .send_all(&frames)
+                .await
+                .unwrap();
+            let ((inbox, _events), in_flight) = (Inbox::new(8), in_flight());
+            let principal = Arc::new(Principal::new(Role::Client, "app"));
+            let receiver = FrameReceiver::new(requests, FRAME_BYTES);
+            let outlet = Outlet::new(in_flight.holder.clone(), 1).0.downgrade();
+            let other = tokio::spawn(async {});
+            read_requests(
+                ClientId(1),
+                principal,
+                receiver,
+                &outlet,
+                &inbox,
+                &in_flight,
+            )
+            .await;
+            assert_eq!(other.is_finished(), waits);
+        }
     }
 
     #[tokio::test]

@@ -143,6 +143,7 @@ impl EventLoop {
             recent: recent.clone(),
             live: LiveCache::default(),
             pace: Default::default(),
+            long_page: Default::default(),
             cluster: config.cluster.clone(),
             node: config.node.name.clone(),
             endpoint: endpoint.clone(),
