@@ -534,6 +534,8 @@ fn set_that_is_written_as_a_tuple_is_taken() {
         }
     }
     assert!((1..100).all(|it| arrives_or_is_refused(&Couple::from([0, it]))));
+    let long = |it| (Couple::from([0, it]), "x".repeat(100_000));
+    assert!((1..40).all(|it| arrives_or_is_refused(&long(it))));
 }
 
 #[test]

@@ -157,7 +157,7 @@ impl Pass {
             self.has_other_fields |= written().all(|it| it.len() != count || have_moved(it, known));
             self.has_other_names |= !written().any(|it| are_in_order(it, known));
             if outline.gaps.contains(&(group, offset))
-                && !known.is_empty()
+                && known.len() >= count
                 && written().all(|it| it.len() == count && are_in_order(it, known))
             {
                 self.harmless_gaps.insert((group, offset));
