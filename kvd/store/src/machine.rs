@@ -90,7 +90,7 @@
 //!
 //! No check sees what `Serialize` does not show: a field with `#[serde(skip)]` arrives as its
 //! default, of two untagged variants with the same content the first one arrives, and a gap in a
-//! tuple moves to its end. The order of a list is not compared, because serde shows a set alike.
+//! tuple moves to its end. A type's own conversions, such as `serialize_with`, must keep the value.
 
 pub mod codec;
 mod state;
