@@ -337,6 +337,10 @@ fn tuple_that_is_written_in_another_order_is_refused() {
     types! { #[derive(Eq, Hash)] struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
     assert!(!arrives_or_is_refused(&Point((52, 13))));
     assert!(!arrives_or_is_refused(&[Point((1, 2)), Point((2, 1))]));
+    assert!(!arrives_or_is_refused(&(
+        Point((1, 2)),
+        "x".repeat(100_000)
+    )));
     let edges = HashMap::from([(Point((1, 2)), 10), (Point((2, 1)), 20)]);
     assert!(!arrives_or_is_refused(&edges));
 }

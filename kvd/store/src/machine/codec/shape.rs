@@ -76,13 +76,14 @@ impl Shape {
     pub(crate) fn is_given_by<T: Serialize>(&self, read: impl Fn() -> Option<T>) -> bool {
         /// Two members of a set keep their order so often with a chance of 2 to the -64.
         const READINGS: usize = 64;
-        /// So many readings of a longer value would hold up the node, so its order never counts.
-        const BYTES_MAX: usize = 64 << 10;
-        let reading = || Shape::of(&read()?, false).ok();
-        let varies = |order| (0..READINGS).any(|_| reading().is_some_and(|it| it.order != order));
-        reading().is_some_and(|it| {
-            (it.hash, it.skipped) == (self.hash, self.skipped)
-                && (it.order == self.order || self.bytes.len() > BYTES_MAX || varies(it.order))
+        let shape_of = |value: T| Shape::of(&value, false).ok();
+        read().and_then(shape_of).is_some_and(|first| {
+            // Bytes are much quicker to compare than shapes.
+            let has_other_bytes = |it: &T| super::encode(it).is_ok_and(|it| it != first.bytes);
+            let mut others =
+                (0..READINGS).filter_map(|_| read().filter(has_other_bytes).and_then(shape_of));
+            (first.hash, first.skipped) == (self.hash, self.skipped)
+                && (first.order == self.order || others.any(|it| it.order != first.order))
         })
     }
 
