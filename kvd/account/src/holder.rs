@@ -28,6 +28,8 @@ pub struct Holder {
     /// When it last made progress, had no unread answer, or was ended.
     progress_ms: AtomicU64,
     sent_bytes: AtomicUsize,
+    /// The answers that the node is building for it.
+    building: AtomicUsize,
     /// The turnover at which its view was taken.
     pub(crate) view_from: AtomicU64,
     is_ended: AtomicBool,
@@ -39,6 +41,11 @@ pub struct Holder {
 #[must_use]
 pub struct ViewGuard(Option<Arc<Holder>>);
 
+/// The charge of an answer that cannot be sent yet. Meanwhile its holder is no slow reader.
+#[derive(Debug)]
+#[must_use]
+pub struct Building(Charge);
+
 impl Holder {
     pub(crate) fn new(account: Arc<Account>, parent: Option<Arc<Holder>>) -> Arc<Holder> {
         Arc::new(Holder {
@@ -49,6 +56,7 @@ impl Holder {
             sums: Sums::default(),
             progress_ms: AtomicU64::default(),
             sent_bytes: AtomicUsize::default(),
+            building: AtomicUsize::default(),
             view_from: AtomicU64::new(NO_VIEW),
             is_ended: AtomicBool::default(),
             ending: Notify::new(),
@@ -82,6 +90,12 @@ impl Holder {
             kind,
             bytes,
         }
+    }
+
+    /// Charges an answer for which the client has to wait.
+    pub fn build(self: &Arc<Holder>, bytes: usize) -> Building {
+        self.building.fetch_add(1, Relaxed);
+        Building(self.charge(Kind::Answer, bytes))
     }
 
     /// Charges memory if it [may be taken](Holder::may_take).
@@ -146,6 +160,9 @@ impl Holder {
 
     /// The time since its last progress.
     pub(crate) fn stalled_ms(&self) -> u64 {
+        if self.building.load(Relaxed) > 0 {
+            return 0;
+        }
         let now_ms = self.account.now_ms.load(Relaxed);
         now_ms.saturating_sub(self.progress_ms.load(Relaxed))
     }
@@ -176,6 +193,12 @@ impl Drop for Holder {
     fn drop(&mut self) {
         self.subtract(Kind::Connection, self.held(Kind::Connection));
         self.account.holders.lock().remove(&self.id);
+    }
+}
+
+impl Drop for Building {
+    fn drop(&mut self) {
+        self.0.holder.building.fetch_sub(1, Relaxed);
     }
 }
 

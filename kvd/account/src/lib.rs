@@ -26,7 +26,7 @@ use self::charge::Sums;
 pub use self::charge::{Charge, Kind};
 pub use self::door::Door;
 use self::door::Surplus;
-pub use self::holder::{Holder, ViewGuard};
+pub use self::holder::{Building, Holder, ViewGuard};
 pub use self::metered::Metered;
 
 /// What a holder may always take of each kind. So probes, renewals and

@@ -56,6 +56,21 @@ fn only_the_largest_slow_readers_are_ended() {
 }
 
 #[test]
+fn client_is_no_slow_reader_while_its_answer_is_built() {
+    let account = account();
+    let holder = account.connect(Door::Http);
+    let building = holder.build(LIMIT);
+    account.tick(LIMIT, SLOW_MS);
+    account.end_slow_readers();
+    assert!(!holder.is_ended());
+    drop(building);
+    let _unread = holder.charge(Kind::Answer, LIMIT);
+    account.tick(LIMIT, 2 * SLOW_MS);
+    account.end_slow_readers();
+    assert!(holder.is_ended());
+}
+
+#[test]
 fn connection_ends_only_if_its_ended_stream_keeps_the_memory() {
     let account = account();
     let connection = account.connect(Door::Etcd);

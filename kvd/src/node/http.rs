@@ -46,7 +46,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
-use kvd_account::{Holder, Kind};
+use kvd_account::Holder;
 use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal};
 use kvd_api::cause::Phrase;
@@ -106,7 +106,7 @@ pub(super) struct Site {
     pub(super) live: LiveCache,
     pub(super) pace: super::pace::Pace,
     /// Held while a long page of a list becomes JSON.
-    pub(super) long_page: tokio::sync::Mutex<()>,
+    pub(super) long_page: Arc<tokio::sync::Mutex<()>>,
     pub(super) cluster: ClusterConfig,
     /// Name of this node.
     pub(super) node: String,
@@ -377,7 +377,7 @@ impl Endpoint {
         let response = self.connection.lock().await.ask_or_refuse(request).await;
         let bytes = answer_bytes(&response);
         if bytes > SHORT_BYTES {
-            let _waiting = self.holder.charge(Kind::Answer, bytes * JSON_GROWTH);
+            let _waiting = self.holder.build(bytes * JSON_GROWTH);
             self.site.pace.wait_for_turn().await;
         }
         response

@@ -3,25 +3,23 @@
 //! The node remembers nothing between two pages. Each answer has a link to the next one, with the
 //! revision and the last key, which any node can answer.
 
-use axum::http::header::CONTENT_TYPE;
+use axum::Json;
+use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use bytes::Bytes;
-use kvd_account::Kind;
 use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange, KeyValue, RangeQuery};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_client::text::json::{key_only, key_value};
-use serde_json::Value;
-use tokio::sync::Mutex;
+use serde_json::{Value, json};
 
 use super::conditions::{Parsed, consistency, flag, number, unknown};
 use super::target::{Target, encode, limit};
 use super::{Endpoint, JSON_GROWTH, TIMEOUT_MS, bad_request, refused, status_code};
-use crate::node::pace::Pace;
 
 const LIMIT_MAX: u32 = ANSWER_ITEMS_CEILING as u32;
 
-/// The JSON of a page is written without a pause up to this length.
-const AT_ONCE_BYTES: usize = 32 << 10;
+/// A longer page becomes JSON on another thread, where it delays no heartbeat.
+const SHORT_PAGE_BYTES: usize = 64 << 10;
 
 /// Which page is wanted.
 #[derive(Debug, Default)]
@@ -92,29 +90,17 @@ impl Listing {
         link
     }
 
-    /// Megabytes at once would delay heartbeats. Long pages take turns, so that only one is half built.
-    async fn json(&self, page: &Page, long_page: &Mutex<()>) -> String {
+    fn json(&self, page: &Page) -> Value {
         let item = match self.is_keys_only {
             true => key_only,
             false => key_value,
         };
-        let mut text = String::from(r#"{"items":["#);
-        let (pace, mut turn) = (Pace::default(), None);
-        for (number, found) in page.items.iter().enumerate() {
-            if text.len() > AT_ONCE_BYTES {
-                if turn.is_none() {
-                    turn = Some(long_page.lock().await);
-                }
-                pace.wait_for_turn().await;
-            }
-            if number > 0 {
-                text.push(',');
-            }
-            text += &item(found).to_string();
-        }
-        let next = page.after.as_ref().map(|it| self.link(page.revision, it));
-        let (next, revision) = (Value::from(next), page.revision);
-        text + &format!(r#"],"next":{next},"revision":{revision},"v":1}}"#)
+        json!({
+            "v": 1,
+            "revision": page.revision,
+            "items": page.items.iter().map(item).collect::<Vec<_>>(),
+            "next": page.after.as_ref().map(|after| self.link(page.revision, after)),
+        })
     }
 }
 
@@ -128,17 +114,7 @@ pub(super) async fn list(endpoint: Endpoint, target: Target) -> HttpResponse {
         None => present_page(&endpoint, &listing).await,
     };
     match page {
-        Ok(page) => {
-            let bytes = page
-                .items
-                .iter()
-                .map(|it| size_of_val(it) + it.key.len() + it.value.len());
-            let _building = endpoint
-                .holder
-                .charge(Kind::Answer, bytes.sum::<usize>() * JSON_GROWTH);
-            let text = listing.json(&page, &endpoint.site.long_page).await;
-            ([(CONTENT_TYPE, "application/json")], text).into_response()
-        }
+        Ok(page) => respond(&endpoint, listing, page).await,
         Err(Response::Refused(refusal @ Refusal::NoSuchRevision { asked, newest, .. }))
             if asked <= newest =>
         {
@@ -147,6 +123,23 @@ pub(super) async fn list(endpoint: Endpoint, target: Target) -> HttpResponse {
         }
         Err(response) => refused(response),
     }
+}
+
+async fn respond(endpoint: &Endpoint, listing: Listing, page: Page) -> HttpResponse {
+    let size = |it: &KeyValue| size_of::<KeyValue>() + it.key.len() + it.value.len();
+    let bytes: usize = page.items.iter().map(size).sum();
+    let build = move || Json(listing.json(&page)).into_response();
+    if bytes <= SHORT_PAGE_BYTES {
+        return build();
+    }
+    let charge = endpoint.holder.build(bytes * JSON_GROWTH);
+    let turn = endpoint.site.long_page.clone().lock_owned().await;
+    // The thread keeps both, because it goes on if the client hangs up.
+    let built = tokio::task::spawn_blocking(move || (build(), charge, turn)).await;
+    built.map_or_else(
+        |error| (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+        |(response, ..)| response,
+    )
 }
 
 async fn present_page(endpoint: &Endpoint, listing: &Listing) -> Result<Page, Response> {
@@ -187,35 +180,4 @@ async fn past_page(
         revision,
         after,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn long_page_lets_other_tasks_run_and_is_whole() {
-        let item = KeyValue {
-            key: "\"".into(),
-            value: vec![b'\n'; AT_ONCE_BYTES].into(),
-            create_revision: 1,
-            mod_revision: 2,
-            version: 2,
-        };
-        let page = Page {
-            items: vec![item.clone(); 3],
-            revision: 7,
-            after: Some("k".into()),
-        };
-        let other = tokio::spawn(async {});
-        let text = Listing::default().json(&page, &Mutex::new(())).await;
-        assert!(other.is_finished());
-        let expected = serde_json::json!({
-            "items": vec![key_value(&item); 3],
-            "next": "/get/?prefix&key=&rev=7&after=k",
-            "revision": 7,
-            "v": 1,
-        });
-        assert_eq!(text, expected.to_string());
-    }
 }
