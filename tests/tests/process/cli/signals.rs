@@ -45,7 +45,8 @@ fn commands_leave_during_an_outage() {
     for signal in SIGNALS {
         let started = lines.map(|line| start(&cluster, &format!("{line} --timeout 2s")));
         for kvctl in started {
-            kvctl.wait_for_note("asked n");
+            // A node that is slow to answer is named by its address.
+            kvctl.wait_for_note("  asked ");
             assert_leaves(kvctl, signal, 0);
         }
     }

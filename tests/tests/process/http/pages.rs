@@ -149,3 +149,19 @@ fn bad_requests_for_pages_say_what_is_wrong() {
         assert_eq!(answer.expect("an answer").code, 403, "{link}");
     }
 }
+
+#[test]
+fn clients_that_wait_for_long_pages_are_all_answered() {
+    let builder = Cluster::builder().set("limits", "memory_bytes", "256MiB");
+    let mut cluster = builder.nodes(1).build();
+    cluster.leader();
+    for key in 0..32 {
+        write(&cluster, "PUT", &format!("/set/{key}"), &[b'x'; 32_000]);
+    }
+    let address = cluster.nodes[0].http;
+    let list = move || http_request(address, "GET", "/get/?prefix", &[], b"");
+    for client in [list; 20].map(std::thread::spawn) {
+        let page = client.join().unwrap().unwrap().json();
+        assert_eq!(page["items"][31]["value"], "x".repeat(32_000));
+    }
+}
