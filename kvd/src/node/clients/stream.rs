@@ -20,7 +20,7 @@ use kvd_core::driver::{ClientId, Input};
 /// The most requests that follow another one into the inbox, where they share its place.
 const FOLLOWING_MAX: usize = 255;
 
-/// So many bytes of requests behind a watcher make a burst.
+/// A watch request waits for its turn if at least this many bytes are buffered after it.
 const BURST_BYTES: usize = 256;
 
 /// A stream does not keep the buffer of a longer batch.

@@ -74,7 +74,7 @@ impl Shape {
     /// Whether `read` gives this value. The order in tuples does not count if it differs from one
     /// reading to the next, as that of a `HashSet` does.
     pub(crate) fn is_given_by<T: Serialize>(&self, read: impl Fn() -> Option<T>) -> bool {
-        /// Two members of a set keep their order so often with a chance of 2 to the -64.
+        /// The chance that a set of two has the same order in all readings is about 2^-64.
         const READINGS: usize = 64;
         let shape_of = |value: T| Shape::of(&value, false).ok();
         read().and_then(shape_of).is_some_and(|first| {

@@ -1,4 +1,4 @@
-//! Gives postcard its bytes, tells how far it has read, and ends it before the stack does.
+//! An input for postcard that tracks the offset, and fails before the stack overflows.
 
 use std::cell::Cell;
 
