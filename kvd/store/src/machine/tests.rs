@@ -329,12 +329,14 @@ fn map_that_is_written_with_other_pairs_is_refused() {
     )));
 }
 
+fn swapped<S: serde::Serializer>(pair: &(u64, u64), target: S) -> Result<S::Ok, S::Error> {
+    (pair.1, pair.0).serialize(target)
+}
+
+types! { #[derive(Eq, Hash)] struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
+
 #[test]
 fn tuple_that_is_written_in_another_order_is_refused() {
-    fn swapped<S: serde::Serializer>(pair: &(u64, u64), target: S) -> Result<S::Ok, S::Error> {
-        (pair.1, pair.0).serialize(target)
-    }
-    types! { #[derive(Eq, Hash)] struct Point(#[serde(serialize_with = "swapped")] (u64, u64)); }
     assert!(!arrives_or_is_refused(&Point((52, 13))));
     assert!(!arrives_or_is_refused(&[Point((1, 2)), Point((2, 1))]));
     assert!(!arrives_or_is_refused(&(
@@ -522,24 +524,36 @@ fn struct_that_is_written_under_another_name_is_not_taken_for_its_namesake() {
     assert!(store_takes(&(Short { number: 1 }, Row { from: 2, to: 3 })));
 }
 
+types! {
+    #[serde(into = "[u8; 2]", from = "[u8; 2]")] struct Couple(HashSet<u8>);
+}
+
+impl From<[u8; 2]> for Couple {
+    fn from(both: [u8; 2]) -> Couple {
+        Couple(both.into())
+    }
+}
+
+impl From<Couple> for [u8; 2] {
+    fn from(couple: Couple) -> [u8; 2] {
+        Vec::from_iter(couple.0).try_into().expect("two members")
+    }
+}
+
 #[test]
 fn set_that_is_written_as_a_tuple_is_taken() {
-    types! {
-        #[serde(into = "[u8; 2]", from = "[u8; 2]")] struct Couple(HashSet<u8>);
-    }
-    impl From<[u8; 2]> for Couple {
-        fn from(both: [u8; 2]) -> Couple {
-            Couple(both.into())
-        }
-    }
-    impl From<Couple> for [u8; 2] {
-        fn from(couple: Couple) -> [u8; 2] {
-            Vec::from_iter(couple.0).try_into().expect("two members")
-        }
-    }
     assert!((1..100).all(|it| arrives_or_is_refused(&Couple::from([0, it]))));
     let long = |it| (Couple::from([0, it]), "x".repeat(100_000));
     assert!((1..40).all(|it| arrives_or_is_refused(&long(it))));
+}
+
+#[test]
+fn set_does_not_hide_a_swapped_tuple_beside_it() {
+    for member in 1..20 {
+        let beside = |pair| (Couple::from([0, member]), Point(pair));
+        assert!(arrives_or_is_refused(&beside((7, 7))));
+        assert!(!arrives_or_is_refused(&beside((52, 13))));
+    }
 }
 
 #[test]

@@ -2,10 +2,11 @@
 //!
 //! Both happen in one pass, because a value that drains an iterator can be serialized only once.
 
+use std::any::TypeId;
 use std::hash::{BuildHasher as _, Hash};
 
 use postcard::ser_flavors::Flavor;
-use rustc_hash::FxBuildHasher;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::ser::{self, Serialize};
 
 use super::LEVELS_MAX;
@@ -21,6 +22,10 @@ pub(crate) struct Shape {
     hash: u64,
     /// A hash in which the order in tuples and arrays counts too. Each part begins it anew.
     order: u64,
+    /// A hash of the order in the tuples of each type, wherever they are.
+    tuple_orders: FxHashMap<TypeId, u64>,
+    /// That of a tuple that has just ended, until its part notes the type.
+    tuple_order: Option<u64>,
     pub(crate) bytes: Vec<u8>,
     /// Whether postcard has refused a sequence or map. The hash is still valid.
     pub(crate) lacks_length: bool,
@@ -53,6 +58,8 @@ pub(crate) struct Compound<'a> {
     key: u64,
     /// The hash of the order before that key.
     order_before: u64,
+    /// A hash of the order of a tuple's own elements.
+    tuple_order: Option<u64>,
 }
 
 struct Output<'a>(&'a mut Vec<u8>);
@@ -71,20 +78,29 @@ impl Shape {
         Ok(shape)
     }
 
-    /// Whether `read` gives this value. The order in tuples does not count if it differs from one
-    /// reading to the next, as that of a `HashSet` does.
+    /// Whether `read` gives this value. The order in a type of tuple does not count if it differs
+    /// from one reading to the next, as that of a `HashSet` does.
     pub(crate) fn is_given_by<T: Serialize>(&self, read: impl Fn() -> Option<T>) -> bool {
         /// The chance that a set of two has the same order in all readings is about 2^-64.
         const READINGS: usize = 64;
         let shape_of = |value: T| Shape::of(&value, false).ok();
-        read().and_then(shape_of).is_some_and(|first| {
-            // Bytes are much quicker to compare than shapes.
-            let has_other_bytes = |it: &T| super::encode(it).is_ok_and(|it| it != first.bytes);
-            let mut others =
-                (0..READINGS).filter_map(|_| read().filter(has_other_bytes).and_then(shape_of));
-            (first.hash, first.skipped) == (self.hash, self.skipped)
-                && (first.order == self.order || others.any(|it| it.order != first.order))
-        })
+        let has_same_parts = |it: &Shape| (it.hash, it.skipped) == (self.hash, self.skipped);
+        let Some(first) = read().and_then(shape_of).filter(has_same_parts) else {
+            return false;
+        };
+        if first.order == self.order {
+            return true;
+        }
+        let mut reordered = first.tuple_orders.clone();
+        reordered.retain(|of, order| self.tuple_orders.get(of).is_some_and(|it| it != order));
+        // Bytes are much quicker to compare than shapes.
+        let has_other_bytes = |it: &T| super::encode(it).is_ok_and(|it| it != first.bytes);
+        (0..READINGS)
+            .filter_map(|_| read().filter(has_other_bytes).and_then(shape_of))
+            .any(|other| {
+                reordered.retain(|of, order| other.tuple_orders.get(of) == Some(order));
+                reordered.is_empty() && other.order != first.order
+            })
     }
 
     fn write(&mut self, call: impl FnOnce(&mut postcard::Serializer<Output<'_>>) -> bool) {
@@ -104,6 +120,10 @@ impl Shape {
         let outer_order = std::mem::take(&mut self.order);
         let inner = super::with_stack_for(1, || value.serialize(&mut *self))?;
         self.part = parent;
+        if let Some(order) = self.tuple_order.take() {
+            let sum = self.tuple_orders.entry(typeid::of::<T>()).or_default();
+            *sum = sum.wrapping_add(order);
+        }
         let hash = hash_of((name, inner));
         self.order = outer_order.wrapping_add(hash_of((hash, self.order)));
         Ok(hash)
@@ -118,6 +138,7 @@ impl Shape {
             fields: Vec::new(),
             key: 0,
             order_before: 0,
+            tuple_order: None,
         }
     }
 }
@@ -138,7 +159,9 @@ impl Compound<'_> {
         value: &T,
     ) -> Outcome<()> {
         self.shape.order = hash_of(self.shape.order);
-        self.add(name, value)
+        self.add(name, value)?;
+        self.tuple_order = Some(hash_of((self.tuple_order, self.hash)));
+        Ok(())
     }
 
     fn add<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Outcome<()> {
@@ -159,6 +182,7 @@ impl Compound<'_> {
     }
 
     fn close(self) -> u64 {
+        self.shape.tuple_order = self.tuple_order;
         if let Some((outline, group)) = self.shape.outline.as_mut().zip(self.group) {
             outline.fields.note(group, self.start, self.fields);
         }
