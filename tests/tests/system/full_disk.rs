@@ -60,6 +60,22 @@ impl Small {
     }
 }
 
+#[test]
+fn idle_node_notices_that_its_disk_is_full() {
+    with_own_mounts(|| {
+        let mut small = Small::start();
+        let full = (small.cluster.leader() + 1) % 3;
+        small.assert_recovers();
+        small.disks.fill(full);
+        let reason = format!("n{}: no space left", full + 1);
+        eventually(&reason, || {
+            small.cluster.kvctl(&["health"]).text().contains(&reason)
+        });
+        small.disks.free(full);
+        small.assert_recovers();
+    });
+}
+
 /// Only the leader's disk is full: it hands over, and no write fails.
 #[test]
 fn leader_with_a_full_disk_hands_over() {

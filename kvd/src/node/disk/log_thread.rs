@@ -29,6 +29,9 @@ const MEASURE_INTERVAL: Duration = Duration::from_millis(10);
 const LIGHT_INTERVAL: Duration = Duration::from_millis(100);
 const LIGHT_BYTES: u64 = 32 << 10;
 
+/// The same while nothing is written: other files can fill the disk too.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
 enum Order {
     Jobs(Vec<LogJob>),
     /// Take the space that should stay free.
@@ -212,7 +215,7 @@ impl<F: Fs> Loop<F> {
             let patience = match (full, dirty) {
                 (_, true) => CONTROL_SYNC_DELAY,
                 (true, false) => FULL_RETRY_DELAY,
-                (false, false) => Duration::from_secs(3600),
+                (false, false) => IDLE_INTERVAL,
             };
             let mut writes = full;
             let next = match inbox.recv_timeout(patience) {
@@ -226,7 +229,9 @@ impl<F: Fs> Loop<F> {
                     let _ = self.reports.send(FromLog::IdleSync(micros_since(begun)));
                     continue;
                 }
-                Err(RecvTimeoutError::Timeout) if full => Next::Work,
+                Err(RecvTimeoutError::Timeout) if full || self.worker.lacks_free_space()? => {
+                    Next::Work
+                }
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => Next::End(End::Abandon),
             };
