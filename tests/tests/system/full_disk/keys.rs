@@ -170,11 +170,12 @@ fn nodes_that_are_killed_while_they_free_space_lose_nothing() {
 /// The release has kept no room for a snapshot, so nearly all keys must go.
 #[test]
 fn disks_that_a_release_has_filled_get_their_room_back_after_the_upgrade() {
-    with_own_mounts(|| {
-        with_each_0_1_0(|release| {
-            if release.is_first() {
-                return; // It does not tell clients that its disks are full.
-            }
+    // The release is built first, because cargo has no network in the namespaces.
+    with_each_0_1_0(|release| {
+        if release.is_first() {
+            return; // It does not tell clients that its disks are full.
+        }
+        with_own_mounts(|| {
             let mut small = Small::start_with(&release.programs);
             small.fill_with_keys();
             small.cluster.programs = binaries().clone();
