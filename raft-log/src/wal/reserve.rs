@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::Wal;
-use crate::error::{IoContext, WalError};
+use crate::error::{IoContext, IoFault, WalError};
 use crate::fs::Fs;
 use crate::options::Options;
 
@@ -55,10 +55,18 @@ impl<F: Fs> Wal<F> {
     /// # Errors
     /// After [`WalError::Io`] the log is poisoned.
     pub fn lacks_free_space(&self) -> Result<bool, WalError> {
+        self.try_lacks_free_space()
+            .map_err(|fault| self.shared.fail(fault))
+    }
+
+    /// As [`lacks_free_space`](Wal::lacks_free_space), for a caller that can ask again later.
+    ///
+    /// # Errors
+    /// The free space cannot be measured. The log stays usable.
+    pub fn try_lacks_free_space(&self) -> Result<bool, IoFault> {
         let wanted = self.shared.headroom.added_to(&self.options).reserve_bytes;
         let available = self.fs.available_bytes(&self.dir);
-        let available = available.during("measure", &self.dir);
-        Ok(available.map_err(|fault| self.shared.fail(fault))? < wanted)
+        Ok(available.during("measure", &self.dir)? < wanted)
     }
 
     /// While this is set, [`append`](Wal::append) and [`prepare_spare`](Wal::prepare_spare) may

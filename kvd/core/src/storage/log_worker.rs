@@ -18,7 +18,7 @@
 use std::collections::VecDeque;
 
 use raft_core::{Entry, EntryId, HardState, LogIndex, NodeId, Persist, PersistId, Term};
-use raft_log::{EntryRef, Fs, Preparer, Reader, Wal, WalError};
+use raft_log::{EntryRef, Fs, IoFault, Preparer, Reader, Wal, WalError};
 
 /// A job for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -161,6 +161,11 @@ impl<F: Fs> LogWorker<F> {
     /// Whether the disk has less free space than the log must leave.
     pub fn lacks_free_space(&self) -> Result<bool, WalError> {
         self.wal.lacks_free_space()
+    }
+
+    /// As [`lacks_free_space`](Self::lacks_free_space), but the log stays usable after an error.
+    pub fn try_lacks_free_space(&self) -> Result<bool, IoFault> {
+        self.wal.try_lacks_free_space()
     }
 
     /// Syncs the lazy parts of the control file. To be called some 50 ms after the last append.

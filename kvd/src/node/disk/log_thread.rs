@@ -229,9 +229,7 @@ impl<F: Fs> Loop<F> {
                     let _ = self.reports.send(FromLog::IdleSync(micros_since(begun)));
                     continue;
                 }
-                Err(RecvTimeoutError::Timeout) if full || self.worker.lacks_free_space()? => {
-                    Next::Work
-                }
+                Err(RecvTimeoutError::Timeout) if full || self.has_filled_up() => Next::Work,
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => Next::End(End::Abandon),
             };
@@ -281,6 +279,14 @@ impl<F: Fs> Loop<F> {
         self.spares.top_up(report.prepared_bytes);
         let _ = self.reports.send(FromLog::Report(report));
         Ok(full)
+    }
+
+    /// Measures the disk of an idle log. No write depends on it, so a failure stops no node.
+    fn has_filled_up(&self) -> bool {
+        self.worker.try_lacks_free_space().unwrap_or_else(|error| {
+            tracing::warn!(%error, "free space not measured");
+            false
+        })
     }
 
     /// The state grows with the entries in segments that are allocated already. So the room for its
@@ -536,6 +542,26 @@ mod tests {
             matches!(reports.try_recv(), Ok(FromLog::IdleSync(20_000..))).then_some(())
         });
         thread.abandon().unwrap();
+    }
+
+    #[test]
+    fn idle_log_outlives_a_failed_measurement() {
+        let disk = SimFs::new(7);
+        let wal = simulated(&disk);
+        while wal.preparer().work().unwrap() {}
+        // With all spares prepared, the measurement is the next call.
+        let calls = disk.calls();
+        disk.fail_call(calls + 1, EIO);
+        let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
+        let mut thread = LogThread::start(LogWorker::new(wal), sender).unwrap();
+        wait_for("measurement", || {
+            std::thread::sleep(MEASURE_INTERVAL);
+            (disk.calls() > calls).then_some(())
+        });
+        thread.push(part(1));
+        thread.end_turn();
+        wait_persisted(&mut reports, 1);
+        thread.close().unwrap();
     }
 
     #[test]
