@@ -100,6 +100,8 @@ impl LogThread {
                         delay: waits,
                         uses_reserve: false,
                         had_space_at: None,
+                        lacks_space: false,
+                        is_unmeasured: false,
                     },
                     &inbox,
                 );
@@ -190,6 +192,10 @@ struct Loop<F: Fs> {
     uses_reserve: bool,
     /// When the free space was measured last, if there was enough, and the prepared bytes then.
     had_space_at: Option<(Instant, u64)>,
+    /// The last result of a measurement.
+    lacks_space: bool,
+    /// Whether the last measurement of the idle log failed.
+    is_unmeasured: bool,
 }
 
 impl<F: Fs> Loop<F> {
@@ -229,7 +235,9 @@ impl<F: Fs> Loop<F> {
                     let _ = self.reports.send(FromLog::IdleSync(micros_since(begun)));
                     continue;
                 }
-                Err(RecvTimeoutError::Timeout) if full || self.has_filled_up() => Next::Work,
+                Err(RecvTimeoutError::Timeout) if full || self.lacks_space_while_idle() => {
+                    Next::Work
+                }
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => Next::End(End::Abandon),
             };
@@ -274,26 +282,30 @@ impl<F: Fs> Loop<F> {
             false => self.worker.work()?,
         };
         report.sync_us = Some(micros_since(begun));
-        report.full |= self.lacks_free_space(report.prepared_bytes)?;
+        report.full |= self.lacks_free_space(&report)?;
         let full = report.full;
         self.spares.top_up(report.prepared_bytes);
         let _ = self.reports.send(FromLog::Report(report));
         Ok(full)
     }
 
-    /// Measures the disk of an idle log. No write depends on it, so a failure stops no node.
-    fn has_filled_up(&self) -> bool {
-        self.worker.try_lacks_free_space().unwrap_or_else(|error| {
-            tracing::warn!(%error, "free space not measured");
-            false
-        })
+    /// Measures the disk when no write depends on it. After a failure the last result stands.
+    fn lacks_space_while_idle(&mut self) -> bool {
+        let measured = self.worker.try_lacks_free_space();
+        let has_warned = std::mem::replace(&mut self.is_unmeasured, measured.is_err());
+        match measured {
+            Ok(lacks) => self.lacks_space = lacks,
+            Err(_) if has_warned => {}
+            Err(error) => tracing::warn!(%error, "free space not measured"),
+        }
+        self.lacks_space
     }
 
     /// The state grows with the entries in segments that are allocated already. So the room for its
     /// snapshot may be gone before the next allocation fails.
-    fn lacks_free_space(&mut self, prepared_bytes: u64) -> Result<bool, WalError> {
+    fn lacks_free_space(&mut self, report: &LogReport) -> Result<bool, WalError> {
         let is_recent = |(at, bytes): (Instant, u64)| {
-            let is_light = bytes.abs_diff(prepared_bytes) < LIGHT_BYTES;
+            let is_light = bytes.abs_diff(report.prepared_bytes) < LIGHT_BYTES;
             at.elapsed()
                 < if is_light {
                     LIGHT_INTERVAL
@@ -304,9 +316,13 @@ impl<F: Fs> Loop<F> {
         if self.had_space_at.is_some_and(is_recent) {
             return Ok(false);
         }
-        let lacks = self.worker.lacks_free_space()?;
-        self.had_space_at = (!lacks).then(|| (Instant::now(), prepared_bytes));
-        Ok(lacks)
+        self.lacks_space = match report.persisted {
+            // A failure ends the node: the write may have gone to a deleted directory.
+            Some(_) => self.worker.lacks_free_space()?,
+            None => self.lacks_space_while_idle(),
+        };
+        self.had_space_at = (!self.lacks_space).then(|| (Instant::now(), report.prepared_bytes));
+        Ok(self.lacks_space)
     }
 }
 
@@ -360,6 +376,7 @@ fn micros_since(begun: Instant) -> u32 {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::sync::atomic::{AtomicU32, Ordering};
 
     use raft_core::{Persist, PersistId};
     use raft_log::fs::{OsFs, SimFs};
@@ -562,6 +579,41 @@ mod tests {
         thread.end_turn();
         wait_persisted(&mut reports, 1);
         thread.close().unwrap();
+    }
+
+    /// The directory is moved away just before the second measurement.
+    #[test]
+    fn unmeasured_full_log_stays_full_and_fails_only_at_a_write() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("log");
+        let mut wal = log(&OsFs, &dir, 64 << 10);
+        while wal.preparer().work().unwrap() {}
+        let count = AtomicU32::new(0);
+        wal.keep_free(move || {
+            if count.fetch_add(1, Ordering::Relaxed) == 1 {
+                std::fs::rename(&dir, dir.with_file_name("moved")).unwrap();
+            }
+            u64::MAX
+        });
+        let (sender, mut reports) = tokio::sync::mpsc::unbounded_channel();
+        let mut thread = LogThread::start(LogWorker::new(wal), sender).unwrap();
+        thread.push(part(1));
+        thread.end_turn();
+        wait_persisted(&mut reports, 1);
+        let retry = wait_for("retry", || {
+            reports
+                .try_recv()
+                .ok()
+                .filter(|it| !matches!(it, FromLog::IdleSync(_)))
+        });
+        assert!(
+            matches!(&retry, FromLog::Report(it) if it.full),
+            "{retry:?}"
+        );
+        thread.push(part(2));
+        thread.end_turn();
+        let failed = failure(reports);
+        assert_eq!(thread.close(), Err(failed));
     }
 
     #[test]
