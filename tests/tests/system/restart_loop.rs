@@ -40,6 +40,12 @@ fn nothing_acknowledged_is_missing_after_a_restart_loop() {
 
 fn restart(cluster: &mut Cluster, node: usize, by_force: bool) {
     let before = view(cluster, node);
+    // The status shows a new term before it is stored, so a kill may lose it.
+    let term = if by_force {
+        acted_term(cluster, &before.name)
+    } else {
+        before.term
+    };
     if by_force {
         cluster.nodes[node].kill();
     } else {
@@ -61,12 +67,23 @@ fn restart(cluster: &mut Cluster, node: usize, by_force: bool) {
         stored
     );
     assert!(
-        after.term >= before.term,
-        "n{}: term {} and then {}",
-        node + 1,
-        before.term,
-        after.term
+        term <= opened.term && opened.term <= after.term,
+        "term {term}, then {} stored, then {after:?}",
+        opened.term
     );
+}
+
+/// The term in which this node leads or has acknowledged entries to a leader; 0 during an election.
+fn acted_term(cluster: &Cluster, name: &str) -> u64 {
+    let answers = cluster.nodes.iter().filter_map(|node| node.get("/status"));
+    answers
+        .filter(|answer| answer.code == 200)
+        .map(|answer| answer.json())
+        .filter(|status| status["role"] == "leader")
+        .filter(|leader| leader["name"] == name || leader["match_index"][name].as_u64() > Some(0))
+        .map(|leader| NodeView::parse(&leader).term)
+        .max()
+        .unwrap_or(0)
 }
 
 fn view(cluster: &Cluster, node: usize) -> NodeView {
