@@ -150,7 +150,8 @@ impl Compound<'_> {
         value: &T,
     ) -> Outcome<()> {
         self.hash = hash_of(self.hash);
-        self.add_to_tuple(name, value)
+        self.shape.order = hash_of(self.shape.order);
+        self.add(name, value)
     }
 
     fn add_to_tuple<T: Serialize + ?Sized>(
