@@ -13,6 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::disk_delay::DiskDelay;
 use crate::exit::{ExitCode, Failure};
+use crate::node::known_problems::KnownProblems;
 use kvd_core::storage::log_worker::{LogJob, LogReport, LogWorker};
 
 /// How long after the last append the lazy control slot is synced. No acknowledgement depends on
@@ -101,7 +102,7 @@ impl LogThread {
                         uses_reserve: false,
                         had_space_at: None,
                         lacks_space: false,
-                        is_unmeasured: false,
+                        problems: KnownProblems::default(),
                     },
                     &inbox,
                 );
@@ -194,8 +195,7 @@ struct Loop<F: Fs> {
     had_space_at: Option<(Instant, u64)>,
     /// The last result of a measurement.
     lacks_space: bool,
-    /// Whether the last measurement of the idle log failed.
-    is_unmeasured: bool,
+    problems: KnownProblems,
 }
 
 impl<F: Fs> Loop<F> {
@@ -291,12 +291,17 @@ impl<F: Fs> Loop<F> {
 
     /// Measures the disk when no write depends on it. After a failure the last result stands.
     fn lacks_space_while_idle(&mut self) -> bool {
-        let measured = self.worker.try_lacks_free_space();
-        let has_warned = std::mem::replace(&mut self.is_unmeasured, measured.is_err());
-        match measured {
-            Ok(lacks) => self.lacks_space = lacks,
-            Err(_) if has_warned => {}
-            Err(error) => tracing::warn!(%error, "free space not measured"),
+        const PROBLEM: &str = "free space";
+        match self.worker.try_lacks_free_space() {
+            Ok(lacks) => {
+                self.problems.end(PROBLEM);
+                self.lacks_space = lacks;
+            }
+            Err(error) => {
+                if self.problems.is_new(PROBLEM, &error.to_string()) {
+                    tracing::warn!(%error, "free space not measured");
+                }
+            }
         }
         self.lacks_space
     }
