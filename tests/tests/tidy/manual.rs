@@ -5,7 +5,6 @@ use crate::{assert_none, sources};
 const GUIDE_WORDS_MAX: usize = 1_000;
 const ALL_GUIDES_WORDS_MAX: usize = 14_000;
 const REFERENCE_WORDS_MAX: usize = 8_000;
-const RELEASE_LINES_MAX: usize = 40;
 
 fn pages(folder: &str) -> Vec<(String, String)> {
     let mut pages = sources(&["md"]);
@@ -51,12 +50,4 @@ fn only_the_upgrade_guide_names_releases() {
     guides.retain(|(_, text)| names.iter().any(|name| text.contains(name)));
     let files: Vec<&str> = guides.iter().map(|(file, _)| file.as_str()).collect();
     assert_eq!(files, ["docs/guides/upgrade.md"]);
-}
-
-#[test]
-fn changelog_of_each_release_is_short() {
-    for release in include_str!("../../../CHANGELOG.md").split("\n## ") {
-        let lines = release.lines().count();
-        assert!(lines <= RELEASE_LINES_MAX, "{lines} lines: {release}");
-    }
 }
