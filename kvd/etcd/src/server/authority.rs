@@ -1,189 +1,147 @@
-//! Overwrites the value of each `:authority` in a connection with HTTP/2.
+//! Removes each `:authority` from the compressed headers of a connection (HPACK, RFC 7541).
 //!
-//! Clients of gRPC put URLs and lists of addresses there. gRPC's servers ignore them, but `h2`
-//! refuses the call. The value becomes letters, as many as it has bytes on the wire, so no frame
-//! changes its length. A compressed value then takes less room in the table of headers than the
-//! client counts. That only keeps old entries for longer: indexes begin at the newest (RFC 7541, 2.3.3).
+//! Clients of gRPC put URLs, lists of addresses or nothing there. gRPC's servers ignore that, but
+//! `h2` refuses the call.
+//!
+//! The dynamic table of `h2` lacks the removed headers, so the indexes of the others are lowered.
+//! Evictions do not matter: indexes begin at the newest entry, and a table with fewer entries keeps
+//! each one at least as long as the client's does.
 
 /// The name without and with compression, each after its length.
 const PLAIN_NAME: &[u8] = b"\x0a:authority";
 const PACKED_NAME: &[u8] = b"\x88\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
 
 /// The index of the name in the static table.
-const NAME_INDEX: u8 = 1;
+const STATIC_INDEX: u32 = 1;
+/// The index of the newest entry of the dynamic table.
+const FIRST_DYNAMIC_INDEX: u32 = 62;
 
 /// Marks a compressed text, or a number with a further byte.
 const HIGH_BIT: u8 = 0x80;
 
-/// What the next byte of a header is (RFC 7541, 6).
-#[derive(Clone, Copy)]
-pub(super) enum Field {
-    First,
-    Index {
-        has_value: bool,
-    },
-    Length(Text),
-    LongLength {
-        text: Text,
-        length: usize,
-        shift: u32,
-    },
-    Bytes {
-        text: Text,
-        left: usize,
-    },
+/// Which entries of the client's dynamic table are an `:authority`; bit 0 is the newest. The table
+/// has 4,096 bytes, and each entry takes more than 32.
+#[derive(Default)]
+pub(super) struct Authorities(u128);
+
+/// What the first byte of a field begins (RFC 7541, 6).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Field {
+    /// A name and a value from a table.
+    Indexed,
+    /// A value, which the dynamic table takes.
+    Added,
+    /// A value, which no table takes.
+    Literal,
+    /// The new size of the dynamic table.
+    Resize,
 }
 
-#[derive(Clone, Copy)]
-pub(super) enum Text {
-    /// With the bytes that must follow if it is `:authority`.
-    Name(Option<&'static [u8]>),
-    Authority,
-    OtherValue,
+impl Authorities {
+    /// Returns the other headers of a block, or `None` if the block is malformed.
+    pub(super) fn remove_from(&mut self, mut block: &[u8]) -> Option<Vec<u8>> {
+        let mut kept = Vec::with_capacity(block.len());
+        while let Some(&first) = block.first() {
+            let (field, mask) = Field::of(first);
+            let number = take_number(&mut block, mask)?;
+            if field == Field::Resize {
+                put_number(&mut kept, first, mask, number);
+                continue;
+            }
+            let texts = block;
+            let is_authority = match number {
+                0 => [PLAIN_NAME, PACKED_NAME].contains(&take_text(&mut block)?),
+                index => self.contains(index),
+            };
+            if field != Field::Indexed {
+                take_text(&mut block)?;
+            }
+            if !is_authority {
+                put_number(&mut kept, first, mask, number - self.count_before(number));
+                kept.extend_from_slice(&texts[..texts.len() - block.len()]);
+            }
+            if field == Field::Added {
+                self.0 = self.0 << 1 | u128::from(is_authority);
+            }
+        }
+        Some(kept)
+    }
+
+    fn contains(&self, index: u32) -> bool {
+        let place = index.checked_sub(FIRST_DYNAMIC_INDEX);
+        index == STATIC_INDEX || place.is_some_and(|place| self.0.unbounded_shr(place) & 1 == 1)
+    }
+
+    /// How many of the dynamic entries with a lower index are an `:authority`.
+    fn count_before(&self, index: u32) -> u32 {
+        let place = index.saturating_sub(FIRST_DYNAMIC_INDEX);
+        self.0.count_ones() - self.0.unbounded_shr(place).count_ones()
+    }
 }
 
 impl Field {
-    pub(super) fn take(self, byte: &mut u8) -> Field {
-        let (is_high, low) = (*byte & HIGH_BIT != 0, usize::from(*byte & !HIGH_BIT));
-        match self {
-            Field::First => Field::after_first(*byte),
-            Field::Index { .. } if is_high => self,
-            Field::Index { has_value: true } => Field::Length(Text::OtherValue),
-            Field::Index { has_value: false } => Field::First,
-            Field::Length(text) => match text.take_length(byte) {
-                text if low == 0x7f => Field::LongLength {
-                    text,
-                    length: low,
-                    shift: 0,
-                },
-                text => text.with(low),
-            },
-            Field::LongLength {
-                text,
-                length,
-                shift,
-            } => {
-                // `h2` closes the connection at a number that overflows.
-                let length = length.saturating_add(low.unbounded_shl(shift));
-                match is_high {
-                    true => Field::LongLength {
-                        text,
-                        length,
-                        shift: shift.saturating_add(7),
-                    },
-                    false => text.with(length),
-                }
-            }
-            Field::Bytes { text, left } => text.take(byte).with(left - 1),
-        }
-    }
-
-    fn after_first(byte: u8) -> Field {
-        let (mask, has_value) = match byte {
-            0x80.. => (0x7f, false),
-            0x40.. => (0x3f, true),
-            0x20.. => (0x1f, false),
-            _ => (0x0f, true),
-        };
-        match byte & mask {
-            index if index == mask => Field::Index { has_value },
-            _ if !has_value => Field::First,
-            0 => Field::Length(Text::Name(None)),
-            NAME_INDEX => Field::Length(Text::Authority),
-            _ => Field::Length(Text::OtherValue),
+    /// Also returns the bits of the byte that belong to the number of the field.
+    fn of(first: u8) -> (Field, u8) {
+        match first {
+            0x80.. => (Field::Indexed, 0x7f),
+            0x40.. => (Field::Added, 0x3f),
+            0x20.. => (Field::Resize, 0x1f),
+            _ => (Field::Literal, 0x0f),
         }
     }
 }
 
-impl Text {
-    fn take_length(self, byte: &mut u8) -> Text {
-        match self {
-            Text::Name(_) => {
-                return Text::Name(
-                    [PLAIN_NAME, PACKED_NAME]
-                        .iter()
-                        .find_map(|it| it.strip_prefix(&[*byte])),
-                );
-            }
-            Text::Authority => *byte &= !HIGH_BIT,
-            Text::OtherValue => {}
-        }
-        self
+/// Takes a number that begins in the bits of `mask` (RFC 7541, 5.1).
+fn take_number(bytes: &mut &[u8], mask: u8) -> Option<u32> {
+    let mut number = u32::from(bytes.split_off_first()? & mask);
+    if number < u32::from(mask) {
+        return Some(number);
     }
+    // `h2` takes no more than four further bytes either.
+    for shift in [0, 7, 14, 21] {
+        let byte = bytes.split_off_first()?;
+        number += u32::from(byte & !HIGH_BIT) << shift;
+        if byte & HIGH_BIT == 0 {
+            return Some(number);
+        }
+    }
+    None
+}
 
-    fn take(self, byte: &mut u8) -> Text {
-        match self {
-            Text::Name(rest) => return Text::Name(rest.and_then(|it| it.strip_prefix(&[*byte]))),
-            Text::Authority => *byte = b'x',
-            Text::OtherValue => {}
-        }
-        self
+/// Writes a number, after the bits of `first` that are outside of `mask`.
+fn put_number(bytes: &mut Vec<u8>, first: u8, mask: u8, number: u32) {
+    let Some(mut rest) = number.checked_sub(mask.into()) else {
+        return bytes.push(first & !mask | number as u8);
+    };
+    bytes.push(first | mask);
+    while rest >= HIGH_BIT.into() {
+        bytes.push(rest as u8 | HIGH_BIT);
+        rest >>= 7;
     }
+    bytes.push(rest as u8);
+}
 
-    fn with(self, left: usize) -> Field {
-        match (self, left) {
-            (text, 1..) => Field::Bytes { text, left },
-            (Text::Name(Some(_)), 0) => Field::Length(Text::Authority),
-            (Text::Name(None), 0) => Field::Length(Text::OtherValue),
-            (_, 0) => Field::First,
-        }
-    }
+/// Takes a name or a value, and returns it with its length.
+fn take_text<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let mut text = *bytes;
+    let length = take_number(&mut text, !HIGH_BIT)? as usize;
+    bytes.split_off(..bytes.len() - text.len() + length)
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt as _;
-
     use super::*;
-    use crate::server::filtered::Filtered;
-    use crate::server::frames::PREFACE;
 
-    /// It looks like the header, and stands wherever no header can be.
-    const DECOY: &[u8] = b"\x41\x02##";
+    /// It looks like the header, and stands in the values of others.
+    const DECOY: &[u8] = b"\x04\x41\x02##";
 
-    fn frame(kind: u8, flags: u8, parts: &[&[u8]]) -> Vec<u8> {
-        let payload = parts.concat();
-        let length = [0, (payload.len() >> 8) as u8, payload.len() as u8];
-        [&length[..], &[kind, flags, 0, 0, 0, 1], &payload].concat()
+    fn kept(authorities: &mut Authorities, parts: &[&[u8]]) -> Vec<u8> {
+        authorities.remove_from(&parts.concat()).expect("a block")
     }
 
-    fn conversation(name: &[u8], value: &[u8]) -> Vec<u8> {
-        let others = [
-            b"\x3f\xe1\x01\x83\x0f\x10\x04",
-            DECOY,
-            b"\x40\x0a:authoritz\x04",
-            DECOY,
-        ]
-        .concat();
-        let block = [&others, name, value, &others].concat();
-        let (first, second) = block.split_at(block.len() / 2);
-        [
-            PREFACE.to_vec(),
-            frame(0, 0, &[DECOY]),
-            frame(1, 0x28, &[b"\x04", DECOY, b"\x01", first, DECOY]),
-            frame(9, 4, &[second]),
-            frame(4, 1, &[]),
-            frame(1, 4, &[&block]),
-            frame(0, 1, &[DECOY]),
-        ]
-        .concat()
-    }
-
-    async fn filtered(bytes: &[u8], read_bytes: usize) -> Vec<u8> {
-        let (mut stream, mut result) = (Filtered::new(bytes), vec![0; bytes.len()]);
-        for part in result.chunks_mut(read_bytes) {
-            stream.read_exact(part).await.unwrap();
-        }
-        result
-    }
-
-    #[tokio::test]
-    async fn only_the_value_changes_however_it_is_written_and_split() {
-        let long = |first, letter| [&[first, 0x80, 1][..], &[letter; 255]].concat();
-        let values = [
-            (b"\x03a,b".to_vec(), b"\x03xxx".to_vec()),
-            (long(0xff, b'#'), long(0x7f, b'x')),
-        ];
+    #[test]
+    fn only_the_authority_goes_however_it_is_written() {
+        let others = [b"\x83\x0f\x10", DECOY, b"\0\x0a:authoritz", DECOY].concat();
         let names = [
             vec![0x41],
             vec![0x01],
@@ -191,22 +149,48 @@ mod tests {
             [b"\x40", PLAIN_NAME].concat(),
             [b"\0", PACKED_NAME].concat(),
         ];
-        for name in names {
-            for (sent, wanted) in &values {
-                for read_bytes in [1, 2, 7, 4096] {
-                    assert_eq!(
-                        filtered(&conversation(&name, sent), read_bytes).await,
-                        conversation(&name, wanted)
-                    );
-                }
-            }
+        let long = [&[0xff, 0x80, 1][..], &[b'#'; 255]].concat();
+        let values = [&b"\0"[..], b"\x80", b"\x03a,b", &long];
+        let fields = names
+            .iter()
+            .flat_map(|name| values.map(|it| [name, it].concat()));
+        for field in fields.chain([vec![0x81]]) {
+            let resize = b"\x3f\xe1\x1f";
+            assert_eq!(
+                kept(
+                    &mut Authorities::default(),
+                    &[resize, &others, &field, &others]
+                ),
+                [resize, &others[..], &others].concat()
+            );
         }
     }
 
-    #[tokio::test]
-    async fn another_protocol_stays_as_it_is() {
-        let mut bytes = conversation(b"\x41", b"\x01#");
-        bytes[1] = b'O';
-        assert_eq!(filtered(&bytes, 5).await, bytes);
+    #[test]
+    fn dynamic_indexes_skip_the_removed_entries() {
+        let mut authorities = Authorities::default();
+        // From index 62 on, the client's table has: two, an authority, one, an authority.
+        let (one, two) = (b"\x40\x03one\x011", b"\x40\x03two\x012");
+        let first = kept(&mut authorities, &[b"\x41\x01#", one, b"\x7f\0\0", two]);
+        assert_eq!(first, [&one[..], two].concat());
+
+        assert_eq!(kept(&mut authorities, &[b"\xbe\xbf\xc0\xc1"]), b"\xbe\xbf");
+        let literals = b"\x0f\x30\x01#\x0f\x31\x013\x1f\x32\x01#";
+        assert_eq!(kept(&mut authorities, &[literals]), b"\x0f\x30\x013");
+    }
+
+    #[test]
+    fn oldest_entry_of_a_full_table_is_found() {
+        let mut authorities = Authorities::default();
+        kept(&mut authorities, &[b"\x41\0", &b"\x40\x01a\0".repeat(122)]);
+        // The indexes 183 and 184.
+        assert_eq!(kept(&mut authorities, &[b"\xff\x38\xff\x39"]), b"\xff\x38");
+    }
+
+    #[test]
+    fn cut_field_and_endless_number_are_malformed() {
+        for block in [&b"\x41"[..], b"\x41\x02a", b"\xff\x80\x80\x80\x80\0"] {
+            assert_eq!(Authorities::default().remove_from(block), None);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Adapts the reads of a connection to the HTTP/2 library.
 //!
-//! The filter overwrites each [`:authority`](super::authority), and yields after each burst. The
+//! The filter removes each [`:authority`](super::authority), and yields after each burst. The
 //! library reads for as long as the socket has bytes, so short frames would exceed its limit before
 //! any task could take them.
 
@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::authority::Field;
 use super::frames::Frames;
 
 /// The bytes that are read in a row: at most a thousand frames with a message each.
@@ -22,7 +22,8 @@ pub(super) struct Filtered<T> {
     io: T,
     read_bytes: usize,
     frames: Frames,
-    field: Field,
+    /// Filtered bytes that the library has not taken yet.
+    ready: Bytes,
     pub(super) is_http2: Arc<AtomicBool>,
 }
 
@@ -32,7 +33,7 @@ impl<T> Filtered<T> {
             io,
             read_bytes: 0,
             frames: Frames::default(),
-            field: Field::First,
+            ready: Bytes::new(),
             is_http2: Arc::default(),
         }
     }
@@ -44,19 +45,28 @@ impl<T: AsyncRead + Unpin> AsyncRead for Filtered<T> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.read_bytes >= BURST_BYTES {
-            self.read_bytes = 0;
-            context.waker().wake_by_ref();
-            return Poll::Pending;
+        // A read that only begins a block of headers gives nothing, which would look like the end.
+        while self.ready.is_empty() {
+            if self.read_bytes >= BURST_BYTES {
+                self.read_bytes = 0;
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            let before = buffer.filled().len();
+            ready!(Pin::new(&mut self.io).poll_read(context, buffer))?;
+            let new = &buffer.filled()[before..];
+            if new.is_empty() {
+                return Poll::Ready(Ok(()));
+            }
+            self.read_bytes += new.len();
+            let filtered = self.frames.filter(new);
+            buffer.set_filled(before);
+            self.ready = filtered?.into();
+            self.is_http2
+                .store(self.frames.is_http2(), Ordering::Relaxed);
         }
-        let (this, before) = (self.get_mut(), buffer.filled().len());
-        ready!(Pin::new(&mut this.io).poll_read(context, buffer))?;
-        let new = &mut buffer.filled_mut()[before..];
-        this.read_bytes += new.len();
-        this.frames
-            .visit_headers(new, |byte| this.field = this.field.take(byte));
-        this.is_http2
-            .store(this.frames.is_http2(), Ordering::Relaxed);
+        let count = self.ready.len().min(buffer.remaining());
+        buffer.put_slice(&self.ready.split_to(count));
         Poll::Ready(Ok(()))
     }
 }

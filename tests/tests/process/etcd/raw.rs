@@ -18,36 +18,35 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// Puts `a=b` with one more header. Returns the type of the frame that ends the call.
-fn put_with(cluster: &Cluster, name: &str, value: &str) -> u8 {
-    let mut block = Vec::new();
-    for (name, value) in [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", "/etcdserverpb.KV/Put"),
-        (name, value),
-        ("content-type", "application/grpc"),
-    ] {
-        block.extend(
-            [
-                &[0x40, name.len() as u8],
-                name.as_bytes(),
-                &[value.len() as u8],
-                value.as_bytes(),
-            ]
-            .concat(),
-        );
-    }
-    let request = [
-        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
-        frame(SETTINGS, 0, 0, b""),
-        frame(HEADERS, 4, 1, &block),
-        frame(DATA, 1, 1, b"\0\0\0\0\x06\x0a\x01a\x12\x01b"),
-    ];
+/// A header with its name written out, which the dynamic table takes.
+fn header(name: &str, value: &str) -> Vec<u8> {
+    let lengths = [name.len() as u8, value.len() as u8];
+    [
+        &[0x40, lengths[0]],
+        name.as_bytes(),
+        &lengths[1..],
+        value.as_bytes(),
+    ]
+    .concat()
+}
+
+fn connect(cluster: &Cluster) -> TcpStream {
     let mut stream = TcpStream::connect(cluster.nodes[0].etcd()).expect("a connection");
     stream
         .set_read_timeout(Some(PATIENCE))
         .expect("a connection");
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    let greeting = [preface, frame(SETTINGS, 0, 0, b"")].concat();
+    stream.write_all(&greeting).expect("a connection");
+    stream
+}
+
+/// Puts `a=b` with these compressed headers. Returns the type of the frame that ends the call.
+fn put(stream: &mut TcpStream, id: u8, headers: &[u8]) -> u8 {
+    let request = [
+        frame(HEADERS, 4, id, headers),
+        frame(DATA, 1, id, b"\0\0\0\0\x06\x0a\x01a\x12\x01b"),
+    ];
     stream.write_all(&request.concat()).expect("a connection");
     loop {
         let mut head = [0; 9];
@@ -62,6 +61,22 @@ fn put_with(cluster: &Cluster, name: &str, value: &str) -> u8 {
     }
 }
 
+fn headers_of_a_put(name: &str, value: &str) -> Vec<u8> {
+    let headers = [
+        header(":method", "POST"),
+        header(":scheme", "http"),
+        header(":path", "/etcdserverpb.KV/Put"),
+        header(name, value),
+        header("content-type", "application/grpc"),
+    ];
+    headers.concat()
+}
+
+/// As [`put`], on a new connection and with one more header.
+fn put_with(cluster: &Cluster, name: &str, value: &str) -> u8 {
+    put(&mut connect(cluster), 1, &headers_of_a_put(name, value))
+}
+
 fn node() -> Cluster {
     Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build()
 }
@@ -74,6 +89,7 @@ fn any_authority_is_served() {
         "http://a:2379",
         "a:2379,b:2379",
         "a:1%2Cb:1",
+        "",
     ] {
         assert_eq!(
             put_with(&cluster, ":authority", authority),
@@ -83,6 +99,39 @@ fn any_authority_is_served() {
     }
     assert_eq!(cluster.kvctl_line("get a").ok().trim(), "b");
     assert!(!cluster.nodes[0].log().contains("request refused"));
+}
+
+#[test]
+fn authority_from_a_table_of_headers_is_served() {
+    let cluster = node();
+    let mut stream = connect(&cluster);
+    let first = headers_of_a_put(":authority", "a:2379");
+    assert_eq!(put(&mut stream, 1, &first), HEADERS);
+    // From index 62 on, the dynamic table has those five headers, the last one first.
+    let (before, after) = (&b"\xc2\xc1\xc0"[..], &b"\xbe"[..]);
+    let calls = [
+        // The empty one of the static table, as jetcd sends it with DNS SRV.
+        [before, b"\x81", after],
+        [before, b"\xbf", after],
+        [before, b"\x0f\x30\x03a,b", after],
+        // The table takes this one, which raises the other indexes.
+        [before, b"\x7f\0\x03a,b", b"\xbf"],
+        [b"\xc3\xc2\xc1", b"\xbe", b"\xbf"],
+    ];
+    for (id, headers) in (3..).step_by(2).zip(calls) {
+        cluster.kvctl_line("del a").ok();
+        assert_eq!(put(&mut stream, id, &headers.concat()), HEADERS, "{id}");
+        assert_eq!(cluster.kvctl_line("get a").ok().trim(), "b");
+    }
+}
+
+#[test]
+fn malformed_headers_close_the_connection_and_are_logged() {
+    let cluster = node();
+    let mut stream = connect(&cluster);
+    stream.write_all(&frame(HEADERS, 4, 1, b"\x41")).unwrap();
+    stream.read_to_end(&mut Vec::new()).unwrap();
+    cluster.nodes[0].wait_logged("malformed headers");
 }
 
 #[test]
