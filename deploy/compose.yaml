@@ -2,7 +2,7 @@
 name: kvd
 
 x-container: &container
-  image: kvd:0.1.2
+  image: kvd:0.1.3
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

@@ -89,7 +89,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
       containers:
         - name: kvd
-          image: "kvd:0.1.2"
+          image: "kvd:0.1.3"
           envFrom:
             - configMapRef: {name: kvd}
           env:

@@ -1,5 +1,5 @@
 # Built from deploy/Containerfile.
-image: kvd:0.1.2
+image: kvd:0.1.3
 imagePullSecrets: []
 # Remove the members before you lower this.
 replicas: 3
