@@ -123,6 +123,8 @@ pub enum Operation {
     SetClock,
     /// End the idle sessions of any principal. Reserved for leaders.
     EndSessions,
+    /// State that all members know a version. Reserved for leaders.
+    BeginVersion,
 }
 
 impl Operation {
@@ -141,6 +143,7 @@ impl Operation {
             Operation::ManageRights => "manage users, roles and revocations",
             Operation::SetClock => "set the clock of the cluster",
             Operation::EndSessions => "end idle sessions",
+            Operation::BeginVersion => "begin a version",
         }
     }
 }
@@ -156,7 +159,8 @@ pub fn may(principal: PrincipalRef<'_>, operation: Operation) -> bool {
             | Operation::AgreeOnState
             | Operation::EndLeases
             | Operation::SetClock
-            | Operation::EndSessions,
+            | Operation::EndSessions
+            | Operation::BeginVersion,
         ) => false,
         (Role::Admin, _) => true,
         (
@@ -200,6 +204,7 @@ mod tests {
                 EndLeases,
                 Operation::SetClock,
                 Operation::EndSessions,
+                Operation::BeginVersion,
             ] {
                 assert_eq!(may(who, reserved), role == Role::Internal, "{role:?}");
             }

@@ -329,6 +329,9 @@ pub enum Command {
         /// It fails without an effect if one of its keys has a value that was not imported.
         spares_others: bool,
     },
+    /// Marks that all members know version 8, and changes nothing else. Later entries are applied
+    /// by the rules of that version. Only the cluster issues it.
+    BeginVersion8,
 }
 
 /// The hash of the state after one log entry.

@@ -76,7 +76,7 @@ features! {
     /// Nodes state their line and their last index, and answer calls.
     CALLS = (6, 5, 5, 5);
 
-    // Not released yet.
+    // Release a511d44a.
     /// Members keep one account of their memory, and end idle sessions.
     ACCOUNT = (7, 6, 6, 6);
     /// Imports and waiting learners are remembered, and members compare their clocks.
@@ -88,6 +88,12 @@ features! {
     TUNNELS = (7, 6, 6, 6);
     /// Members announce their state machines, and clients wait for one.
     MACHINE_VERSIONS = (7, 6, 6, 6);
+
+    // Not released yet. All these rows have the same versions.
+    /// The entry that marks in the log where all members know command version 8.
+    VERSION_8 = (8, 7, 7, 7);
+    /// A node tells its limit of leases.
+    LEASE_LIMIT = (8, 7, 7, 7);
 }
 
 impl Feature {
@@ -124,3 +130,29 @@ const _: () = {
         row += 1;
     }
 };
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_rows_never_change() {
+        // The versions of each run of equal rows, and its length.
+        let released = [
+            ((1, 1, 1, 1), 1),
+            ((2, 2, 1, 1), 1),
+            ((3, 2, 2, 1), 1),
+            ((4, 3, 1, 1), 1),
+            ((4, 3, 3, 2), 4),
+            ((5, 4, 4, 3), 2),
+            ((5, 4, 4, 4), 1),
+            ((6, 5, 5, 5), 10),
+            ((7, 6, 6, 6), 5),
+        ];
+        let mut runs = TABLE.chunk_by(Feature::eq).map(|it| (it[0], it.len()));
+        for (versions, rows) in released {
+            assert_eq!(runs.next(), Some((Feature::new(versions), rows)));
+        }
+        assert!(runs.count() <= 1, "a release raises each version once");
+    }
+}

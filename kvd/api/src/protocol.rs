@@ -462,6 +462,8 @@ pub enum Request {
         /// How long the client waits, in milliseconds.
         timeout_ms: u32,
     },
+    /// Asks for the setting `limits.leases` of this node. Response: [`Response::LeaseLimit`].
+    LeaseLimit,
 }
 
 impl Request {
@@ -776,6 +778,11 @@ pub enum Response {
     Authored(Option<Box<(KeyValue, Authorship)>>),
     /// To [`Request::Imports`], the oldest first. `None` if no release can have made one.
     Imports(Option<Vec<crate::etcd::Import>>),
+    /// To [`Request::LeaseLimit`].
+    LeaseLimit {
+        /// The node grants no lease while the cluster has this many.
+        leases: u64,
+    },
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

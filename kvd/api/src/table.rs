@@ -142,6 +142,7 @@ impl Request {
             Request::MemberTable => row(Status, Feature::BASE, ClusterState),
             Request::Concerns => row(Status, Feature::EVENTS, Nothing),
             Request::Memory => row(Status, Feature::ACCOUNT, Nothing),
+            Request::LeaseLimit => row(Status, Feature::LEASE_LIMIT, Nothing),
             Request::Line => row(Status, Feature::CALLS, Nothing),
             Request::Events { .. } => row(Status, Feature::EVENTS, Nothing).by(Part::Events),
             // The other member decides the rights for each request in the tunnel.

@@ -306,6 +306,7 @@ impl Driver {
                 || !self.replica.store.leases().is_empty()
                 || self.clock.is_guard_due(&self.replica)
             {
+                self.replica.begin_version();
                 self.clock.state_time(&mut self.replica);
             }
             self.writes.route(&mut self.replica);

@@ -85,8 +85,8 @@
 //! The encoding is [postcard](https://docs.rs/postcard), which has no names of fields. Types with
 //! `#[serde(tag)]`, `untagged`, `flatten`, `skip_serializing_if` or a `serde_json::Value` need
 //! [`Json`]. Without it, such a command is refused before it is sent. Such a value or answer undoes
-//! its command, once all members have run kvd 0.1.2 or later. The untyped [`State::store`] checks
-//! less than [`State::write`].
+//! its command, once all members have run kvd 0.1.2 or later. The deprecated [`State::store`]
+//! refuses only a value that it cannot encode.
 //!
 //! No check sees what `Serialize` does not show: a field with `#[serde(skip)]` arrives as its
 //! default, of two untagged variants with the same content the first one arrives, and a gap in a

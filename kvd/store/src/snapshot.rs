@@ -9,6 +9,7 @@
 //!                       Past..., Changes..., LeasedData..., End
 //!            version 5: as version 4, with Etcd, Clock, Rights and LeaseOwners... after Changes
 //!            version 6: as version 5, with Notes, Guard, Authors... and MarkedData... for LeasedData...
+//!            version 7: as version 6, with Version8 after Guard
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -17,9 +18,9 @@
 //!
 //! Version 2 added the blocks with members, version 3 those with the states of the users' state
 //! machines, version 4 leases and past revisions, version 5 the table of etcd's API, rights
-//! and authors, and version 6 revoked keys and the authors of present values.
-//! A snapshot without such blocks has the lower version, so that older programs can
-//! read it.
+//! and authors, version 6 revoked keys and the authors of present values, and version 7 the
+//! beginning of command version 8. A snapshot without such blocks has the lower version, so that
+//! older programs can read it.
 //!
 //! [`SnapshotWriter`] produces the blocks from a clone of the store. [`SnapshotReader`] takes bytes
 //! in pieces of any size and builds a store. [`SnapshotScan`] only checks and counts. None of them
@@ -108,6 +109,8 @@ enum BlockKind {
     MarkedData = 18,
     /// Imports from etcd, and learners that wait.
     Notes = 19,
+    /// The index of the entry that began command version 8.
+    Version8 = 20,
 }
 
 impl BlockKind {
@@ -132,6 +135,7 @@ impl BlockKind {
             BlockKind::Authors,
             BlockKind::MarkedData,
             BlockKind::Notes,
+            BlockKind::Version8,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -154,9 +158,10 @@ impl BlockKind {
             BlockKind::LeaseOwners => 11,
             BlockKind::Notes => 12,
             BlockKind::Guard => 13,
-            BlockKind::Authors => 14,
-            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 15,
-            BlockKind::End => 16,
+            BlockKind::Version8 => 14,
+            BlockKind::Authors => 15,
+            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 16,
+            BlockKind::End => 17,
         }
     }
 
@@ -180,6 +185,7 @@ impl BlockKind {
             BlockKind::Guard | BlockKind::Authors | BlockKind::MarkedData => {
                 Feature::GUARD.snapshot
             }
+            BlockKind::Version8 => Feature::VERSION_8.snapshot,
         }
     }
 }

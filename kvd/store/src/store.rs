@@ -32,7 +32,7 @@ use super::rights::Rights;
 use super::session::{Decision, SessionTable};
 use super::transaction::{self, Undo};
 use crate::etcd::notes::Notes;
-use crate::machine::{Context, Machines};
+use crate::machine::{Checks, Context, Machines};
 use crate::mark::Authors;
 
 mod follow;
@@ -233,6 +233,8 @@ pub struct Store {
     pub(super) clock_offset_ms: Option<i64>,
     pub(super) authors: Authors,
     pub(super) notes: Option<Arc<Notes>>,
+    /// The index of the first [`Command::BeginVersion8`].
+    pub(super) version_8_since: Option<u64>,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -267,6 +269,7 @@ impl Store {
             clock_offset_ms: None,
             authors: Authors::default(),
             notes: None,
+            version_8_since: None,
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
@@ -512,6 +515,10 @@ impl Store {
                 self.set_clock(unix_ms);
                 (self.without_results(), Undo::new())
             }
+            Instruction::BeginVersion8 => {
+                self.version_8_since.get_or_insert(self.applied);
+                (self.without_results(), Undo::new())
+            }
         };
         let is_new = result.revision > self.revision;
         self.revision = result.revision;
@@ -521,8 +528,7 @@ impl Store {
 
     fn run_machine(&mut self, custom: &Custom) -> Result<CommandResult, ApplyRefusal> {
         let context = self.context(custom.version);
-        // The guard is in the log once all members check values, and earlier entries keep their results.
-        let checks = (self.is_guarded() || self.programs.checks_always).then(Default::default);
+        let checks = self.machine_checks();
         let ran = custom::run(
             &self.programs,
             &mut self.machines,
@@ -534,6 +540,15 @@ impl Store {
         )?;
         self.machine_digest = ran.digest;
         Ok(ran.result)
+    }
+
+    /// The checks of the version in which this entry was written, so that a replay gives it the
+    /// same result.
+    fn machine_checks(&self) -> Option<Checks> {
+        if self.has_begun_version_8() || self.programs.checks_always {
+            return Some(Checks::default());
+        }
+        self.is_guarded().then(Checks::of_version_7)
     }
 
     fn context(&self, version: u32) -> Context {
@@ -690,6 +705,7 @@ impl Store {
     #[doc(hidden)]
     pub fn feature(&self) -> Feature {
         let parts = [
+            (Feature::VERSION_8, self.has_begun_version_8()),
             (Feature::GUARD, self.is_guarded()),
             (Feature::NOTES, self.notes.is_some()),
             (Feature::AUTHORS, self.clock_offset_ms.is_some()),
@@ -707,6 +723,12 @@ impl Store {
     /// How many values this store has written since it was loaded. It is no part of the state.
     pub fn put_count(&self) -> u64 {
         self.data.writes
+    }
+
+    /// Whether a [`Command::BeginVersion8`] was applied.
+    #[doc(hidden)]
+    pub fn has_begun_version_8(&self) -> bool {
+        self.version_8_since.is_some()
     }
 
     pub(crate) fn is_guarded(&self) -> bool {

@@ -12,7 +12,8 @@ const VALUE_BYTES: u64 = 64 << 10;
 fn turn_applies_its_share_and_the_rest_follows() {
     let mut world = World::led(World::with(1, |options| {
         options.waiting_bytes = 64 * TURN_APPLY_BYTES;
-    }));
+    }))
+    .after_first_write();
     world.hold_disk(1);
     let value = "v".repeat(usize::try_from(VALUE_BYTES).unwrap());
     let share = TURN_APPLY_BYTES / VALUE_BYTES;

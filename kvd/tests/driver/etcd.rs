@@ -5,6 +5,7 @@ use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::{Command, OpResult};
 use kvd::wire::client::{Refusal, Request};
 use kvd_api::etcd::EtcdChange;
+use kvd_api::feature::Feature;
 use kvd_api::nested::{Action, NestedTxn, VALUE_BYTES};
 use kvd_api::span::Span;
 use kvd_store::view::Freshness::{Linearizable, Local, Revision};
@@ -12,8 +13,8 @@ use raft_core::Term;
 
 use crate::driver::freeing::run_as_admin;
 use crate::driver::full_disk::fill;
-use crate::driver::history::{cluster, set};
-use crate::driver::make::{peer_up, present_peer_up};
+use crate::driver::history::{cluster, cluster_with_older_n3, set};
+use crate::driver::make::{peer_up_with, present_peer_up};
 use crate::driver::world::{ET, PATIENCE, World, Write};
 
 fn put(key: &'static str, value: impl Into<Bytes>) -> Action {
@@ -58,9 +59,7 @@ fn assert_writes(world: &mut World, id: u64) {
 
 #[test]
 fn commands_are_refused_while_a_member_is_older() {
-    let mut world = cluster();
-    set(&mut world, "history", "has begun");
-    world.handle(1, peer_up(3, 1));
+    let mut world = cluster_with_older_n3(Feature::HISTORY);
     assert_waits_for(&mut world, "n3");
     let forwarded = world.write(2, Write::bare(nested(vec![put("k", "v")])));
     world.settle();
@@ -79,7 +78,9 @@ fn lead_without_having_met_n3(before: impl Fn(&mut World)) -> World {
         world.handle(other, present_peer_up(1));
     }
     world.elect(1);
+    world.handle(1, peer_up_with(3, Feature::HISTORY));
     set(&mut world, "history", "has begun");
+    world.handle(1, present_peer_up(3));
     before(&mut world);
     let (admin, to) = (Principal::new(Role::Admin, "root"), Some("n2".into()));
     world.ask_as(1, admin, Request::TransferLeader { to });

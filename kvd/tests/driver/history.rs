@@ -7,16 +7,27 @@ use kvd::kv::command::{Command, KeyRange, RangeQuery};
 use kvd::kv::history::{Changes, HistoryChange, Position, WatchQuery};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use kvd::wire::status::NodeRole;
+use kvd_api::feature::Feature;
 use raft_core::Term;
 
 use crate::driver::full_disk::health;
-use crate::driver::make::present_peer_up;
+use crate::driver::make::{peer_up_with, present_peer_up};
 use crate::driver::members::add;
 use crate::driver::world::{ET, World, Write, put};
 
 /// A cluster of three nodes of this release.
 pub fn cluster() -> World {
     cluster_of(World::new(3))
+}
+
+/// A cluster with history, whose n3 knows no later feature than this one.
+pub fn cluster_with_older_n3(latest: Feature) -> World {
+    let mut world = cluster();
+    for id in [1, 2] {
+        world.handle(id, peer_up_with(3, latest));
+    }
+    set(&mut world, "history", "has begun");
+    world
 }
 
 pub fn cluster_of(mut world: World) -> World {

@@ -3,11 +3,13 @@
 
 use kvd::driver::{Note, SnapshotOrder};
 use kvd::kv::command::{Command, Custom, KeyRange, OpResult};
-use kvd::machine::{Machines, Never, State, StateMachine, View};
+use kvd::machine::{Key, Machines, Never, State, StateMachine, View};
 use kvd::wire::client::{Consistency, Refusal, Request, Response};
 use raft_core::{LogIndex, Storage as _, Term};
 
 use crate::driver::world::{ET, World, Write, is_reply, put};
+
+const COUNT: Key<u8> = Key::new("n");
 
 /// A state machine that counts.
 struct Counter;
@@ -21,13 +23,13 @@ impl StateMachine for Counter {
     type Reply = u8;
 
     fn apply(&self, state: &mut State<'_>, by: u8) -> Result<u8, Never> {
-        let next = state.load("n").unwrap_or(0) + by;
-        state.store("n", &next);
+        let next = state.read(&COUNT).unwrap_or(0) + by;
+        state.write(&COUNT, &next);
         Ok(next)
     }
 
     fn query(&self, view: &View<'_>, add: u8) -> u8 {
-        view.load("n").unwrap_or(0) + add
+        view.read(&COUNT).unwrap_or(0) + add
     }
 }
 

@@ -5,7 +5,8 @@ use kvd::kv::limits::{CommandLimits, StoreLimits};
 use kvd::kv::store::Store;
 use kvd::log_cache::LogCache;
 use kvd::wire::client::MemberAddress;
-use kvd::wire::peer::{LINEAGE_PROTOCOL, PEER_VERSION};
+use kvd::wire::peer::LINEAGE_PROTOCOL;
+use kvd_api::feature::Feature;
 use raft_core::{Configuration, EntryId, InitialState, Node, NodeId};
 
 use crate::driver::disk::Disk;
@@ -21,13 +22,18 @@ pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
     }
 }
 
-/// A link to a peer of this release.
-pub fn present_peer_up(peer: u64) -> Input {
+/// A link to a peer that knows no later feature than this one.
+pub fn peer_up_with(peer: u64, latest: Feature) -> Input {
     Input::PeerUp {
         peer: NodeId(peer),
         boot_counter: 1,
-        protocol: u16::from(PEER_VERSION),
+        protocol: latest.peer.into(),
     }
+}
+
+/// A link to a peer of this release.
+pub fn present_peer_up(peer: u64) -> Input {
+    peer_up_with(peer, Feature::ALL)
 }
 
 pub fn options(id: u64, count: u64) -> DriverOptions {

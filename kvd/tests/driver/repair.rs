@@ -207,14 +207,14 @@ fn damage_below_the_newest_snapshot_ends_the_log_there() {
 /// The disk may be full, so the snapshot is retried until the damage is gone.
 #[test]
 fn snapshot_in_place_of_damage_is_ordered_again_if_it_could_not_be_written() {
-    // A single node starts the history at once, with entry 2.
+    // A single node starts the history with entry 2, and the newest version with entry 3.
     let mut world = cluster(1);
     discard_log(&mut world, 1);
     write(&mut world, 1, "d");
     world.ask_as(1, Principal::new(Role::Admin, "root"), Request::DiscardLog);
     world.turn(1);
-    world.snapshot_written(1, Some(at(5)));
-    world.handle(1, Input::Faulty(vec![LogIndex(6)]));
+    world.snapshot_written(1, Some(at(6)));
+    world.handle(1, Input::Faulty(vec![LogIndex(7)]));
     world.turn(1);
     world.node_mut(1).writing = 0;
     world.handle(1, Input::SnapshotWritten(None));
@@ -261,21 +261,21 @@ fn running_node_without_peers_mends_applied_entries_by_a_snapshot() {
 
 #[test]
 fn rotten_snapshot_is_not_offered_again_and_is_written_anew_at_the_same_entry() {
-    // A single node starts the history at once, with entry 2.
+    // A single node starts the history with entry 2, and the newest version with entry 3.
     let mut world = cluster(1);
     discard_log(&mut world, 1);
     let storage = |world: &World| world.node(1).driver.node().storage().snapshot();
-    assert_eq!(storage(&world).unwrap().id, at(5));
+    assert_eq!(storage(&world).unwrap().id, at(6));
     world.handle(1, Input::SnapshotDamaged(at(3)));
     world.turn(1);
     assert_eq!(world.node(1).orders.len(), 1, "a newer one has replaced it");
-    world.handle(1, Input::SnapshotDamaged(at(5)));
+    world.handle(1, Input::SnapshotDamaged(at(6)));
     world.turn(1);
     assert_eq!(storage(&world), None);
     assert_eq!(world.node(1).orders.len(), 2);
-    assert_eq!(world.node(1).orders[1].meta.id, at(5));
+    assert_eq!(world.node(1).orders[1].meta.id, at(6));
     world.snapshot_written(1, None);
-    assert_eq!(storage(&world).unwrap().id, at(5));
+    assert_eq!(storage(&world).unwrap().id, at(6));
     world.run(5);
     assert_eq!(world.node(1).orders.len(), 2);
 }

@@ -8,10 +8,11 @@ use kvd::kv::lease::LeaseChange;
 use kvd::kv::rights::{Level, Permission, RightsChange};
 use kvd::kv::span::Span;
 use kvd::wire::client::{Consistency, Refusal, Request};
+use kvd_api::feature::Feature;
 
 use crate::driver::freeing::run_as_admin;
-use crate::driver::history::{cluster, set};
-use crate::driver::make::peer_up;
+use crate::driver::history::{cluster, cluster_with_older_n3, set};
+use crate::driver::make::present_peer_up;
 use crate::driver::world::{World, Write, put};
 
 const NOON_MS: u64 = 1_797_000_000_000;
@@ -167,10 +168,9 @@ fn node_that_replays_its_log_serves_no_local_read_under_earlier_rights() {
 #[test]
 fn older_member_gets_neither_credentials_nor_the_time() {
     let last_author = |is_one_older: bool| {
-        let mut world = cluster();
-        set(&mut world, "k", "old");
-        if is_one_older {
-            world.handle(1, peer_up(3, 1));
+        let mut world = cluster_with_older_n3(Feature::HISTORY);
+        if !is_one_older {
+            world.handle(1, present_peer_up(3));
         }
         world.handle(1, Note::TimeOfDay(NOON_MS).into());
         world.ask_as(1, app(), write());

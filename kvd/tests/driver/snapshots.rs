@@ -68,8 +68,8 @@ fn one_snapshot_is_written_at_a_time_and_the_next_one_holds_what_came_meanwhile(
     assert_eq!(world.node(1).orders.len(), 1);
     world.snapshot_written(1, None);
     assert_eq!(world.node(1).orders.len(), 2);
-    // A single node starts the history at once, with entry 2.
-    assert_eq!(world.node(1).orders[1].meta.id, at(5));
+    // A single node starts the history with entry 2, and the newest version with entry 3.
+    assert_eq!(world.node(1).orders[1].meta.id, at(6));
     assert_eq!(
         world.node(1).orders[0].view.applied_index(),
         2,
@@ -109,11 +109,11 @@ fn log_is_purged_through_the_oldest_kept_snapshot_only() {
     assert_eq!(
         world.node(1).disk.purged,
         [at(2)],
-        "the one at 6 is kept beside the one at 2"
+        "the one at 7 is kept beside the one at 2"
     );
     let storage = world.node(1).driver.node().storage();
     assert_eq!(storage.first_index(), LogIndex(3));
-    assert_eq!(storage.snapshot().unwrap().id, at(6));
+    assert_eq!(storage.snapshot().unwrap().id, at(7));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::driver::world::{World, Write, is_forward, put};
 
 /// A single leader whose disk syncs only on request.
 fn held_leader(prepared_bytes: u64) -> World {
-    let mut world = World::led_by_n1(1);
+    let mut world = World::led_by_n1(1).after_first_write();
     world.hold_disk(1);
     world.node_mut(1).disk.prepared_bytes = prepared_bytes;
     world.look(1);
@@ -84,8 +84,8 @@ fn write_larger_than_the_prepared_space_waits_for_it() {
 /// Batches are bounded, but the remaining writes need no further event to be proposed.
 #[test]
 fn many_batches_are_proposed_in_one_turn_if_there_is_space() {
-    let mut world = World::with(1, |options| options.waiting_bytes = 64 << 20);
-    world.elect(1);
+    let world = World::with(1, |options| options.waiting_bytes = 64 << 20);
+    let mut world = World::led(world).after_first_write();
     world.hold_disk(1);
     many(&mut world, 10, 1 << 20);
     world.turn(1);
@@ -94,8 +94,8 @@ fn many_batches_are_proposed_in_one_turn_if_there_is_space() {
 
 #[test]
 fn batches_of_one_turn_together_stay_within_the_prepared_space() {
-    let mut world = World::with(1, |options| options.waiting_bytes = 64 << 20);
-    world.elect(1);
+    let world = World::with(1, |options| options.waiting_bytes = 64 << 20);
+    let mut world = World::led(world).after_first_write();
     world.hold_disk(1);
     world.node_mut(1).disk.prepared_bytes = 6 << 20;
     world.look(1);

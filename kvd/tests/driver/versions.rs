@@ -1,27 +1,18 @@
-//! What a cluster writes beside a member of release `349aa18`. `tests/testdata/next-command.patch`
+//! What a cluster writes beside a member of a release. `tests/testdata/next-command.patch`
 //! runs these tests in a program that knows one more version.
 
-use kvd::driver::{Input, Note};
+use kvd::driver::Note;
 use kvd::kv::{SnapshotContext, SnapshotWriter};
+use kvd_api::feature::Feature;
 use kvd_api::nested::NestedTxn;
-use raft_core::NodeId;
 
-use crate::driver::history::{cluster, set};
+use crate::driver::history::{cluster_with_older_n3, set};
 use crate::driver::make::present_peer_up;
 use crate::driver::world::{World, Write};
 
 /// The state has parts of command version 6, and n3 knows no later one.
 fn beside_released_member() -> World {
-    let mut world = cluster();
-    set(&mut world, "history", "has begun");
-    for id in [1, 2] {
-        let link = Input::PeerUp {
-            peer: NodeId(3),
-            boot_counter: 1,
-            protocol: 5,
-        };
-        world.handle(id, link);
-    }
+    let mut world = cluster_with_older_n3(Feature::ETCD);
     let request = world.write(2, Write::bare(NestedTxn::default()));
     world.settle();
     assert!(world.written(request).succeeded);
@@ -85,4 +76,24 @@ fn clocks_are_compared_only_with_members_that_know_the_message() {
             .any(|it| it.text.contains("minutes ahead"))
     };
     assert_eq!([1, 2, 3].map(warns), [false, true, false]);
+}
+
+#[test]
+fn version_8_begins_once_and_before_the_first_write_after_the_last_upgrade() {
+    let mut world = cluster_with_older_n3(Feature::GUARD);
+    let have_begun =
+        |world: &World| [1, 2, 3].map(|id| world.node(id).driver.store().has_begun_version_8());
+    set(&mut world, "a", "1");
+    assert_eq!(have_begun(&world), [false; 3]);
+
+    world.handle(1, present_peer_up(3));
+    world.run(100);
+    assert_eq!(have_begun(&world), [false; 3]);
+
+    let last = world.node(1).driver.last_index();
+    set(&mut world, "a", "2");
+    set(&mut world, "a", "3");
+    assert_eq!(have_begun(&world), [true; 3]);
+    assert_eq!(world.node(1).driver.last_index().0, last.0 + 3);
+    assert_eq!(snapshot_version(&world), 7);
 }

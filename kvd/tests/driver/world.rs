@@ -147,6 +147,14 @@ impl World {
         World::led(World::new(count))
     }
 
+    /// Writes once, so that each later write is one entry. The first one begins a version too.
+    pub fn after_first_write(mut self) -> World {
+        let request = self.write(1, Write::bare(put("first", "write")));
+        self.settle();
+        self.written(request);
+        self
+    }
+
     /// Starts a node that is not among the `count` founders, with an empty log and links to all
     /// nodes.
     pub fn start_later(&mut self, id: u64, count: u64) {

@@ -7,12 +7,14 @@ use kvd::bootstrap::{self, NewCluster};
 use kvd::client::{Client, ClientOptions};
 use kvd::config::Config;
 use kvd::join::join;
-use kvd::machine::{Machines, State, StateMachine, View};
+use kvd::machine::{Key, Machines, State, StateMachine, View};
 use kvd::node::Node;
 use serde::{Deserialize, Serialize};
 
 /// Longer than any election on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+const COUNT: Key<u64> = Key::new("n");
 
 /// A counter. Each answer is a different number, so two submissions cannot share one execution, and
 /// a command that ran twice leaves a gap in the answers.
@@ -36,8 +38,8 @@ impl StateMachine for Counter {
     type Reply = u64;
 
     fn apply(&self, state: &mut State<'_>, count: Count) -> Result<u64, TooMuch> {
-        let next = state.load("n").unwrap_or(0) + 1;
-        state.store("n", &next);
+        let next = state.read(&COUNT).unwrap_or(0) + 1;
+        state.write(&COUNT, &next);
         match count {
             Count::One => Ok(next),
             Count::Panic => panic!("told to"),
@@ -46,7 +48,7 @@ impl StateMachine for Counter {
 
     fn query(&self, view: &View<'_>, panics: bool) -> u64 {
         assert!(!panics, "asked to");
-        view.load("n").unwrap_or(0)
+        view.read(&COUNT).unwrap_or(0)
     }
 }
 

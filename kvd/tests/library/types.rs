@@ -2,7 +2,7 @@
 
 use kvd::client::Consistency;
 use kvd::kv::command::{Command, Custom};
-use kvd::machine::{Json, Never, State, StateMachine, SubmitError, View};
+use kvd::machine::{Json, Key, Never, State, StateMachine, SubmitError, View};
 use kvd::node::Node;
 use kvd_client::backup::BackupScan;
 use serde::de::DeserializeOwned;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::support::PATIENCE;
 
-/// Stores the given value or one of its own, with the untyped calls.
+/// Stores the given value or one of its own, with typed keys.
 struct Cell<T>(fn() -> T);
 
 impl<T: Serialize + DeserializeOwned + 'static> StateMachine for Cell<T> {
@@ -22,13 +22,13 @@ impl<T: Serialize + DeserializeOwned + 'static> StateMachine for Cell<T> {
     type Reply = Option<T>;
 
     fn apply(&self, state: &mut State<'_>, given: Option<T>) -> Result<(), Never> {
-        let _previous: Option<T> = state.load("cell");
-        state.store("cell", &given.unwrap_or_else(self.0));
+        let _previous: Option<T> = state.read(&Key::new("cell"));
+        state.write(&Key::new("cell"), &given.unwrap_or_else(self.0));
         Ok(())
     }
 
     fn query(&self, view: &View<'_>, (): ()) -> Option<T> {
-        view.load("cell")
+        view.read(&Key::new("cell"))
     }
 }
 

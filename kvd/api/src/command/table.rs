@@ -76,6 +76,7 @@ pub enum Instruction {
         unix_ms: u64,
         closes_http: bool,
     },
+    BeginVersion8,
 }
 
 /// What a read does if it does not fit into the answer.
@@ -92,7 +93,8 @@ impl Command {
     /// The row of this command. It allocates nothing.
     pub fn row(&self) -> Row<'_> {
         use Operation::{
-            AgreeOnState, Compact, EditMembers, EndSessions, ManageRights, Operate, SetClock, Write,
+            AgreeOnState, BeginVersion, Compact, EditMembers, EndSessions, ManageRights, Operate,
+            SetClock, Write,
         };
         let write = |feature, parts| Row::new(feature, Write, parts);
         let keyless = |feature, operation| Row::new(feature, operation, Parts::One(Part::Other));
@@ -147,6 +149,8 @@ impl Command {
             }
             Command::EndSessions { .. } => keyless(Feature::ACCOUNT, EndSessions)
                 .cluster_only("only the cluster may end idle sessions"),
+            Command::BeginVersion8 => keyless(Feature::VERSION_8, BeginVersion)
+                .cluster_only("only the cluster may begin a version"),
         }
     }
 
@@ -177,6 +181,7 @@ impl Command {
                 closes_http,
             },
             Command::EndSessions { keep } => Instruction::EndSessions { keep },
+            Command::BeginVersion8 => Instruction::BeginVersion8,
         }
     }
 }

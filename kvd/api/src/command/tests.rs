@@ -238,8 +238,8 @@ fn what_cannot_be_decoded_is_told_apart() {
     assert_eq!(Command::decode(b""), Err(DecodeError::Empty));
     assert_eq!(Command::decode(&[0, 0]), Err(DecodeError::Malformed));
     assert_eq!(
-        Command::decode(&[8, 0]),
-        Err(DecodeError::NewerVersion { found: 8, known: 7 })
+        Command::decode(&[9, 0]),
+        Err(DecodeError::NewerVersion { found: 9, known: 8 })
     );
     assert_eq!(Command::decode(&[1, 99]), Err(DecodeError::Malformed));
 }
@@ -302,17 +302,17 @@ proptest! {
 /// A released member would skip such a variant as malformed, and its state would diverge.
 #[test]
 fn new_variant_is_never_encoded_in_a_released_version() {
-    const RELEASED_VERSION: u8 = 6;
-    // Each enum that may grow, the bytes before its variant, and its variants in `349aa18`.
+    const RELEASED_VERSION: u8 = 7;
+    // Each enum that may grow, the bytes before its variant, and its variants in `a511d44a`.
     let enums: [(&str, &[u8], u8); 8] = [
-        ("Command", &[], 15),
+        ("Command", &[], 18),
         ("MemberEdit", &[4, 0, 1], 3),
         ("Condition", &[7, 1], 3),
         ("Step", &[7, 0, 1], 2),
         ("LeaseChange", &[8], 4),
         ("HistoryChange", &[9], 3),
-        ("EtcdChange", &[12], 4),
-        ("RightsChange", &[13, 1], 25),
+        ("EtcdChange", &[12], 6),
+        ("RightsChange", &[13, 1], 29),
     ];
     for (name, before, count) in enums {
         // Zeros are a value of every field, if their number is right.

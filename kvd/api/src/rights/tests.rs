@@ -37,6 +37,7 @@ fn changes_requests_and_responses_keep_their_bytes() {
             unix_ms: 300,
             closes_http: true,
         },
+        Command::BeginVersion8,
     ];
     let commands = commands.map(|it| (format!("{it:?}"), it.encode().to_vec()));
     let samples = [

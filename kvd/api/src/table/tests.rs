@@ -58,7 +58,8 @@ Callers          Operate 6 Nothing      Certificates Other false 0
 Authored         Read    6 ClusterState Driver       Other false 1
 Imports          Operate 6 ClusterState Driver       Other false 0
 Tunnel           Status  6 Nothing      Tunnels      Other false 0
-AwaitMachine     Read    6 ClusterState Driver       Other false 1";
+AwaitMachine     Read    6 ClusterState Driver       Other false 1
+LeaseLimit       Status  7 Nothing      Driver       Other false 0";
 
 fn write(command: &Command) -> Request {
     Request::Write {

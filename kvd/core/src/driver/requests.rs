@@ -221,6 +221,11 @@ impl Driver {
                 let status = Box::new(self.status());
                 self.replica.answer(client, id, Response::Status(status));
             }
+            Request::LeaseLimit => {
+                let leases = self.replica.leases_max as u64;
+                self.replica
+                    .answer(client, id, Response::LeaseLimit { leases });
+            }
             Request::Memory => {
                 let memory = Box::new(self.memory_status());
                 self.replica.answer(client, id, Response::Memory(memory));

@@ -3,30 +3,35 @@
 
 use std::collections::BTreeMap;
 
+use kvd_api::command::Command;
 use kvd_api::feature::Feature;
 use kvd_api::protocol::Refusal;
-use raft_core::NodeId;
+use raft_core::{NodeId, Term};
 
 use super::replica::Replica;
 
-/// The protocol that each peer has announced at its last link.
 #[derive(Debug, Default)]
-pub(super) struct Versions(BTreeMap<NodeId, u16>);
+pub(super) struct Versions {
+    /// The protocol that each peer has announced at its last link.
+    announced: BTreeMap<NodeId, u16>,
+    /// The term in which this node has proposed [`Command::BeginVersion8`].
+    begun_in: Option<Term>,
+}
 
 impl Versions {
     pub(super) fn note(&mut self, peer: NodeId, protocol: u16) {
-        self.0.insert(peer, protocol);
+        self.announced.insert(peer, protocol);
     }
 
     /// Whether a peer has announced a feature.
     pub(super) fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
-        let protocol = self.0.get(&peer);
+        let protocol = self.announced.get(&peer);
         protocol.is_some_and(|protocol| feature.is_known_by_peer(*protocol))
     }
 
     /// Whether a peer has had a link since this node started.
     pub(super) fn has_met(&self, peer: NodeId) -> bool {
-        self.0.contains_key(&peer)
+        self.announced.contains_key(&peer)
     }
 }
 
@@ -35,6 +40,24 @@ impl Replica {
     /// protocol, so that an absent member does not stop a cluster that uses them.
     pub(super) fn cluster_knows(&self, feature: Feature) -> bool {
         self.store.feature().peer >= feature.peer || self.members_without(feature).next().is_none()
+    }
+
+    /// Proposes the entry that begins the newest version, if this node leads and the log lacks it.
+    /// To be called before writes are proposed: they are applied by the rules of that version, and
+    /// an idle cluster writes nothing.
+    pub(super) fn begin_version(&mut self) {
+        let term = Some(self.node.term());
+        if self.store.has_begun_version_8()
+            || self.versions.begun_in == term
+            || self.lacks_state()
+            || !self.can_renew()
+        {
+            return;
+        }
+        // This fails beside an older member, or if the core takes no entry and so no write either.
+        if self.propose_internal(&Command::BeginVersion8).is_ok() {
+            self.versions.begun_in = term;
+        }
     }
 
     /// The other members that have not announced a feature: they are older, or were not met.

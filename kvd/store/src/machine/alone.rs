@@ -68,7 +68,7 @@ impl<M: StateMachine> Alone<M> {
             version: M::version_of(command),
             command: encoded.into(),
         };
-        let applied = self.apply(&Command::Custom(custom));
+        let applied = self.apply(Role::Client, &Command::Custom(custom));
         let Applied::Done { result, .. } = &applied else {
             panic!("a node stops at this command: {applied:?}");
         };
@@ -79,10 +79,10 @@ impl<M: StateMachine> Alone<M> {
         }
     }
 
-    fn apply(&mut self, command: &Command) -> Applied {
+    pub(super) fn apply(&mut self, role: Role, command: &Command) -> Applied {
         let command = command.encode();
         let payload = CommandEnvelope {
-            principal: Principal::new(Role::Client, "alone").borrowed(),
+            principal: Principal::new(role, "alone").borrowed(),
             session: SessionRef::None,
             sequence: 0,
             done_below: 0,

@@ -4,17 +4,20 @@ use std::any::TypeId;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::codec::CodecError;
 use super::codec::faithful::{self, ReadBack};
 use super::codec::outline::Outline;
+use super::codec::shape::Shape;
 
-/// What the checks of one command have learned. Entries that a release applies run without them.
+/// The checks of one command. Entries from before command version 7 run without them.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
-    /// `State::store` takes types that cannot be decoded at all, such as `str`. So it learns how
-    /// to read a type back from a `load` of the same command.
-    readers: RefCell<BTreeMap<TypeId, ReadBack>>,
+    /// Only in version 7 does the untyped `State::store` check its values. It has no decoder, so it
+    /// learns how to read a type back from a `load` of the same command.
+    readers: Option<RefCell<BTreeMap<TypeId, ReadBack>>>,
     /// Why the command is undone, whatever else it does.
     pub(crate) refusal: OnceCell<String>,
 }
@@ -43,20 +46,38 @@ pub enum Access<'a> {
 }
 
 impl Checks {
+    /// The checks of release 0.1.2. They must not change: its logs hold their verdicts.
+    pub(crate) fn of_version_7() -> Checks {
+        Checks {
+            readers: Some(RefCell::default()),
+            ..Checks::default()
+        }
+    }
+
     pub(super) fn learn<T: DeserializeOwned>(&self) {
+        let Some(readers) = &self.readers else {
+            return;
+        };
         let types = [
             typeid::of::<T>(),
             typeid::of::<&T>(),
             typeid::of::<&mut T>(),
         ];
         let reader: ReadBack = faithful::is_readable::<T>;
-        self.readers
-            .borrow_mut()
-            .extend(types.map(|it| (it, reader)));
+        readers.borrow_mut().extend(types.map(|it| (it, reader)));
     }
 
-    pub(super) fn reader_of<T: ?Sized>(&self) -> Option<ReadBack> {
-        self.readers.borrow().get(&typeid::of::<T>()).copied()
+    /// Encodes a value for the untyped `State::store`.
+    pub(super) fn encode_untyped<T: Serialize + ?Sized>(
+        &self,
+        value: &T,
+        needs_outline: bool,
+    ) -> Result<Shape, CodecError> {
+        let Some(readers) = &self.readers else {
+            return faithful::encode_unchecked(value, needs_outline);
+        };
+        let reader = readers.borrow().get(&typeid::of::<T>()).copied();
+        faithful::encode_for(value, reader, needs_outline || reader.is_some())
     }
 
     pub(super) fn refuse(&self, why: String) {

@@ -17,7 +17,7 @@ use super::{NAME_BYTES_MAX, StateMachine};
 #[derive(Clone, Default)]
 pub struct Machines {
     by_name: Arc<BTreeMap<&'static str, Arc<dyn Erased>>>,
-    /// Values are checked from the first entry on, because no release applies this log.
+    /// The newest checks hold from the first entry on, because no release applies this log.
     pub(crate) checks_always: bool,
 }
 

@@ -7,9 +7,9 @@ use serde::de::DeserializeOwned;
 use std::any::type_name;
 
 use super::checks::{Access, Checks, TypeUse};
-use super::codec;
-use super::codec::faithful::{self, ReadBack};
 use super::codec::outline::Outline;
+use super::codec::shape::Shape;
+use super::codec::{self, CodecError, faithful};
 
 /// Keys and values borrowed from the state, in the order of the keys.
 pub(crate) type Items<'a> = Box<dyn DoubleEndedIterator<Item = (&'a [u8], &'a Bytes)> + 'a>;
@@ -140,16 +140,14 @@ impl<'a> View<'a> {
     /// Decodes the value that [`State::store`] wrote for this key. The bytes do not name their type:
     /// a `u32` that is loaded as `i32` gives another number. A [`Key`](super::Key) prevents that.
     ///
-    /// ```
-    /// # fn example(view: &kvd_store::machine::View<'_>) {
-    /// let owner: Option<String> = view.load("ticket/7");
-    /// # }
-    /// ```
-    ///
     /// # Panics
     /// The value cannot be decoded as `T`.
+    #[deprecated(since = "0.1.3", note = "use `read` with a typed `Key` or `Prefix`")]
     pub fn load<T: DeserializeOwned>(&self, key: impl AsRef<[u8]>) -> Option<T> {
-        let key = key.as_ref();
+        self.value_of(key.as_ref())
+    }
+
+    pub(super) fn value_of<T: DeserializeOwned>(&self, key: &[u8]) -> Option<T> {
         self.checks.inspect(|it| it.learn::<T>());
         self.decoded(key, self.get(key)?)
     }
@@ -162,7 +160,7 @@ impl<'a> View<'a> {
         self.tree.range(range)
     }
 
-    /// The keys with this prefix, in order, with the decoded values that [`State::store`] wrote.
+    /// The keys with this prefix, in order, with their decoded values.
     /// Write the prefix as bytes, `b"job/"`, or use [`View::read_all`].
     ///
     /// # Panics
@@ -255,16 +253,11 @@ impl<'a> State<'a> {
     /// Decodes the value that [`State::store`] wrote for this key. The bytes do not name their type:
     /// a `u32` that is loaded as `i32` gives another number. A [`Key`](super::Key) prevents that.
     ///
-    /// ```
-    /// # fn example(state: &kvd_store::machine::State<'_>) {
-    /// let sold: u32 = state.load("sold").unwrap_or(0);
-    /// # }
-    /// ```
-    ///
     /// # Panics
     /// The value cannot be decoded as `T`.
+    #[deprecated(since = "0.1.3", note = "use `read` with a typed `Key` or `Prefix`")]
     pub fn load<T: DeserializeOwned>(&self, key: impl AsRef<[u8]>) -> Option<T> {
-        self.view().load(key)
+        self.view().value_of(key.as_ref())
     }
 
     /// The keys of a range with their values, in order.
@@ -275,7 +268,7 @@ impl<'a> State<'a> {
         self.view().range(range)
     }
 
-    /// The keys with this prefix, in order, with the decoded values that [`State::store`] wrote.
+    /// The keys with this prefix, in order, with their decoded values.
     /// Write the prefix as bytes, `b"job/"`, or use [`View::read_all`].
     ///
     /// # Panics
@@ -299,35 +292,31 @@ impl<'a> State<'a> {
         self.tree.put(key, value.into());
     }
 
-    /// Encodes a value and sets the key to it.
+    /// Encodes a value and sets the key to it. A value that cannot be encoded undoes the command.
     ///
-    /// ```
-    /// # fn example(state: &mut kvd_store::machine::State<'_>) {
-    /// state.store("guests", &vec!["ann", "bob"]);
-    /// assert_eq!(state.load::<Vec<String>>("guests").map(|it| it.len()), Some(2));
-    /// # }
-    /// ```
+    /// The value is not read back. If its type reads something else than it writes, a later load
+    /// gives a wrong value or stops the node, and only the simulator finds that beforehand.
     ///
-    /// This call has no decoder for `T`, unless the command has loaded that type before. Without
-    /// one, only the simulator finds a type that reads something else than it writes. Use
-    /// [`State::write`] for new commands: it reads every value back, and compares it.
+    /// [`State::write`] writes the same bytes, and refuses such a value. A command that it would
+    /// refuse must keep this call for the entries of its older [`State::version`].
+    #[deprecated(since = "0.1.3", note = "use `write` with a typed `Key` or `Prefix`")]
     pub fn store<T: Serialize + ?Sized>(&mut self, key: impl AsRef<[u8]>, value: &T) {
-        let reader = self.checks.and_then(Checks::reader_of::<T>);
-        self.store_for(key.as_ref(), value, reader, reader.is_some());
+        self.put_encoded(key.as_ref(), value, |checks, needs_outline| {
+            checks.encode_untyped(value, needs_outline)
+        });
     }
 
-    pub(super) fn store_for<T: Serialize + ?Sized>(
+    /// `encode` is for an entry with checks. Its second argument asks for an outline.
+    pub(super) fn put_encoded<T: Serialize + ?Sized>(
         &mut self,
         key: &[u8],
         value: &T,
-        check: Option<ReadBack>,
-        needs_outline: bool,
+        encode: impl FnOnce(&Checks, bool) -> Result<Shape, CodecError>,
     ) {
-        let needs_outline = needs_outline || self.watcher.is_some();
-        let encoded = self.checks.map_or_else(
-            || codec::encode(value).map(|bytes| (bytes, None)),
-            |_| faithful::encode_for(value, check, needs_outline).map(|it| (it.bytes, it.outline)),
-        );
+        let encoded = match self.checks {
+            Some(checks) => encode(checks, self.watcher.is_some()).map(|it| (it.bytes, it.outline)),
+            None => codec::encode(value).map(|bytes| (bytes, None)),
+        };
         let told = |error| format!("the value for {}: {error}", key.escape_ascii());
         match (encoded.map_err(told), self.checks) {
             (Ok((bytes, outline)), _) => {

@@ -1,9 +1,12 @@
 //! What a machine writes is read back as it was, or refused.
+#![expect(deprecated, reason = "the untyped calls are tested too")]
 
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::fmt::Debug;
 
+use kvd_api::auth::Role;
+use kvd_api::command::Command;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde::Deserialize;
@@ -179,7 +182,7 @@ fn refusal_names_the_attribute_and_json_carries_the_type() {
     }
 }
 
-/// Whether the untyped `store` takes a value after a load of its type.
+/// Whether the untyped `store` of version 7 takes a value after a load of its type.
 fn store_takes<T: Serialize + DeserializeOwned>(value: &T) -> bool {
     faithful::encode_for(value, Some(faithful::is_readable::<T>), true).is_ok()
 }
@@ -201,6 +204,20 @@ impl StateMachine for Runs {
     }
 
     fn query(&self, _: &View<'_>, (): ()) {}
+}
+
+/// Applies commands as in the log of release 0.1.2.
+fn in_version_7<M: StateMachine>(machine: M) -> Alone<M> {
+    let guard = Command::Guard {
+        unix_ms: 0,
+        closes_http: false,
+    };
+    let mut alone = Alone::new(machine);
+    let mut programs = alone.store.programs().clone();
+    programs.checks_always = false;
+    alone.store = alone.store.with_machines(programs);
+    alone.apply(Role::Internal, &guard);
+    alone
 }
 
 #[test]
@@ -232,17 +249,17 @@ fn load_of_an_unreadable_type_stops_no_node() {
 
 #[test]
 #[should_panic(expected = "#[serde(skip)] on a variant")]
-fn untyped_store_of_a_shifted_variant_is_undone() {
+fn untyped_store_of_version_7_refuses_a_shifted_variant() {
     let machine = Runs(|state| {
         let mut all: Vec<Option<Tree>> = state.load("k").unwrap_or_default();
         all.extend([Some(Tree::Number(1)), Some(Tree::Shifted(Shifted::Debit))]);
         state.store("k", &all);
     });
-    Alone::new(machine).submit(&()).unwrap();
+    in_version_7(machine).submit(&()).unwrap();
 }
 
 #[test]
-fn untyped_store_takes_variants_with_several_names() {
+fn untyped_store_of_version_7_takes_variants_with_several_names() {
     types! {
         enum Named {
             #[serde(alias = "a", alias = "z")] Aliased,
@@ -257,7 +274,7 @@ fn untyped_store_takes_variants_with_several_names() {
         state.store("k", &all);
         assert_eq!(state.load("k"), Some(all));
     });
-    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+    assert_eq!(in_version_7(machine).submit(&()), Ok(()));
 }
 
 #[test]
@@ -366,12 +383,12 @@ fn field_that_moves_between_two_skipped_ones_is_found() {
 
 #[test]
 #[should_panic(expected = "#[serde(skip)] on a variant")]
-fn untyped_store_checks_a_value_behind_a_reference() {
+fn untyped_store_of_version_7_checks_a_value_behind_a_reference() {
     let machine = Runs(|state| {
         state.load::<Shifted>("k");
         state.store("k", &&Shifted::Debit);
     });
-    Alone::new(machine).submit(&()).unwrap();
+    in_version_7(machine).submit(&()).unwrap();
 }
 
 #[test]
@@ -404,7 +421,7 @@ fn deep_value_is_checked_without_overflowing_the_stack() {
 }
 
 #[test]
-fn untyped_store_serializes_once() {
+fn untyped_store_of_version_7_serializes_once() {
     struct Drains(Cell<Vec<u8>>);
     impl Serialize for Drains {
         fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -415,11 +432,11 @@ fn untyped_store_serializes_once() {
         state.store("k", &Drains(vec![1, 2].into()));
         assert_eq!(state.load("k"), Some(vec![1u8, 2]));
     });
-    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+    assert_eq!(in_version_7(machine).submit(&()), Ok(()));
 }
 
 #[test]
-fn untyped_store_takes_an_empty_field_that_is_only_read() {
+fn untyped_store_of_version_7_takes_an_empty_field_that_is_only_read() {
     types! { struct Marked { #[serde(skip_serializing)] mark: (), number: u8 } }
     let machine = Runs(|state| {
         state.load::<Marked>("k");
@@ -431,11 +448,11 @@ fn untyped_store_takes_an_empty_field_that_is_only_read() {
             },
         );
     });
-    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+    assert_eq!(in_version_7(machine).submit(&()), Ok(()));
 }
 
 #[test]
-fn untyped_store_tells_types_of_one_name_apart() {
+fn untyped_store_of_version_7_tells_types_of_one_name_apart() {
     let machine = Runs(|state| {
         {
             types! { struct Row(u8); }
@@ -444,7 +461,7 @@ fn untyped_store_tells_types_of_one_name_apart() {
         types! { struct Row(u8, u8); }
         state.store("long", &Row(1, 2));
     });
-    assert_eq!(Alone::new(machine).submit(&()), Ok(()));
+    assert_eq!(in_version_7(machine).submit(&()), Ok(()));
 }
 
 #[test]

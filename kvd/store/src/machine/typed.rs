@@ -75,7 +75,7 @@ impl<'a> View<'a> {
     /// # Panics
     /// It was written as another type, and cannot be decoded.
     pub fn read<T: DeserializeOwned>(&self, key: &Key<T>) -> Option<T> {
-        self.load(key.bytes())
+        self.value_of(key.bytes())
     }
 
     /// The keys with a prefix and their values, in order. `next_back` gives the last one.
@@ -107,7 +107,9 @@ impl<'a> State<'a> {
 
     /// Sets a key. A value that would not be read back as it is undoes the command.
     pub fn write<T: Serialize + DeserializeOwned>(&mut self, key: &Key<T>, value: &T) {
-        self.store_for(key.bytes(), value, Some(faithful::is_same::<T>), false);
+        self.put_encoded(key.bytes(), value, |_, needs_outline| {
+            faithful::encode_for(value, Some(faithful::is_same::<T>), needs_outline)
+        });
     }
 
     /// Removes a key. Returns whether it existed.

@@ -178,6 +178,7 @@ impl Builder {
             BlockKind::LeasedData => self.take_leased_data(block),
             BlockKind::Notes => self.take_notes(block),
             BlockKind::Guard => self.take_guard(block),
+            BlockKind::Version8 => self.take_version_8(block),
             BlockKind::Authors => self.take_authors(block),
             BlockKind::MarkedData => self.take_marked_data(block),
             BlockKind::End => self.take_end(block),
@@ -461,6 +462,11 @@ impl Builder {
         }
         store.rights = Arc::new(Rights::new(table, store.rights.changed_at()));
         Ok(())
+    }
+
+    fn take_version_8(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let earlier = self.store(block)?.version_8_since.replace(block.only()?);
+        earlier.map_or(Ok(()), |_| Err(block.malformed()))
     }
 
     fn take_authors(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {

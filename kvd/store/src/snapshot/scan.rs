@@ -117,6 +117,7 @@ impl Counts {
             | BlockKind::LeaseOwners
             | BlockKind::Notes
             | BlockKind::Guard
+            | BlockKind::Version8
             | BlockKind::Authors => {}
             BlockKind::Machines => {
                 for element in block.elements() {

@@ -53,6 +53,7 @@ enum Next {
     LeaseOwners(u64),
     Notes,
     Guard,
+    Version8,
     /// Authors with a higher number.
     Authors(u64),
     /// Keys after this one.
@@ -338,11 +339,15 @@ impl Iterator for SnapshotWriter {
                     (BlockKind::Notes, single(self.store.notes.as_deref()))
                 }
                 Next::Guard => {
-                    self.next = Next::Authors(0);
+                    self.next = Next::Version8;
                     (
                         BlockKind::Guard,
                         single(self.store.rights().table().guard.as_ref()),
                     )
+                }
+                Next::Version8 => {
+                    self.next = Next::Authors(0);
+                    (BlockKind::Version8, single(self.store.version_8_since))
                 }
                 Next::Authors(after) => {
                     let authors = self

@@ -90,6 +90,7 @@ impl Model {
             Command::Lease(change) => self.change_leases(change, now_ms),
             Command::History(change) => self.change_history(change),
             Command::KeepAlive
+            | Command::BeginVersion8
             | Command::EndSessions { .. }
             | Command::Guard { .. }
             | Command::Members(_)

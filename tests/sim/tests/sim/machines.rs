@@ -1,4 +1,5 @@
 //! The simulator finds the mistakes that are planted in the state machine of a user.
+#![expect(deprecated, reason = "programs of releases use the untyped calls")]
 
 use std::collections::HashMap;
 use std::process::Command;

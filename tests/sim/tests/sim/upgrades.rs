@@ -1,4 +1,5 @@
 //! The simulator upgrades a machine node by node, and compares the types of its values.
+#![expect(deprecated, reason = "programs of releases use the untyped calls")]
 
 use std::time::Duration;
 
@@ -128,4 +129,22 @@ fn type_that_reads_something_else_than_it_writes_is_found() {
             .unwrap_err()
             .contains("cannot be decoded")
     );
+}
+
+#[test]
+fn gap_that_the_untyped_store_takes_is_found() {
+    #[derive(Serialize, Deserialize)]
+    struct Payment {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fee: Option<u64>,
+        account: u64,
+        amounts: Vec<u64>,
+    }
+    // Without the fee, these bytes are also those of a payment to account 1 without amounts.
+    let misread = || Payment {
+        fee: None,
+        account: 0,
+        amounts: vec![0],
+    };
+    assert!(blind(misread).unwrap_err().contains("with other variants"));
 }

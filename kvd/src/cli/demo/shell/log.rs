@@ -140,6 +140,7 @@ fn command(payload: &[u8]) -> String {
         Ok(Command::Rights(_)) => "a change of the rights".into(),
         Ok(Command::Clock { .. } | Command::Guard { .. }) => "the time of day".into(),
         Ok(Command::EndSessions { .. }) => "end idle sessions".into(),
+        Ok(Command::BeginVersion8) => "begin version 8 of commands".into(),
         Ok(other) => format!("{other:?}"),
         Err(error) => error.to_string(),
     }

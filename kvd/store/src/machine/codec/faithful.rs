@@ -32,10 +32,7 @@ pub(crate) fn encode_for<T: Serialize + ?Sized>(
     check: Option<ReadBack>,
     needs_outline: bool,
 ) -> Result<Shape, CodecError> {
-    let shape = Shape::of(value, needs_outline).map_err(refused)?;
-    if shape.lacks_length {
-        return Err(refused(NEEDS_LENGTH));
-    }
+    let shape = encode_unchecked(value, needs_outline)?;
     let checked = check.map(|check| super::with_stack_for(shape.levels, || check(&shape)));
     match (checked, shape.skipped) {
         (Some(Ok(())), _) => Ok(shape),
@@ -46,6 +43,18 @@ pub(crate) fn encode_for<T: Serialize + ?Sized>(
         (Some(Err(error)), _) => Err(error),
         (None, _) => Ok(shape),
     }
+}
+
+/// Encodes whatever the encoding can write, whether it can be read back or not.
+pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(
+    value: &T,
+    needs_outline: bool,
+) -> Result<Shape, CodecError> {
+    let shape = Shape::of(value, needs_outline).map_err(refused)?;
+    if shape.lacks_length {
+        return Err(refused(NEEDS_LENGTH));
+    }
+    Ok(shape)
 }
 
 /// The check for a type that may not implement `Serialize`. It needs an outline.

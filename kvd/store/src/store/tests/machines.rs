@@ -1,5 +1,6 @@
 //! State machines of users: commands are atomic, run once, survive snapshots, and never run without
 //! the right program.
+#![expect(deprecated, reason = "programs of releases use the untyped calls")]
 
 use kvd_api::command::Custom;
 use serde::{Deserialize, Serialize};
@@ -445,4 +446,23 @@ fn rotten_value_of_a_machine_is_in_the_hash_of_the_state() {
         .insert(&Record::sharing(b"ann", "8".into(), numbers));
     assert_eq!(rotten.hash(), whole.hash());
     assert_ne!(rotten.state_hash(), whole.state_hash());
+}
+
+#[test]
+fn version_8_begins_once_changes_no_data_and_outlasts_a_snapshot() {
+    let mut cluster = cluster();
+    cluster.run(add("ann", 1));
+    let of_client = Write::new(SessionRef::None, 0, Command::BeginVersion8);
+    refused(cluster.send(&of_client));
+    assert!(!cluster.replicas[0].has_begun_version_8());
+
+    for _ in 0..2 {
+        let (_, result) = done(cluster.send(&Write::internal(Command::BeginVersion8)));
+        assert_eq!(result.revision, 1);
+        cluster.restart();
+        for store in &cluster.replicas {
+            assert_eq!(store.version_8_since, Some(3));
+            assert!(!store.is_guarded() && store.clock_offset_ms().is_none());
+        }
+    }
 }

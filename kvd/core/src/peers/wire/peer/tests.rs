@@ -433,9 +433,9 @@ fn cut_extended_and_unknown_frames_are_refused() {
         decode(CLUSTER, Bytes::from_static(&[1, 99])),
         Err(DecodeError::Malformed.into())
     );
-    let newer = DecodeError::NewerVersion { found: 7, known: 6 };
+    let newer = DecodeError::NewerVersion { found: 8, known: 7 };
     assert_eq!(
-        decode(CLUSTER, Bytes::from_static(&[7, 0])),
+        decode(CLUSTER, Bytes::from_static(&[8, 0])),
         Err(newer.into())
     );
 }
@@ -487,6 +487,7 @@ fn what_a_node_knows_follows_from_its_protocol_version() {
     assert_eq!(command_version(LINEAGE_PROTOCOL), 3);
     assert_eq!(command_version(HISTORY_PROTOCOL), 5);
     assert_eq!(command_version(5), 6);
+    assert_eq!(command_version(6), 7);
     assert_eq!(command_version(u16::MAX), Feature::ALL.command);
 }
 

@@ -79,9 +79,8 @@ enum Needs {
 fn needs_of(request: &str) -> Needs {
     match request {
         "Hello" | "Status" | "Members" | "Health" | "MemberTable" | "Concerns" | "Certificate"
-        | "Events" | "Line" | "Vitals" | "Survey" | "OwnRights" | "Memory" | "Tunnel" => {
-            Needs::Anybody
-        }
+        | "Events" | "Line" | "Vitals" | "Survey" | "OwnRights" | "Memory" | "Tunnel"
+        | "LeaseLimit" => Needs::Anybody,
         "OpenSession" | "Write" | "Leases" | "HistoryLimits" => Needs::User,
         "KeepLease" => Needs::Writer,
         "Read" | "Scan" | "ScanOn" | "ReadAt" | "Watch" | "WatchAuthors" | "Ask"
