@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvd_api::command::{Command, OpResult};
 use kvd_api::lease::{LeaseChange, LeaseInfo};
-use kvd_api::protocol::Response;
+use kvd_api::protocol::{Request, Response};
 
 use super::requests::Call;
 use super::{Client, ClientError, unexpected};
@@ -45,6 +45,17 @@ impl Client {
             return Err(unexpected());
         };
         Ok(Duration::from_millis(ttl_ms))
+    }
+
+    /// The setting `limits.leases` of the node in use. `None` for a release that does not tell it.
+    #[doc(hidden)]
+    pub async fn lease_limit(&self) -> Result<Option<u64>, ClientError> {
+        match self.request(Call::Other(Request::LeaseLimit)).await {
+            Ok(Response::LeaseLimit { leases }) => Ok(Some(leases)),
+            Ok(_) => Err(unexpected()),
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Ends a lease. Returns how many keys were deleted with it.

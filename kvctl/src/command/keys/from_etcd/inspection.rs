@@ -1,6 +1,6 @@
 //! Reads both sides before an import writes, and finds what would stop it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use indicatif::HumanBytes;
@@ -59,6 +59,7 @@ pub(super) async fn inspect(
     let (mut newer, revision) = (Newer::new(source, client, &records), first.revision);
     let mut listing = Listing::new(source, client, records.source_revision);
     let (mut others, mut growth, mut allowed) = (Others::new(args.prune), 0, nested::VALUE_BYTES);
+    let mut leases = BTreeSet::new();
     while let Some(page) = listing.next().await? {
         others.count(&page.others);
         for keys in page.others.chunks(VALUES_PER_READ).filter(|_| args.prune) {
@@ -72,6 +73,7 @@ pub(super) async fn inspect(
             for theirs in &items {
                 check_size(theirs, &mut allowed, client).await?;
             }
+            leases.extend(items.iter().map(|it| it.lease).filter(|id| *id != 0));
             let present = read(client, keys).await?;
             for theirs in &items {
                 growth += memory(&theirs.key, &theirs.value);
@@ -90,6 +92,11 @@ pub(super) async fn inspect(
             .with_help("--prefix copies other keys; --overwrite undoes these changes for good"));
     }
     check_memory(growth.try_into().unwrap_or(0), client).await?;
+    if source.prefix().is_empty() {
+        // Such an import also copies the leases that have no keys.
+        leases.extend(source.leases().await?.unwrap_or_default());
+    }
+    check_leases(&leases, &records.leases, client).await?;
     Ok(Inspection {
         records,
         revision,
@@ -179,6 +186,23 @@ async fn check_memory(growth: u64, client: &Client) -> Result<(), Fault> {
             ),
         )
         .with_help("raise limits.memory_bytes, or give the nodes more memory")),
+        _ => Ok(()),
+    }
+}
+
+async fn check_leases(
+    of_etcd: &BTreeSet<i64>,
+    present: &BTreeSet<u64>,
+    client: &Client,
+) -> Result<(), Fault> {
+    let is_new = |id: &&i64| !present.contains(&id.cast_unsigned());
+    let needed = (present.len() + of_etcd.iter().filter(is_new).count()) as u64;
+    match client.lease_limit().await? {
+        Some(limit) if needed > limit => Err(Fault::new(
+            ExitCode::Refused,
+            format!("the cluster would have {needed} leases, and limits.leases is {limit}"),
+        )
+        .with_help("raise limits.leases on all nodes, or copy fewer keys with --prefix")),
         _ => Ok(()),
     }
 }

@@ -91,6 +91,35 @@ fn dry_run_finds_a_large_value_and_a_lack_of_memory() {
 }
 
 #[test]
+fn dry_run_counts_the_leases_of_both_sides() {
+    let source = source(1);
+    let target = Cluster::builder()
+        .nodes(1)
+        .set("limits", "leases", 4_i64)
+        .build();
+    let import = |flags| target.kvctl_line(&import_line(&source, flags));
+    target.kvctl_line("set own 1 --ttl 1h").ok();
+    for key in ["a/1", "a/2", "b/1"] {
+        source.kvctl_line(&format!("set {key} 1 --ttl 1h")).ok();
+    }
+    import("--dry-run").ok();
+
+    source.kvctl_line("lease grant --ttl 1h").ok();
+    for flags in ["--dry-run", "--yes"] {
+        let refusal = import(flags).expect_code(7).stderr;
+        assert!(
+            refusal.contains("5 leases, and limits.leases is 4"),
+            "{refusal}"
+        );
+    }
+    assert_eq!(export(&target).lines().count(), 1);
+
+    // The leases that the first import has copied count once.
+    import("--prefix a/").ok();
+    import("--prefix a/ --dry-run").ok();
+}
+
+#[test]
 fn own_values_stay_the_clusters_through_imports_and_following() {
     let (source, target) = (source(1), target());
     let import = |flags| target.kvctl_line(&import_line(&source, flags));
