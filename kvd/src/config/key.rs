@@ -373,7 +373,7 @@ pub static KEYS: [Key; 51] = [
         "listen",
         Kind::Listen,
         "",
-        "etcd API, such as \"0.0.0.0:2379\"; TLS is required beyond loopback; \"\" turns it off",
+        "etcd API, such as \"0.0.0.0:2379\"; by default it needs TLS beyond loopback; \"\" turns it off",
     ),
     key(
         "etcd",
