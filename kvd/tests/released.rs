@@ -1,4 +1,4 @@
-//! Programs for the releases `ed58980`, `b645346` and `349aa18` still compile and run.
+//! Programs for the releases `ed58980`, `b645346`, `349aa18` and `a511d44a` still compile and run.
 #![allow(
     deprecated,
     reason = "programs of a release use what has a successor since"
@@ -7,6 +7,7 @@
 mod command_line;
 mod examples;
 mod paths_349aa18;
+mod paths_a511d44a;
 mod paths_b645346;
 mod paths_ed58980;
 mod program;

@@ -9,7 +9,7 @@ use raft_net::Credentials;
 use tempfile::TempDir;
 
 use crate::{
-    Background, PATIENCE, Ran, binaries, eventually, free_port, run_command, scratch_root,
+    Background, Binaries, PATIENCE, Ran, binaries, eventually, free_port, run_command, scratch_root,
 };
 
 /// Five places for nodes, numbered from 1. The first three are listed.
@@ -18,6 +18,8 @@ pub struct SelfStarted {
     pub nodes: BTreeMap<usize, Background>,
     /// Variables that all later commands get.
     pub settings: BTreeMap<&'static str, String>,
+    /// The programs that all later commands run.
+    pub programs: Binaries,
     ports: [u16; 5],
     dir: TempDir,
 }
@@ -36,6 +38,7 @@ impl SelfStarted {
             ]
             .map(|(name, value)| (name, value.into()))
             .into(),
+            programs: binaries().clone(),
             ports: [(); 5].map(|()| free_port()),
             dir: tempfile::tempdir_in(scratch_root()).expect("the build directory is writable"),
         };
@@ -60,7 +63,7 @@ impl SelfStarted {
 
     fn shell(&self, node: usize, line: &str) -> Command {
         let mut command = Command::new("sh");
-        let programs = binaries().kvd.with_file_name("");
+        let programs = self.programs.kvd.with_file_name("");
         command
             .args(["-ec", &format!("umask 077; {line}")])
             .current_dir(&self.dir)

@@ -1,5 +1,5 @@
 //! The examples of the releases run against this crate. Their files are copies, and are never
-//! edited. All releases have the same bank.
+//! edited. The releases before 0.1.2 have the same bank.
 #![allow(
     dead_code,
     reason = "each main reads the command line and waits for Ctrl-C"
@@ -26,6 +26,8 @@ macro_rules! run_examples {
 }
 
 // With a path, each file finds `bank` beside itself.
+#[path = "examples/bank_a511d44a.rs"]
+mod bank_a511d44a;
 #[path = "examples/join_349aa18.rs"]
 mod join_349aa18;
 #[path = "examples/join_b645346.rs"]
@@ -38,6 +40,8 @@ mod three_nodes_349aa18;
 mod three_nodes_b645346;
 #[path = "examples/three_nodes_ed58980.rs"]
 mod three_nodes_ed58980;
+#[path = "examples/upgrade_a511d44a.rs"]
+mod upgrade_a511d44a;
 
 run_examples!(examples_of_ed58980_run, three_nodes_ed58980, join_ed58980);
 run_examples!(examples_of_b645346_run, three_nodes_b645346, join_b645346);
@@ -56,4 +60,18 @@ async fn examples_of_349aa18_run() {
             .unwrap(),
     );
     Node::stop_all(nodes).unwrap();
+}
+
+/// That release has changed only the bank of the other examples.
+#[tokio::test]
+async fn bank_of_a511d44a_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = Node::open_cluster(&dir, 3, bank_a511d44a::Bank).unwrap();
+    three_nodes_349aa18::run(nodes).await.unwrap();
+}
+
+#[test]
+#[ignore = "slow"]
+fn upgrade_of_a511d44a_runs() {
+    upgrade_a511d44a::main().unwrap();
 }

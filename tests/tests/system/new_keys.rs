@@ -7,7 +7,7 @@ use std::path::Path;
 use kvd_tests::{Binaries, Cluster, Load, binaries, dump};
 use raft_net::pki::{CertificateFacts, NewKey, add_key};
 
-use crate::released::{with_each_0_1_0, with_each_since_0_1_1};
+use crate::released::{with_0_1_1, with_each_0_1_0};
 use crate::upgrade::{assert_all_serve, upgrade};
 
 fn read(file: &Path) -> String {
@@ -154,7 +154,7 @@ fn node_is_renewed_although_its_key_cannot_be_replaced_and_starts_after_half_a_r
 
 #[test]
 fn released_cluster_gets_a_p256_authority_without_a_failed_write() {
-    with_each_since_0_1_1(|release| {
+    with_0_1_1(|release| {
         let mut cluster = Cluster::builder().programs(&release.programs).build();
         (0..2).for_each(|node| upgrade(&mut cluster, node));
         cluster.programs = binaries().clone();

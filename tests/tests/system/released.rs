@@ -8,7 +8,12 @@ use test_tier::{Missing, long, need_programs, skip};
 /// The first release. It can neither back up, nor renew certificates, nor recover.
 const FIRST: &str = "ed58980";
 /// The commits and versions of all releases, the newest first.
-const RELEASES: [(&str, &str); 3] = [("349aa18", "0.1.1"), ("b645346", "0.1.0"), (FIRST, "0.1.0")];
+const RELEASES: [(&str, &str); 4] = [
+    ("a511d44a", "0.1.2"),
+    ("349aa18", "0.1.1"),
+    ("b645346", "0.1.0"),
+    (FIRST, "0.1.0"),
+];
 
 /// Exit code of the build script if this checkout lacks the commit.
 const NO_HISTORY: i32 = 3;
@@ -41,6 +46,17 @@ pub(crate) fn with_each_0_1_0(test: impl FnMut(&Release)) {
 /// As [`with_each_release`], among those that have all this.
 pub(crate) fn with_each_since_0_1_1(test: impl FnMut(&Release)) {
     with_each(|version| version != "0.1.0", test);
+}
+
+/// Runs a test with 0.1.1, the last release that makes Ed25519 CAs and whose revocations do not
+/// cover keys.
+pub(crate) fn with_0_1_1(test: impl FnMut(&Release)) {
+    with_each(|version| version == "0.1.1", test);
+}
+
+/// As [`with_each_release`], among those whose nodes start from a shared secret.
+pub(crate) fn with_each_since_0_1_2(test: impl FnMut(&Release)) {
+    with_each(|version| !["0.1.0", "0.1.1"].contains(&version), test);
 }
 
 /// The newest release, and in the long form the first one.

@@ -2,7 +2,7 @@
 
 use kvd_tests::{Cluster, Load, binaries, dump, eventually};
 
-use crate::released::{with_each_0_1_0, with_each_since_0_1_1};
+use crate::released::{with_0_1_1, with_each_0_1_0, with_each_since_0_1_1};
 use crate::upgrade::upgrade;
 
 /// Number of answers that each client gets between two steps.
@@ -91,7 +91,7 @@ fn rights_and_revocations_hold_and_change_throughout() {
 
 #[test]
 fn no_name_is_freed_before_the_last_upgrade_and_new_rules_need_no_write() {
-    with_each_since_0_1_1(|release| {
+    with_0_1_1(|release| {
         let mut cluster = Cluster::builder()
             .nodes(2)
             .programs(&release.programs)

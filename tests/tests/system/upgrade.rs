@@ -1,9 +1,9 @@
 //! Tests the upgrade of clusters from the released programs.
 
 use kvd_tests::older_disk::{N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3};
-use kvd_tests::{Binaries, Cluster, Load, binaries, dump, eventually, run_command};
+use kvd_tests::{Binaries, Cluster, Load, SelfStarted, binaries, dump, eventually, run_command};
 
-use crate::released::{with_each_0_1_0, with_each_release};
+use crate::released::{with_each_0_1_0, with_each_release, with_each_since_0_1_2};
 
 /// Number of answers that each client gets between two steps.
 const SETTLED: u64 = 20;
@@ -47,6 +47,36 @@ fn cluster_is_upgraded_node_by_node_under_load() {
         }
         load.finish().check(&dump(&cluster));
         cluster.wait_converged();
+    });
+}
+
+/// Each node that loses its volume on the way is replaced, by an old or a new newcomer.
+#[test]
+fn cluster_from_a_secret_is_upgraded_and_replaces_members_meanwhile() {
+    with_each_since_0_1_2(|release| {
+        let (old, new) = (&release.programs, binaries());
+        let mut all = SelfStarted::with_secret();
+        all.programs = old.clone();
+        all.start(&[1, 2, 3]);
+        all.wait_whole();
+        let steps = [
+            (1, new, false),
+            (2, old, true),
+            (2, new, true),
+            (3, new, false),
+            (1, new, true),
+        ];
+        for (count, (node, programs, is_lost)) in (1..).zip(steps) {
+            all.nodes.remove(&node);
+            if is_lost {
+                all.wipe(&[node]);
+            }
+            all.programs = programs.clone();
+            all.start(&[node]);
+            all.wait_whole();
+            let counted = all.run(node, "kvctl incr counter").ok();
+            assert_eq!(counted, format!("{count}\n"));
+        }
     });
 }
 

@@ -46,7 +46,14 @@ fn index_lists_every_guide_and_reference_page() {
 #[test]
 fn only_the_upgrade_guide_names_releases() {
     let mut guides = pages("docs/guides/");
-    let names = [" 0.1.", "ed58980", "b645346", "349aa18", "older release"];
+    let names = [
+        " 0.1.",
+        "ed58980",
+        "b645346",
+        "349aa18",
+        "a511d44a",
+        "older release",
+    ];
     guides.retain(|(_, text)| names.iter().any(|name| text.contains(name)));
     let files: Vec<&str> = guides.iter().map(|(file, _)| file.as_str()).collect();
     assert_eq!(files, ["docs/guides/upgrade.md"]);

@@ -7,18 +7,13 @@ use std::process::Command;
 
 use kvd::bundle::Bundle;
 use kvd::durable_file;
-use kvd::kv::limits::StoreLimits;
-use kvd::kv::store::Store;
-use kvd::recover::core_entries;
-use kvd_tests::{Cluster, http_request, run_command, scratch_root};
-use raft_core::EntryKind;
-use raft_log::fs::OsFs;
-use raft_log::{Binding, Options, Wal};
+use kvd::kv::rights::Denials;
+use kvd_tests::{Cluster, SelfStarted, http_request, run_command, scratch_root};
 use raft_net::pki::Authority;
 use serde_json::Value;
 use tempfile::TempDir;
 
-fn unpack(release: &str) -> TempDir {
+pub(super) fn unpack(release: &str) -> TempDir {
     let dir = tempfile::tempdir_in(scratch_root()).expect("a directory for a test");
     let archive = format!(
         "{}/testdata/released/{release}.tar.gz",
@@ -28,6 +23,10 @@ fn unpack(release: &str) -> TempDir {
     tar.args(["-xzf", &archive]).current_dir(&dir);
     run_command(tar, b"").ok();
     dir
+}
+
+pub(super) fn read_json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).expect("it was unpacked")).expect("JSON")
 }
 
 fn read_bundle(dir: &Path, node: &str) -> Bundle {
@@ -76,8 +75,7 @@ fn ask(cluster: &Cluster, line: &str) -> String {
 /// Checks that a cluster has the keys, values, versions and revisions that the release read from
 /// its own node.
 fn assert_same_keys(cluster: &Cluster, dir: &Path) {
-    let stored = fs::read(dir.join("keys.json")).expect("it was unpacked");
-    let stored: Value = serde_json::from_slice(&stored).expect("JSON");
+    let stored = read_json(&dir.join("keys.json"));
     assert_eq!(stored["items"][1]["value"], "blue");
     let all = ["get", "", "--prefix", "--meta", "-ojson", "--timeout=60s"];
     assert_eq!(cluster.kvctl_at(0, &all).json()["items"], stored["items"]);
@@ -144,12 +142,52 @@ fn data_of_b645346_opens_with_its_history_and_leases() {
 
 #[test]
 fn data_of_349aa18_opens_with_its_rights() {
-    let dir = unpack("349aa18");
+    assert_opens_with_rights("349aa18");
+}
+
+#[test]
+fn data_of_a511d44a_opens_with_its_rights() {
+    assert_opens_with_rights("a511d44a");
+}
+
+fn assert_opens_with_rights(release: &str) {
+    let dir = unpack(release);
     let mut cluster = start(dir.path());
     // With the etcd API, the first write has revision 2.
     assert_history_and_lease(&cluster, 2);
     assert_rights(&cluster);
     assert_whole_and_usable(&mut cluster, dir.path());
+}
+
+/// The nodes come back at other addresses, and sign their certificates with the archived secret.
+#[test]
+fn cluster_of_a511d44a_from_a_secret_goes_on_and_replaces_a_member() {
+    let (dir, mut all) = (unpack("a511d44a-secret"), SelfStarted::with_secret());
+    for name in ["secret", "n1", "n2", "n3"] {
+        fs::rename(dir.path().join(name), all.file(name)).expect("one file system");
+    }
+    all.start(&[1, 2, 3]);
+    all.wait_whole();
+    let ids = |members: Value| -> Vec<Value> {
+        let members = members["members"].as_array().expect("a list");
+        members.iter().map(|it| it["id"].clone()).collect()
+    };
+    assert_eq!(
+        ids(all.run(1, "kvctl member list -o json").json()),
+        ids(read_json(&dir.path().join("members.json")))
+    );
+
+    let moved = format!("kvctl member update n2={}", all.address(2));
+    all.run(1, &moved).ok();
+    all.wipe(&[2]);
+    all.start(&[2]);
+    all.wait_whole();
+    let keys = all.run(2, "kvctl get '' --prefix --meta -o json").json();
+    let stored = read_json(&dir.path().join("keys.json"));
+    assert_eq!(keys["items"], stored["items"]);
+    assert_eq!(all.run(2, "kvctl incr counter").ok(), "2\n");
+    let listed = all.run(2, "kvctl cert list -o json").json();
+    assert_eq!(listed["revoked"][0]["who"], "robot", "{listed}");
 }
 
 #[test]
@@ -162,7 +200,16 @@ fn backup_of_b645346_is_restored() {
 
 #[test]
 fn backup_of_349aa18_is_restored_with_its_rights() {
-    let dir = unpack("349aa18");
+    assert_restored_with_rights("349aa18");
+}
+
+#[test]
+fn backup_of_a511d44a_is_restored_with_its_rights() {
+    assert_restored_with_rights("a511d44a");
+}
+
+fn assert_restored_with_rights(release: &str) {
+    let dir = unpack(release);
     let backup = dir.path().join("backup");
     let cluster = Cluster::builder().nodes(1).restored_from(&backup).build();
     assert_same_keys(&cluster, dir.path());
@@ -187,41 +234,18 @@ fn bundle_of_349aa18_keeps_its_etcd_address_and_revoked_clients() {
 }
 
 #[test]
-fn log_of_b645346_is_applied_to_the_same_hash() {
-    assert_same_hash(&unpack("b645346-log"));
-}
-
-#[test]
-fn log_of_349aa18_is_applied_to_the_same_hash() {
-    assert_same_hash(&unpack("349aa18-log"));
-}
-
-/// The hash covers every entry with its result, so a member of that release would agree.
-fn assert_same_hash(dir: &TempDir) {
-    let status = fs::read(dir.path().join("status.json")).expect("it was unpacked");
-    let status: Value = serde_json::from_slice(&status).expect("JSON");
-    let last = status["state_hash"]["applied"].as_u64().expect("an index");
-    let bundle = read_bundle(dir.path(), "n1");
-    let binding = Binding {
-        cluster: bundle.cluster.0,
-        node: bundle.node_id,
-    };
-    let log = dir.path().join("data/log");
-    let (wal, _) = Wal::open(&OsFs, &log, binding, Options::default()).expect("it opens");
-    let entries = wal
-        .reader()
-        .entries(1..last + 1, u64::MAX)
-        .expect("all entries");
-    let mut store = Store::new(StoreLimits::default());
-    for entry in core_entries(entries).expect("known kinds") {
-        match entry.kind == EntryKind::Command {
-            true => drop(store.apply(entry.index.0, &entry.payload)),
-            false => store.skip(entry.index.0),
-        }
-    }
-    assert!(last > 30 && store.applied_index() == last);
-    assert_eq!(
-        format!("{:016x}", store.hash()),
-        status["state_hash"]["hash"]
+fn bundle_of_a511d44a_keeps_plain_http_closed() {
+    let dir = unpack("a511d44a");
+    let file = dir.path().join("n5.kvd");
+    assert!(
+        fs::read_to_string(&file)
+            .unwrap()
+            .starts_with("kvd-bundle 5\n")
+    );
+    let (_, terms) = Bundle::read_file_with_terms(&file).expect("a bundle");
+    let entries = terms.revoked.expect("a list").entries;
+    assert!(
+        entries.iter().any(|it| it == Denials::HTTP_CLOSED),
+        "{entries:?}"
     );
 }

@@ -1,0 +1,63 @@
+//! Applies the logs of releases again. The scripts in `testdata/released` say what they hold.
+
+use kvd::identity;
+use kvd::kv::limits::StoreLimits;
+use kvd::kv::store::{Applied, Store};
+use kvd::machine::Machines;
+use kvd::recover::core_entries;
+use raft_core::EntryKind;
+use raft_log::fs::OsFs;
+use raft_log::{Binding, Options, Wal};
+use tempfile::TempDir;
+
+use super::data::{read_json, unpack};
+
+/// Returns the outcomes of all commands, and checks the hash. It covers every entry with its
+/// result, so a member of that release would agree.
+pub(super) fn replay(dir: &TempDir, machines: Machines) -> Vec<Applied> {
+    let status = read_json(&dir.path().join("status.json"));
+    let last = status["state_hash"]["applied"].as_u64().expect("an index");
+    let data = dir.path().join("data");
+    let owner = identity::look(&OsFs, &data).expect("it is whole");
+    let binding = Binding {
+        cluster: owner.cluster.0,
+        node: owner.node,
+    };
+    let opened = Wal::open(&OsFs, &data.join("log"), binding, Options::default());
+    let (wal, _) = opened.expect("it opens");
+    let entries = wal.reader().entries(1..last + 1, u64::MAX);
+    let mut store = Store::new(StoreLimits::default()).with_machines(machines);
+    let mut outcomes = Vec::new();
+    for entry in core_entries(entries.expect("all entries")).expect("known kinds") {
+        match entry.kind == EntryKind::Command {
+            true => outcomes.push(store.apply(entry.index.0, &entry.payload)),
+            false => store.skip(entry.index.0),
+        }
+    }
+    assert_eq!(store.applied_index(), last);
+    assert_eq!(
+        format!("{:016x}", store.hash()),
+        status["state_hash"]["hash"]
+    );
+    outcomes
+}
+
+fn assert_same_hash(release: &str) {
+    let outcomes = replay(&unpack(&format!("{release}-log")), Machines::new());
+    assert!(outcomes.len() > 30, "{}", outcomes.len());
+}
+
+#[test]
+fn log_of_b645346_is_applied_to_the_same_hash() {
+    assert_same_hash("b645346");
+}
+
+#[test]
+fn log_of_349aa18_is_applied_to_the_same_hash() {
+    assert_same_hash("349aa18");
+}
+
+#[test]
+fn log_of_a511d44a_is_applied_to_the_same_hash() {
+    assert_same_hash("a511d44a");
+}
