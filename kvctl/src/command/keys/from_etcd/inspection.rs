@@ -20,6 +20,7 @@ use crate::cli::EtcdArgs;
 use crate::command::{all_leases, shown};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+use crate::output::Printer;
 
 /// What an import would do.
 pub(super) struct Inspection {
@@ -190,21 +191,34 @@ async fn check_memory(growth: u64, client: &Client) -> Result<(), Fault> {
     }
 }
 
+/// Fails unless the cluster can grant the lease with which an import recognises it. Otherwise that
+/// grant would be repeated until its timeout.
+pub(super) async fn check_free_lease(client: &Client, printer: Printer) -> Result<(), Fault> {
+    let Some(limit) = client.lease_limit().await? else {
+        printer.note("note: limits.leases is not checked, because the node runs an older release");
+        return Ok(());
+    };
+    check_lease_count(all_leases(client).await?.len() + 1, limit)
+        .map_err(|fault| fault.with_known("an import needs one lease for itself"))
+}
+
 async fn check_leases(
     of_etcd: &BTreeSet<i64>,
     present: &BTreeSet<u64>,
     client: &Client,
 ) -> Result<(), Fault> {
     let is_new = |id: &&i64| !present.contains(&id.cast_unsigned());
-    let needed = (present.len() + of_etcd.iter().filter(is_new).count()) as u64;
-    match client.lease_limit().await? {
-        Some(limit) if needed > limit => Err(Fault::new(
-            ExitCode::Refused,
-            format!("the cluster would have {needed} leases, and limits.leases is {limit}"),
-        )
-        .with_help("raise limits.leases on all nodes, or copy fewer keys with --prefix")),
-        _ => Ok(()),
+    let needed = present.len() + of_etcd.iter().filter(is_new).count();
+    let limit = client.lease_limit().await?;
+    limit.map_or(Ok(()), |limit| check_lease_count(needed, limit))
+}
+
+fn check_lease_count(needed: usize, limit: u64) -> Result<(), Fault> {
+    if needed as u64 <= limit {
+        return Ok(());
     }
+    let what = format!("the cluster would have {needed} leases, and limits.leases is {limit}");
+    Err(Fault::new(ExitCode::Refused, what).with_help("raise limits.leases on all nodes"))
 }
 
 /// About what a key takes of a node's budget: a block of the allocator, and its place in the tree.

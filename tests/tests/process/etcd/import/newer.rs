@@ -117,6 +117,10 @@ fn dry_run_counts_the_leases_of_both_sides() {
     // The leases that the first import has copied count once.
     import("--prefix a/").ok();
     import("--prefix a/ --dry-run").ok();
+
+    import("--prefix b/").ok();
+    let refusal = import("--prefix b/ --dry-run").expect_code(7).stderr;
+    assert!(refusal.contains("one lease for itself"), "{refusal}");
 }
 
 #[test]
