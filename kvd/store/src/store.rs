@@ -731,6 +731,17 @@ impl Store {
         self.version_8_since.is_some()
     }
 
+    /// A clone without the mark of [`Command::BeginVersion8`], so that the programs of 0.1.2 can
+    /// save and restore it. The mark only divides a log, and a restored cluster has a new one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn view_for_backup(&self) -> Store {
+        Store {
+            version_8_since: None,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn is_guarded(&self) -> bool {
         self.rights.table().guard.is_some()
     }

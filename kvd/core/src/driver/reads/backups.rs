@@ -38,7 +38,7 @@ impl Reads {
             cluster: replica.options.cluster,
             cluster_version: CLUSTER_VERSION,
         };
-        let begins = Some(Box::new((replica.store.clone(), context)));
+        let begins = Some(Box::new((replica.store.view_for_backup(), context)));
         self.backups.push(BackupOrder { client, id, begins });
     }
 
