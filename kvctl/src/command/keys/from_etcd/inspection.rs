@@ -195,7 +195,8 @@ async fn check_memory(growth: u64, client: &Client) -> Result<(), Fault> {
 /// grant would be repeated until its timeout.
 pub(super) async fn check_free_lease(client: &Client, printer: Printer) -> Result<(), Fault> {
     let Some(limit) = client.lease_limit().await? else {
-        printer.note("note: limits.leases is not checked, because the node runs an older release");
+        printer
+            .note("note: limits.leases is not checked, because the leader runs an older release");
         return Ok(());
     };
     check_lease_count(all_leases(client).await?.len() + 1, limit)
