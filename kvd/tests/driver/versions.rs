@@ -5,10 +5,12 @@ use kvd::driver::Note;
 use kvd::kv::{SnapshotContext, SnapshotWriter};
 use kvd_api::feature::Feature;
 use kvd_api::nested::NestedTxn;
+use kvd_api::protocol::Refusal;
 
-use crate::driver::history::{cluster_with_older_n3, set};
-use crate::driver::make::present_peer_up;
-use crate::driver::world::{World, Write};
+use crate::driver::history::{cluster, cluster_with_older_n3, set};
+use crate::driver::make::{peer_up_with, present_peer_up};
+use crate::driver::members::{add, ids, promote};
+use crate::driver::world::{ET, World, Write};
 
 /// The state has parts of command version 6, and n3 knows no later one.
 fn beside_released_member() -> World {
@@ -96,4 +98,25 @@ fn version_8_begins_once_and_before_the_first_write_after_the_last_upgrade() {
     assert_eq!(have_begun(&world), [true; 3]);
     assert_eq!(world.node(1).driver.last_index().0, last.0 + 3);
     assert_eq!(snapshot_version(&world), 7);
+}
+
+#[test]
+fn learner_is_promoted_only_if_it_knows_every_feature_in_use() {
+    let mut world = cluster();
+    set(&mut world, "version", "has begun");
+    world.change(1, vec![add(4)]);
+    world.settle();
+    world.start_later(4, 3);
+    world.handle(1, peer_up_with(4, Feature::GUARD));
+    world.run(2 * ET);
+    assert_eq!(world.voters(1), ids([1, 2, 3]));
+    let older = "n4 may be older".into();
+    assert_eq!(
+        world.refused(1, vec![promote(4)]),
+        Refusal::OlderMembers { older }
+    );
+
+    world.handle(1, present_peer_up(4));
+    world.run(2 * ET);
+    assert_eq!(world.voters(1), ids([1, 2, 3, 4]));
 }

@@ -433,6 +433,7 @@ fn propose_change(
     for change in changes {
         if let raft_core::MemberChange::Promote(learner) = change {
             Budgets::of(replica).check_voter(*learner)?;
+            super::versions::check_learner(*learner, replica)?;
         }
     }
     // Learners do not affect the quorum. They are in the table by now, so a refusal would leave

@@ -73,6 +73,15 @@ pub(super) fn met_without(feature: Feature, replica: &Replica) -> Vec<NodeId> {
     without.filter(|id| replica.versions.has_met(*id)).collect()
 }
 
+/// Refuses to promote a learner that is known to be too old for the state. It may store the log
+/// faster than it applies it, and would stop as a voter.
+pub(super) fn check_learner(id: NodeId, replica: &Replica) -> Result<(), Refusal> {
+    match met_without(replica.store.feature(), replica).contains(&id) {
+        true => Err(older_members([id], replica)),
+        false => Ok(()),
+    }
+}
+
 /// The refusal of a request that these members may not know.
 pub(super) fn older_members(ids: impl IntoIterator<Item = NodeId>, replica: &Replica) -> Refusal {
     let older = format!("{} may be older", replica.names_of(ids));

@@ -15,6 +15,7 @@ use super::{Goal, JUST_ELECTED, Members};
 use crate::driver::members::voters::Hindrance;
 use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
+use crate::driver::versions::check_learner;
 
 /// A change that can be made.
 #[derive(Debug, Default)]
@@ -373,6 +374,7 @@ fn plan_one(
                 return Err(refusal);
             }
             if !replica.node.configuration().voters.contains(&id) {
+                check_learner(id, replica)?;
                 plan.configuration
                     .push(raft_core::MemberChange::Promote(id));
                 plan.goals.push(Goal::Voter(id));

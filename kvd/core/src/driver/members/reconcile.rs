@@ -8,6 +8,7 @@ use super::plan::check_quorum;
 use super::{Members, propose_change};
 use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
+use crate::driver::versions::check_learner;
 
 impl Members {
     /// Takes the next step towards a matching table and configuration. Returns whether there was
@@ -77,6 +78,7 @@ impl Members {
             })
             .filter(|(id, _)| !tokens.contains_key(id) && !replica.store.holds_learner(*id))
             .filter(|(id, _)| Budgets::of(replica).check_voter(NodeId(*id)).is_ok())
+            .filter(|(id, _)| check_learner(NodeId(*id), replica).is_ok())
             .map(|(id, record)| (id, record.replaces))
             .collect();
         let mut changes = Vec::new();
