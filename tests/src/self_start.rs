@@ -89,11 +89,16 @@ impl SelfStarted {
         run_command(self.shell(node, line), b"")
     }
 
+    /// As [`SelfStarted::run`], without waiting for its end.
+    #[must_use]
+    pub fn spawn(&self, node: usize, line: &str) -> Background {
+        Background::start(self.shell(node, line))
+    }
+
     /// Starts nodes.
     pub fn start(&mut self, nodes: &[usize]) {
         for &node in nodes {
-            self.nodes
-                .insert(node, Background::start(self.shell(node, "exec kvd run")));
+            self.nodes.insert(node, self.spawn(node, "exec kvd run"));
         }
     }
 

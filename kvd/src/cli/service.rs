@@ -18,6 +18,7 @@ use crate::node::{Asker, Node};
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeRole;
 use kvd_core::peers::newcomer::DRAFT_PATIENCE;
+use kvd_core::storage::data_dir::LOCK;
 use kvd_core::storage::identity;
 use raft_log::fs::OsFs;
 use raft_net::ClusterId;
@@ -221,7 +222,8 @@ impl Run<'_> {
 /// is mounted. Returns false if a signal ended the wait. The start reports all other problems.
 async fn wait_for_mount(data: &Path, patience: Duration, signals: &mut Signals) -> bool {
     let is_absent = || match std::fs::read_dir(data) {
-        Ok(mut entries) => entries.next().is_none(),
+        // An earlier start without the disk leaves its lock.
+        Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|it| it.file_name() == LOCK)),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     };
     let status = format!(

@@ -1,18 +1,22 @@
 //! Makes the data directory of a newcomer.
 //!
-//! The file `unfinished` exists while a draft is made, and no node runs beside it. Files are removed
-//! only under that mark, so a directory that has merely lost its identity keeps its data.
+//! The directory may get data at any moment: a volume is mounted late, or an operator copies files.
+//! So it is checked directly before each change, and changed only through its handle. A draft is
+//! written by its path, but into a subdirectory that holds no data on any volume.
 
-use std::fs::{self, File};
+mod content;
+mod held;
+
+use std::fs::{File, TryLockError};
+use std::io;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use kvd_api::protocol::MemberAddress;
 use kvd_api::rights::Denials;
-use kvd_client::durable_file;
 use kvd_core::peers::newcomer::Draft;
 use kvd_core::peers::wire::inquiry::{Membership, Plan};
-use kvd_core::storage::data_dir::{ADDRESSES, IDENTITY, LOCK, LOG, REFUSALS, SNAPSHOTS};
+use kvd_core::storage::data_dir::{ADDRESSES, IDENTITY, LOCK, LOG, REFUSALS, REVOKED, SNAPSHOTS};
 use kvd_core::storage::identity::{self, IdentityError, NewIdentity};
 use kvd_core::storage::revoked::Revoked;
 use kvd_core::storage::snapshots::SnapshotDirError;
@@ -20,19 +24,42 @@ use raft_log::Binding;
 use raft_log::fs::OsFs;
 use raft_net::ClusterId;
 
-use super::local::{ignore_absence, in_file, sync};
+use self::content::{Content, UNFINISHED};
+use self::held::HeldDir;
+use super::local::in_file;
 use super::restore::{self, FirstState, Longest, backup};
 use super::{join, lost_quorum};
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 
-const UNFINISHED: &str = "unfinished";
+/// Where a draft is written.
+const STAGING: &str = "draft.tmp";
+/// What a draft consists of.
+const PARTS: [&str; 4] = [LOG, SNAPSHOTS, REVOKED, IDENTITY];
 
 /// A locked data directory that has no data.
 pub(crate) struct EmptyDir<'a> {
     config: &'a Config,
-    pub(crate) draft: Option<Draft>,
+    held: HeldDir,
+    /// What this process has found or made there.
+    content: Content,
     _lock: File,
+}
+
+/// Why a step was not taken.
+pub(crate) enum Interrupted {
+    /// The path leads to another directory, or to other files. They must be opened again.
+    Changed,
+    Failed(Failure),
+}
+
+/// What a draft is made of.
+struct Recipe {
+    binding: Binding,
+    members: Vec<MemberAddress>,
+    /// The index and the entries of [`Revoked`].
+    revoked: (u64, Vec<String>),
+    state: Option<FirstState>,
 }
 
 impl EmptyDir<'_> {
@@ -40,54 +67,129 @@ impl EmptyDir<'_> {
     pub(crate) fn open(config: &Config) -> Result<Option<EmptyDir<'_>>, Failure> {
         let data = &config.node.data;
         lost_quorum::complete_at_start(data)?;
-        let has = |name| data.join(name).try_exists().map_err(in_file(data));
-        if !has(IDENTITY)? {
-            join::files::make_private_dir(data)?;
+        let content = Content::of(data)?;
+        match &content {
+            Content::Data => return Ok(None),
+            Content::Etcd(member) => return Err(belongs_to_etcd(member)),
+            Content::Empty => join::files::make_private_dir(data)?,
+            Content::Draft(_) => {}
         }
-        let lock = File::create(data.join(LOCK)).map_err(in_file(data))?;
+        let held = HeldDir::open(data).map_err(in_file(data))?;
+        let lock = held.create(LOCK).map_err(in_file(data))?;
         match lock.try_lock() {
-            Err(fs::TryLockError::WouldBlock) => {
+            Err(TryLockError::WouldBlock) => {
                 return Err(IdentityError::InUse { dir: data.clone() }.into());
             }
             locked => locked.map_err(|error| Failure::storage(data, &error.into()))?,
         }
-        let is_finished = !has(UNFINISHED)?;
-        let (draft, has_data) = if has(IDENTITY)? {
-            let draft = identity::look(&OsFs, data)?.draft();
-            (draft.filter(|_| is_finished), draft.is_none())
-        } else {
-            (None, is_finished && (has(LOG)? || has(SNAPSHOTS)?))
-        };
-        Ok((!has_data).then_some(EmptyDir {
+        Ok(Some(EmptyDir {
             config,
-            draft,
+            held,
+            content,
             _lock: lock,
         }))
     }
 
+    pub(crate) fn draft(&self) -> Option<Draft> {
+        match self.content {
+            Content::Draft(draft) => Some(draft),
+            _ => None,
+        }
+    }
+
+    /// Checks that the path leads to this directory, and that nobody else has changed it.
+    pub(crate) fn check(&self) -> Result<(), Interrupted> {
+        match self.look()? == self.content {
+            true => Ok(()),
+            false => Err(Interrupted::Changed),
+        }
+    }
+
     /// Makes the draft of a founder.
     pub(crate) fn found(
-        &self,
+        &mut self,
         id: u64,
         plan: Plan,
         from_backup: Option<&Path>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Interrupted> {
         let state = from_backup
             .map(|file| self.first_state(file, &plan))
             .transpose()?;
-        self.begin(plan.cluster, id, Default::default())?;
-        if let Some(state) = state {
-            self.install(state, &plan)
-                .map_err(|error| Failure::from(&error))?;
-        }
-        self.finish(plan.cluster, id, plan.members)
+        let mut recipe = Recipe::new(plan.cluster, id, plan.members);
+        recipe.state = state;
+        self.replace_draft(recipe)
     }
 
     /// Makes the draft of a later member, which is not in its own first configuration.
-    pub(crate) fn join(&self, id: u64, mut view: Membership) -> Result<(), Failure> {
-        self.begin(view.cluster, id, view.revoked)?;
+    pub(crate) fn join(&mut self, id: u64, mut view: Membership) -> Result<(), Interrupted> {
         view.members.retain(|member| member.id != id);
-        self.finish(view.cluster, id, view.members)
+        let mut recipe = Recipe::new(view.cluster, id, view.members);
+        recipe.revoked = view.revoked;
+        self.replace_draft(recipe)
+    }
+
+    /// Writes a draft, and removes it again. A node that cannot do that must not apply: each of its
+    /// starts would add one member and remove another.
+    pub(crate) fn prove_writable(&self, cluster: u32, id: u64) -> Result<(), Interrupted> {
+        self.stage(Recipe::new(cluster, id, Vec::new()))?;
+        let removed = self.held.remove(STAGING);
+        Ok(removed.map_err(in_file(&self.config.node.data))?)
+    }
+
+    /// The content of the held directory, which only its path can read.
+    fn look(&self) -> Result<Content, Interrupted> {
+        let data = &self.config.node.data;
+        let is_here = || self.held.is_at(data).map_err(in_file(data));
+        let (was_here, content) = (is_here()?, Content::of(data));
+        if !(was_here && is_here()?) {
+            return Err(Interrupted::Changed);
+        }
+        Ok(content?)
+    }
+
+    fn replace_draft(&mut self, recipe: Recipe) -> Result<(), Interrupted> {
+        // The old one goes first, because the disk may have no room for two.
+        let mut old = PARTS.into_iter().chain([ADDRESSES, REFUSALS]);
+        self.change(|dir| old.try_for_each(|name| dir.remove(name)))?;
+        self.content = Content::Empty;
+        self.stage(recipe)?;
+        self.change(|dir| {
+            PARTS
+                .iter()
+                .try_for_each(|name| dir.move_up(STAGING, name))?;
+            dir.remove(STAGING)
+        })?;
+        self.content = match self.look()? {
+            made @ Content::Draft(_) => made,
+            _ => return Err(Interrupted::Changed),
+        };
+        Ok(())
+    }
+
+    /// Checks the directory and changes it. After a crash in between, it counts as empty.
+    fn change(&self, run: impl FnOnce(&HeldDir) -> io::Result<()>) -> Result<(), Interrupted> {
+        self.check()?;
+        let dir = &self.held;
+        let marked = || {
+            dir.create(UNFINISHED)?;
+            dir.sync()?;
+            run(dir)?;
+            dir.sync()?;
+            dir.remove(UNFINISHED)?;
+            dir.sync()
+        };
+        Ok(marked().map_err(in_file(&self.config.node.data))?)
+    }
+
+    fn stage(&self, recipe: Recipe) -> Result<(), Interrupted> {
+        let data = &self.config.node.data;
+        self.held.remove(STAGING).map_err(in_file(data))?;
+        let mut config = self.config.clone();
+        config.node.data = data.join(STAGING);
+        let written = recipe.write(&config);
+        // A volume that came meanwhile explains any failure.
+        self.check()?;
+        Ok(written?)
     }
 
     fn first_state(&self, file: &Path, plan: &Plan) -> Result<FirstState, Failure> {
@@ -111,59 +213,72 @@ impl EmptyDir<'_> {
             UNIX_EPOCH + Duration::from_micros(plan.unix_us),
         ))
     }
+}
 
-    fn install(&self, state: FirstState, plan: &Plan) -> Result<(), SnapshotDirError> {
-        let index = state.store().applied_index();
-        let mut snapshot =
-            restore::receive(&OsFs, self.config, plan.cluster, &plan.members, index)?;
-        for block in state.blocks(plan.cluster, &plan.members) {
-            snapshot.write(&block)?;
+impl Recipe {
+    fn new(cluster: u32, node: u64, members: Vec<MemberAddress>) -> Recipe {
+        Recipe {
+            binding: Binding { cluster, node },
+            members,
+            revoked: Default::default(),
+            state: None,
         }
-        // The check at the end loads the state once more.
-        drop(state);
-        snapshot.finish().map(drop)
     }
 
-    fn begin(
-        &self,
-        cluster: u32,
-        node: u64,
-        (index, denied): (u64, Vec<String>),
-    ) -> Result<(), Failure> {
-        let data = &self.config.node.data;
-        durable_file::replace(&data.join(UNFINISHED), b"", 0o600).map_err(in_file(data))?;
-        for file in [IDENTITY, ADDRESSES, REFUSALS].map(|name| data.join(name)) {
-            ignore_absence(fs::remove_file(&file)).map_err(in_file(&file))?;
-        }
-        for dir in [LOG, SNAPSHOTS].map(|name| data.join(name)) {
-            ignore_absence(fs::remove_dir_all(&dir)).map_err(in_file(&dir))?;
-        }
-        join::make_data(&OsFs, data, Binding { cluster, node }, self.config)?;
+    fn write(self, config: &Config) -> Result<(), Failure> {
+        let (data, cluster) = (&config.node.data, self.binding.cluster);
+        join::make_data(&OsFs, data, self.binding, config)?;
+        let (index, denied) = self.revoked;
         // Plain HTTP is closed unless the table of rights has opened it.
-        let entries = denied
-            .into_iter()
-            .chain([Denials::HTTP_CLOSED.to_owned()])
-            .collect();
-        Revoked {
+        let entries = denied.into_iter().chain([Denials::HTTP_CLOSED.to_owned()]);
+        let revoked = Revoked {
             cluster,
             index,
-            entries,
+            entries: entries.collect(),
+        };
+        revoked.write(data).map_err(in_file(data))?;
+        if let Some(state) = self.state {
+            install(state, cluster, &self.members, config)
+                .map_err(|error| Failure::from(&error))?;
         }
-        .write(data)
-        .map_err(in_file(data))
-    }
-
-    fn finish(&self, cluster: u32, node: u64, members: Vec<MemberAddress>) -> Result<(), Failure> {
-        let data = &self.config.node.data;
         let new = NewIdentity {
             cluster: ClusterId(cluster),
-            cluster_name: self.config.cluster.name.clone(),
-            node,
-            name: self.config.node.name.clone(),
-            members,
+            cluster_name: config.cluster.name.clone(),
+            node: self.binding.node,
+            name: config.node.name.clone(),
+            members: self.members,
         };
-        identity::create(&OsFs, data, &new)?;
-        fs::remove_file(data.join(UNFINISHED)).map_err(in_file(data))?;
-        sync(data)
+        Ok(identity::create(&OsFs, data, &new)?)
     }
+}
+
+impl From<Failure> for Interrupted {
+    fn from(failure: Failure) -> Interrupted {
+        Interrupted::Failed(failure)
+    }
+}
+
+fn install(
+    state: FirstState,
+    cluster: u32,
+    members: &[MemberAddress],
+    config: &Config,
+) -> Result<(), SnapshotDirError> {
+    let index = state.store().applied_index();
+    let mut snapshot = restore::receive(&OsFs, config, cluster, members, index)?;
+    for block in state.blocks(cluster, members) {
+        snapshot.write(&block)?;
+    }
+    // The check at the end loads the state once more.
+    drop(state);
+    snapshot.finish().map(drop)
+}
+
+fn belongs_to_etcd(member: &Path) -> Failure {
+    let what = "the directory has data of etcd, which kvd does not read";
+    Failure::new(ExitCode::Configuration, what)
+        .in_file(member)
+        .with_help(
+            "give kvd an empty directory, and import the keys (docs/guides/migrate-from-etcd.md)",
+        )
 }

@@ -1,6 +1,6 @@
 //! Runs a [`Newcomer`] on the port of the node, until the data directory can be started.
 
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use super::{Signals, extension_us, has_valid_certificate, notify};
 use crate::config::{Config, SelfStart};
 use crate::exit::Failure;
-use crate::offline::draft::EmptyDir;
+use crate::offline::draft::{EmptyDir, Interrupted};
 use crate::offline::issuer::Issuer;
 use crate::offline::restore::backup;
 
@@ -36,6 +36,27 @@ pub(super) async fn find_place(
     config: &Config,
     signals: &mut Signals,
 ) -> Result<Option<ClusterId>, Failure> {
+    loop {
+        match search(config, signals).await {
+            Ok(true) => break,
+            Ok(false) => return Ok(None),
+            Err(Interrupted::Changed) => {
+                let data = config.node.data.display();
+                tracing::warn!(%data, "the data directory has changed, and is read again");
+            }
+            Err(Interrupted::Failed(failure)) => return Err(failure),
+        }
+    }
+    match identity::look(&OsFs, &config.node.data) {
+        Err(error @ identity::IdentityError::Missing { .. }) => {
+            Err(Failure::from(error).with_help(super::START_EMPTY))
+        }
+        owner => Ok(Some(owner?.cluster)),
+    }
+}
+
+/// Waits under a new id until the directory can be started. Returns false if a signal ended the wait.
+async fn search(config: &Config, signals: &mut Signals) -> Result<bool, Interrupted> {
     let start = config.self_start.as_ref().expect("the node has no bundle");
     let own = MemberAddress {
         name: config.node.name.clone(),
@@ -49,44 +70,48 @@ pub(super) async fn find_place(
     };
     let issuer = Issuer::new(start, node, config.access)?;
     if !has_valid_certificate(|| issuer.issue(), signals).await {
-        return Ok(None);
+        return Ok(false);
     }
     let credentials = issuer.issue().map_err(|error| issuer.failure(error))?;
-    if let Some(dir) = EmptyDir::open(config)? {
-        let settings = Settings {
-            cluster_name: config.cluster.name.clone(),
-            cluster: (config.cluster.id != ClusterId::NONE).then_some(config.cluster.id.0),
-            own,
-            listed: config.cluster.members.clone(),
-            service: start.service.clone(),
-        };
-        let (endpoint, events) = Endpoint::open(config.node.listen, credentials)?;
-        let search = Search {
-            newcomer: Newcomer::new(settings, dir.draft),
-            start,
-            dir,
-            issuer,
-            endpoint,
-            events,
-            begun: Instant::now(),
-            logged: None,
-        };
-        tokio::select! {
-            found = search.run() => found?,
-            _ = signals.end() => return Ok(None),
+    let Some(dir) = EmptyDir::open(config)? else {
+        if start.from_backup.is_some() {
+            tracing::warn!("cluster.from_backup is not used, because this node has data");
         }
-        let closed = Instant::now();
-        while UdpSocket::bind(config.node.listen).is_err() && closed.elapsed() < PORT_PATIENCE {
-            tokio::time::sleep(PAUSE / 10).await;
-        }
-    } else if start.from_backup.is_some() {
-        tracing::warn!("cluster.from_backup is not used, because this node has data");
+        return Ok(true);
+    };
+    let settings = Settings {
+        cluster_name: config.cluster.name.clone(),
+        cluster: (config.cluster.id != ClusterId::NONE).then_some(config.cluster.id.0),
+        own,
+        listed: config.cluster.members.clone(),
+        service: start.service.clone(),
+    };
+    let opened = Endpoint::open(config.node.listen, credentials);
+    let (endpoint, events) = opened.map_err(Failure::from)?;
+    let search = Search {
+        newcomer: Newcomer::new(settings, dir.draft()),
+        start,
+        dir,
+        issuer,
+        endpoint,
+        events,
+        begun: Instant::now(),
+        logged: None,
+    };
+    let found = tokio::select! {
+        found = search.run() => found,
+        _ = signals.end() => return Ok(false),
+    };
+    if !matches!(found, Err(Interrupted::Failed(_))) {
+        wait_for_port(config.node.listen).await;
     }
-    match identity::look(&OsFs, &config.node.data) {
-        Err(error @ identity::IdentityError::Missing { .. }) => {
-            Err(Failure::from(error).with_help(super::START_EMPTY))
-        }
-        owner => Ok(Some(owner?.cluster)),
+    found.map(|()| true)
+}
+
+async fn wait_for_port(address: SocketAddr) {
+    let closed = Instant::now();
+    while UdpSocket::bind(address).is_err() && closed.elapsed() < PORT_PATIENCE {
+        tokio::time::sleep(PAUSE / 10).await;
     }
 }
 
@@ -102,11 +127,13 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    async fn run(mut self) -> Result<(), Failure> {
+    async fn run(mut self) -> Result<(), Interrupted> {
         let id = self.newcomer.own().id;
+        let mut has_written = false;
         loop {
             let unusable = self.read_files().err();
             let round = self.round().await;
+            self.dir.check()?;
             match self.newcomer.decide(&round) {
                 Ok(Step::Found(plan)) => {
                     tracing::info!(cluster = %ClusterId(plan.cluster), backup = plan.backup, "founding");
@@ -119,6 +146,11 @@ impl Search<'_> {
                 }
                 Ok(Step::Run) => return Ok(()),
                 Err(wait) => self.report(&wait, unusable),
+            }
+            if let Some(application) = self.newcomer.inquiry()
+                && !std::mem::replace(&mut has_written, true)
+            {
+                self.dir.prove_writable(application.cluster, id)?;
             }
         }
     }

@@ -1,6 +1,8 @@
 //! Nodes without bundles found, join, replace and wait.
 
 use kvd_tests::{Load, SelfStarted, dump_with, eventually, free_port, http_request};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::process::Signal;
 
 const ALL: &[usize] = &[1, 2, 3];
 
@@ -129,6 +131,83 @@ fn secret_is_replaced_without_a_failed_write_and_then_opens_nothing() {
         cluster.address(1)
     );
     cluster.run(1, &line).expect_code(6);
+}
+
+/// n1 and n2 wait on empty directories. Their data is in `disk1` and `disk2`, and n3 has lost its own.
+fn waiting_without_their_disks() -> SelfStarted {
+    let mut cluster = founded();
+    cluster.nodes.clear();
+    cluster.run(1, "mv n1 disk1; mv n2 disk2; rm -r n3").ok();
+    cluster.start(&[1, 2]);
+    for node in cluster.nodes.values() {
+        node.wait_for_note("no cluster is founded while a node may have data");
+    }
+    cluster
+}
+
+/// With a third empty node, two that had not noticed their data would found a cluster over it.
+fn assert_data_is_served(mut cluster: SelfStarted) {
+    cluster.start(&[3]);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(3, "kvctl get color").ok().trim(), "red");
+}
+
+#[test]
+#[ignore = "slow"]
+fn volume_that_comes_late_is_used() {
+    let cluster = waiting_without_their_disks();
+    for node in [1, 2] {
+        // As at a mount, the path leads to another directory from one moment to the next.
+        let [path, disk] = ["n", "disk"].map(|it| cluster.file(&format!("{it}{node}")));
+        renameat_with(CWD, path, CWD, disk, RenameFlags::EXCHANGE).unwrap();
+    }
+    assert_data_is_served(cluster);
+}
+
+#[test]
+#[ignore = "slow"]
+fn data_that_is_copied_into_a_waiting_node_is_used() {
+    let mut cluster = waiting_without_their_disks();
+    for node in [1, 2] {
+        cluster.nodes.get_mut(&node).unwrap().send(Signal::STOP);
+        let copy = format!("cp -a disk{node}/data/. n{node}/data");
+        cluster.run(node, &copy).ok();
+        cluster.nodes.get_mut(&node).unwrap().send(Signal::CONT);
+    }
+    assert_data_is_served(cluster);
+}
+
+#[test]
+fn lock_of_an_earlier_start_does_not_end_the_wait_for_a_disk() {
+    let cluster = SelfStarted::with_secret();
+    cluster.run(1, "mkdir -p n1/data; touch n1/data/lock").ok();
+    let node = cluster.spawn(1, "exec kvd run --wait-for-data 1h");
+    node.wait_for_note("is its disk mounted?");
+}
+
+#[test]
+fn directory_of_etcd_is_not_taken_for_an_empty_one() {
+    for member in ["member/wal", "data/member/snap"] {
+        let mut cluster = SelfStarted::with_secret();
+        let alone = format!("n1={}", cluster.address(1));
+        cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
+        let before = cluster
+            .run(1, &format!("mkdir -p n1/{member}; find n1"))
+            .ok();
+        cluster.start(&[1]);
+        cluster.nodes[&1].wait_for_note("migrate-from-etcd.md");
+        assert_eq!(cluster.nodes.get_mut(&1).unwrap().end(), Some(78));
+        assert_eq!(cluster.run(1, "find n1").ok(), before);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn newcomer_that_cannot_write_does_not_apply() {
+    let cluster = founded();
+    cluster.run(4, "ulimit -f 0; kvd run").expect_code(74);
+    let members = cluster.run(1, "kvctl member list").ok();
+    assert!(!members.contains("n4"), "{members}");
 }
 
 #[test]
