@@ -330,7 +330,7 @@ pub(crate) fn certificate_files(global: &Global) -> Result<CertificateFiles, Fau
     let name = global.context.as_ref().or(contexts.default.as_ref());
     let context = name.map(|name| context_of(&contexts, name)).transpose()?;
     files(global, context.map(|known| &known.context))?.ok_or_else(|| {
-        Fault::usage("there is no certificate to use").with_known("nodes with a shared secret renew their own; with mounted certificates, your CA issues all")
+        Fault::usage("there is no certificate to use").with_known("nodes with a shared secret sign their own; with mounted certificates, your CA issues all")
             .with_help("give --cert, --key and --ca, or a context that has them")
     })
 }

@@ -56,7 +56,7 @@ pub(super) fn boot(
 ) -> Result<Booted, Failure> {
     let source = Source::of(config)?;
     // Taken before the files are read: files that change in between are loaded once more.
-    let certificate_files = source.stamp(std::time::SystemTime::now());
+    let certificate_files = source.stamp();
     let credentials = source.load_at_start()?;
     let node = check_certificate(config, credentials.identity())?;
     let cluster = config.cluster.id.0;

@@ -1,12 +1,11 @@
 //! Gives a node without a bundle its credentials: from the shared secret, or from mounted files.
 
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvd_client::bootstrap::node_hosts;
 use kvd_core::storage::identity;
 use raft_log::fs::OsFs;
-use raft_net::pki::{CERTIFICATE_DAYS, NewKey, SharedSecret, Validity};
+use raft_net::pki::{NewKey, SharedSecret};
 use raft_net::{Access, CredentialError, Credentials, Identity};
 
 use crate::config::{Config, SelfStart, Trust};
@@ -14,7 +13,6 @@ use crate::exit::{ExitCode, Failure};
 
 /// The names that Kubernetes gives to CA, certificate and key.
 const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
-const RENEWAL_SECONDS: u64 = 24 * 3600;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Issuer {
@@ -87,21 +85,12 @@ impl Issuer {
         }
     }
 
-    /// Changes whenever a new certificate is due, also if the clock is set back.
-    pub(crate) fn period(&self, now: SystemTime) -> Option<u64> {
-        let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        matches!(self.trust, Trust::Secret(_)).then_some(seconds / RENEWAL_SECONDS)
-    }
-
+    /// A certificate from the secret is valid whatever a clock says. Dates would protect nothing:
+    /// its key never leaves the process, which has the secret.
     pub(crate) fn issue(&self) -> Result<Credentials, CredentialError> {
         let issued = match &self.trust {
             Trust::Secret(file) => SharedSecret::load(file, self.access, self.node.cluster())?
-                .credentials(
-                    &self.node,
-                    &self.key,
-                    Validity::days(CERTIFICATE_DAYS),
-                    &self.hosts,
-                )
+                .credentials(&self.node, &self.key, SharedSecret::validity(), &self.hosts)
                 .map_err(|error| CredentialError::Unreadable {
                     path: file.clone(),
                     reason: error.to_string(),

@@ -68,6 +68,15 @@ impl SharedSecret {
             .map(SharedSecret)
     }
 
+    /// The validity of the authorities, from 1970 on. It does not depend on a clock.
+    #[must_use]
+    pub fn validity() -> Validity {
+        Validity {
+            not_before: UNIX_EPOCH,
+            not_after: UNIX_EPOCH + DAY * DAYS_SINCE_1970,
+        }
+    }
+
     /// The authority that signs.
     #[must_use]
     pub fn signer(&self) -> &Authority {
@@ -144,11 +153,7 @@ fn derive(secret: &str, cluster: ClusterId) -> Result<Authority, PkiError> {
         "kvd secret {:.8}",
         fingerprint(&key.subject_public_key_info())
     );
-    let validity = Validity {
-        not_before: UNIX_EPOCH,
-        not_after: UNIX_EPOCH + DAY * DAYS_SINCE_1970,
-    };
-    let certificate = authority_params(&name, validity).self_signed(&key)?;
+    let certificate = authority_params(&name, SharedSecret::validity()).self_signed(&key)?;
     Authority::from_pem(cluster, &certificate.pem(), &key_pem)
 }
 

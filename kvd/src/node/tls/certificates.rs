@@ -313,7 +313,7 @@ impl Keeper {
     /// Loads changed files once they stay the same. Unusable files are tried again at each check: a
     /// certificate may become valid later.
     async fn check(&mut self) {
-        let found = in_background(&self.source, |it| it.stamp(SystemTime::now())).await;
+        let found = in_background(&self.source, Source::stamp).await;
         let is_settled = found == self.seen;
         self.seen = found;
         let has_failed = self.unusable.borrow().is_some();
@@ -337,7 +337,7 @@ impl Keeper {
     }
 
     async fn load(&mut self) -> Result<(), String> {
-        let load = |it: &Source| (it.stamp(SystemTime::now()), it.load());
+        let load = |it: &Source| (it.stamp(), it.load());
         let (stamp, loaded) = in_background(&self.source, load).await;
         let loaded = loaded.map_err(|error| (file_of(&error), error.to_string()));
         let used = loaded.and_then(|new| {

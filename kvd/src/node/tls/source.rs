@@ -2,7 +2,6 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use kvd_api::cause::Phrase;
 use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials};
@@ -24,7 +23,6 @@ pub(crate) struct Source {
 pub(crate) struct Stamp {
     /// `None`: the file does not exist.
     files: Vec<Option<FileStamp>>,
-    period: Option<u64>,
 }
 
 /// The same for one file.
@@ -46,12 +44,11 @@ impl Source {
         })
     }
 
-    pub(crate) fn stamp(&self, now: SystemTime) -> Stamp {
+    pub(crate) fn stamp(&self) -> Stamp {
         let own = CREDENTIAL_FILES.map(|name| self.dir.join(name));
         let files = self.issuer.iter().flat_map(Issuer::files).chain(own);
         Stamp {
             files: files.map(|file| FileStamp::of(&file)).collect(),
-            period: self.issuer.as_ref().and_then(|it| it.period(now)),
         }
     }
 
@@ -106,44 +103,5 @@ pub(super) fn file_of(error: &CredentialError) -> &'static str {
         CredentialError::Malformed { what, .. } if Phrase::MalformedKey.matches(what) => "node.key",
         CredentialError::KeyMismatch => "node.key",
         _ => "node.pem",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-    use crate::config::{SelfStart, Trust};
-
-    #[test]
-    fn certificate_from_a_secret_is_signed_again_each_day() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, raft_net::pki::SharedSecret::generate()).unwrap();
-        let start = SelfStart {
-            trust: Trust::Secret(file.path().into()),
-            address: "n1:7400".into(),
-            cluster_name: "kvd".into(),
-            service: None,
-            from_backup: None,
-            hosts: Vec::new(),
-        };
-        let (node, access) = (
-            "kvd://00000001/node/n1/0000000000000001".parse().unwrap(),
-            Access::Owner,
-        );
-        let source = Source {
-            dir: file.path().with_extension("tls"),
-            access,
-            issuer: Some(Issuer::new(&start, node, access).unwrap()),
-        };
-        let at =
-            |hours: u64| source.stamp(SystemTime::UNIX_EPOCH + Duration::from_secs(hours * 3600));
-        assert_eq!(at(1), at(2));
-        assert_ne!(at(1), at(25));
-        assert_ne!(
-            source.load().unwrap().certificate(),
-            source.load().unwrap().certificate()
-        );
     }
 }

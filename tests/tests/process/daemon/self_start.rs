@@ -1,6 +1,9 @@
 //! Nodes without bundles found, join, replace and wait.
 
+use std::time::Duration;
+
 use kvd_tests::{Load, SelfStarted, dump_with, eventually, free_port, http_request};
+use raft_net::pki::CertificateFacts;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::process::Signal;
 
@@ -183,6 +186,27 @@ fn lock_of_an_earlier_start_does_not_end_the_wait_for_a_disk() {
     cluster.run(1, "mkdir -p n1/data; touch n1/data/lock").ok();
     let node = cluster.spawn(1, "exec kvd run --wait-for-data 1h");
     node.wait_for_note("is its disk mounted?");
+}
+
+#[test]
+fn own_certificate_is_valid_at_any_time_and_that_of_a_client_is_not() {
+    let mut cluster = SelfStarted::with_secret();
+    let alone = format!("n1={}", cluster.address(1));
+    cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    let listed = cluster.run(1, "kvctl cert list -o json").json();
+    let own = &listed["certificates"][0];
+    assert_eq!(own["valid_from"], "1970-01-01T00:00:00Z", "{listed}");
+    assert!(own["expires"].as_str() > Some("2100"), "{listed}");
+
+    let issued = cluster.run(1, "kvctl cert issue app --stdout").ok();
+    let facts = &CertificateFacts::of_pem(issued.as_bytes()).unwrap()[0];
+    let life = facts
+        .validity
+        .not_after
+        .duration_since(facts.validity.not_before);
+    assert!(life.unwrap() < Duration::from_hours(366 * 24));
 }
 
 #[test]
