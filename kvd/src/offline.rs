@@ -3,6 +3,7 @@
 
 #[cfg(feature = "server")]
 pub(crate) mod draft;
+pub(crate) mod held_dir;
 pub(crate) mod issuer;
 pub(crate) mod join;
 pub(crate) mod kept_rights;

@@ -4,13 +4,14 @@
 use kvd_api::limits::CommandLimits;
 use kvd_store::machine::Machines;
 use raft_core::{Configuration, NodeId};
-use raft_log::fs::{Fs, OsFs};
+use raft_log::fs::Fs;
 use raft_log::{Binding, Options, Reader, WalError};
 use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 
 use super::tls::source::{Source, Stamp};
 use crate::config::{Budget, Config, FoundBudget};
 use crate::exit::{ExitCode, Failure};
+use crate::node::disk::data_fs::DataFs;
 use crate::offline::lost_quorum;
 use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
 use kvd_core::peers::wire::peer::PEER_VERSION;
@@ -34,7 +35,7 @@ const LOGGED_DAMAGE_MAX: usize = 16;
 /// Everything that a node needs to start serving.
 pub(super) struct Booted {
     pub(super) cluster: u32,
-    pub(super) identity: NodeIdentity<OsFs>,
+    pub(super) identity: NodeIdentity<DataFs>,
     pub(super) credentials: Credentials,
     /// State of the certificate files when the credentials were read.
     pub(super) certificate_files: Stamp,
@@ -42,9 +43,9 @@ pub(super) struct Booted {
     pub(super) endpoint_options: EndpointOptions,
     pub(super) hello: Hello,
     pub(super) peers: Vec<PeerAddress>,
-    pub(super) worker: LogWorker<OsFs>,
-    pub(super) reader: Reader<OsFs>,
-    pub(super) snapshots: SnapshotDir<OsFs>,
+    pub(super) worker: LogWorker<DataFs>,
+    pub(super) reader: Reader<DataFs>,
+    pub(super) snapshots: SnapshotDir<DataFs>,
     pub(super) driver: Driver,
 }
 
@@ -60,7 +61,7 @@ pub(super) fn boot(
     let credentials = source.load_at_start()?;
     let node = check_certificate(config, credentials.identity())?;
     let cluster = config.cluster.id.0;
-    let fs = OsFs;
+    let fs = DataFs::of(&config.node.data)?;
     lost_quorum::complete_at_start(&config.node.data)?;
     let (mut identity, report) = NodeIdentity::open_with(
         &fs,
@@ -160,7 +161,7 @@ fn check_certificate(config: &Config, identity: &Identity) -> Result<u64, Failur
 fn recover_options(
     config: &Config,
     budget: Budget,
-    identity: &NodeIdentity<OsFs>,
+    identity: &NodeIdentity<DataFs>,
 ) -> RecoverOptions {
     let voters = identity.members().iter().map(|member| NodeId(member.id));
     RecoverOptions {
@@ -197,7 +198,7 @@ fn ticks(duration: std::time::Duration) -> u32 {
 
 fn driver_options(
     config: &Config,
-    identity: &NodeIdentity<OsFs>,
+    identity: &NodeIdentity<DataFs>,
     boot_counter: u64,
 ) -> DriverOptions {
     DriverOptions {
@@ -261,7 +262,7 @@ fn endpoint_options(config: &Config, budget: Budget) -> EndpointOptions {
     options
 }
 
-fn peers(identity: &NodeIdentity<OsFs>) -> Vec<PeerAddress> {
+fn peers(identity: &NodeIdentity<DataFs>) -> Vec<PeerAddress> {
     let others = identity
         .known_members()
         .iter()

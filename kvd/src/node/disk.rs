@@ -1,6 +1,7 @@
 //! The threads and tasks that wait for the disk or work for long, so that the event loop never
 //! does.
 
+pub(crate) mod data_fs;
 mod disk_delay;
 mod facts;
 mod fetch;
@@ -17,10 +18,10 @@ use std::path::Path;
 use std::sync::Weak;
 
 use raft_log::Reader;
-use raft_log::fs::OsFs;
 use raft_net::IncomingSnapshot;
 use tokio::sync::oneshot;
 
+use self::data_fs::DataFs;
 use self::facts::FactFinder;
 use self::freshness::FreshnessKeeper;
 use self::log_thread::LogThread;
@@ -38,7 +39,7 @@ pub(super) struct Disk {
     pub(super) facts: FactFinder,
     pub(super) freshness: FreshnessKeeper,
     _scrub: ScrubThread,
-    reader: Reader<OsFs>,
+    reader: Reader<DataFs>,
     /// The transfers of snapshots that wait for the driver, by ticket.
     staged: HashMap<u64, oneshot::Sender<()>>,
     /// The same transfers, which may first ask the driver to give up its state.
@@ -52,8 +53,8 @@ impl Disk {
     pub(super) fn start(
         data: &Path,
         own_client: (ClientId, Answers),
-        worker: LogWorker<OsFs>,
-        reader: Reader<OsFs>,
+        worker: LogWorker<DataFs>,
+        reader: Reader<DataFs>,
         snapshots: SnapshotTasks,
     ) -> io::Result<Disk> {
         Ok(Disk {

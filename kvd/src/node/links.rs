@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 use kvd_api::protocol::MemberAddress;
 use raft_core::NodeId;
-use raft_log::fs::OsFs;
 use raft_net::{Endpoint, Hello, PeerAddress, Question, Refusal};
 use tokio::sync::mpsc;
 
@@ -36,6 +35,7 @@ use super::observe::recorder::Recorder;
 use super::shared::Shared;
 use crate::config::Config;
 use crate::exit::Failure;
+use crate::node::disk::data_fs::DataFs;
 use kvd_core::driver::{Input, Note};
 use kvd_core::peers::admission::{Admission, AdmissionOptions};
 use kvd_core::peers::lineage::Incarnation;
@@ -58,7 +58,7 @@ impl Links {
     pub(super) fn open(
         config: &Config,
         node: u64,
-        identity: NodeIdentity<OsFs>,
+        identity: NodeIdentity<DataFs>,
         peers: &[PeerAddress],
         reports: mpsc::UnboundedSender<FromLog>,
         recent: Arc<Recent>,

@@ -11,7 +11,6 @@ use kvd_account::{Account, Kind};
 use kvd_core::driver::{Driver, Note, Usage};
 use kvd_core::storage::snapshots::SnapshotDir;
 use kvd_core::tick::TICK_MS;
-use raft_log::fs::OsFs;
 use tokio::net::TcpListener;
 
 pub use self::meter::Allocator;
@@ -22,6 +21,7 @@ use super::inbox::Inbox;
 use super::intake::Intake;
 use crate::config::{Budget, FoundBudget, mebibytes};
 use crate::exit::Failure;
+use crate::node::disk::data_fs::DataFs;
 
 /// Ticks between two measurements while there is plenty of memory, and between two steps of relief.
 const ROUND_TICKS: u64 = 100 / TICK_MS;
@@ -48,7 +48,7 @@ pub(super) struct Memory {
     relief: Relief,
     account: Arc<Account>,
     intake: Intake,
-    snapshots: SnapshotDir<OsFs>,
+    snapshots: SnapshotDir<DataFs>,
 }
 
 impl Memory {
@@ -56,7 +56,7 @@ impl Memory {
         setting: Option<u64>,
         found: FoundBudget,
         inbox: &Inbox,
-        snapshots: SnapshotDir<OsFs>,
+        snapshots: SnapshotDir<DataFs>,
         driver: &mut Driver,
     ) -> Memory {
         let mut memory = Memory {

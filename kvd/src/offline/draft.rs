@@ -5,7 +5,6 @@
 //! written by its path, but into a subdirectory that holds no data on any volume.
 
 mod content;
-mod held;
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -25,7 +24,7 @@ use raft_log::fs::OsFs;
 use raft_net::ClusterId;
 
 use self::content::{Content, UNFINISHED};
-use self::held::HeldDir;
+use super::held_dir::HeldDir;
 use super::local::in_file;
 use super::restore::{self, FirstState, Longest, backup};
 use super::{join, lost_quorum};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use raft_log::fs::OsFs;
 use raft_log::{ReadError, Reader};
 
+use crate::node::disk::data_fs::DataFs;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use kvd_core::driver::Input;
@@ -15,7 +15,7 @@ const FETCH_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Reads the entries, and reports them to the inbox.
 pub(crate) fn start(
     fetch: raft_core::Fetch,
-    reader: Reader<OsFs>,
+    reader: Reader<DataFs>,
     inbox: Inbox,
     problems: KnownProblems,
 ) {

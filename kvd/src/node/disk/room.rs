@@ -2,9 +2,9 @@
 //! snapshot, and takes the reserve when the driver says so. See `docs/dev/design/008`.
 
 use raft_core::LogIndex;
-use raft_log::fs::OsFs;
 
 use crate::config::LogConfig;
+use crate::node::disk::data_fs::DataFs;
 use kvd_core::driver::Driver;
 use kvd_core::storage::open::Recovered;
 use kvd_core::storage::snapshots::SnapshotDir;
@@ -15,7 +15,7 @@ const FREE_SEGMENTS: u64 = 3;
 
 /// Makes the log leave the space that freeing space needs: a snapshot and some segments. The
 /// reserve counts towards those.
-pub(crate) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogConfig) {
+pub(crate) fn keep_for_snapshots(recovered: &mut Recovered<DataFs>, config: &LogConfig) {
     let snapshots = recovered.snapshots.clone();
     let floor = LogIndex(recovered.wal.floor().0);
     snapshots.note_state(recovered.store.snapshot_bytes(), floor);
@@ -26,6 +26,6 @@ pub(crate) fn keep_for_snapshots(recovered: &mut Recovered<OsFs>, config: &LogCo
 }
 
 /// Passes on what the last turn has changed.
-pub(crate) fn follow(driver: &Driver, snapshots: &SnapshotDir<OsFs>) {
+pub(crate) fn follow(driver: &Driver, snapshots: &SnapshotDir<DataFs>) {
     snapshots.note_state(driver.store().snapshot_bytes(), driver.durable_floor());
 }

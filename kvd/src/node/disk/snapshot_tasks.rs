@@ -8,12 +8,12 @@ use bytes::Bytes;
 use kvd_store::snapshot::SnapshotHeader;
 use kvd_store::store::Store;
 use raft_core::{EntryId, Envelope, NodeId, SnapshotOutcome};
-use raft_log::fs::OsFs;
 use raft_net::{Endpoint, IncomingSnapshot};
 use tokio::sync::{mpsc, oneshot};
 
 use super::log_thread::FromLog;
 use crate::exit::Failure;
+use crate::node::disk::data_fs::DataFs;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use kvd_core::driver::{Input, SnapshotOrder, StagedSnapshot};
@@ -32,7 +32,7 @@ const WRITING: &str = "snapshots";
 /// What every snapshot task needs.
 #[derive(Clone)]
 pub(crate) struct SnapshotTasks {
-    pub(crate) dir: SnapshotDir<OsFs>,
+    pub(crate) dir: SnapshotDir<DataFs>,
     pub(crate) inbox: Inbox,
     /// Receives failures after which the process must end.
     pub(crate) failures: mpsc::UnboundedSender<FromLog>,
@@ -82,7 +82,7 @@ impl SnapshotTasks {
     fn change(
         &self,
         report: fn(bool) -> Input,
-        change: impl FnOnce(&SnapshotDir<OsFs>) -> Result<(), SnapshotDirError> + Send + 'static,
+        change: impl FnOnce(&SnapshotDir<DataFs>) -> Result<(), SnapshotDirError> + Send + 'static,
     ) {
         let tasks = self.clone();
         tokio::spawn(async move {

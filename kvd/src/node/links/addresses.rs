@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use kvd_api::names::check_address;
 use raft_core::NodeId;
-use raft_log::fs::OsFs;
 use raft_net::{Endpoint, Hello, Lane};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::config::Config;
+use crate::node::disk::data_fs::DataFs;
 use crate::node::shared::Shared;
 use kvd_core::driver::Note;
 use kvd_core::peers::addresses::{AddressBook, may_replace, means_the_same};
@@ -61,7 +61,7 @@ pub(crate) struct Addresses {
 
 impl Addresses {
     /// Reads what earlier starts have learned, and what the configuration file says.
-    pub(crate) fn open(config: &Config, identity: &NodeIdentity<OsFs>) -> Addresses {
+    pub(crate) fn open(config: &Config, identity: &NodeIdentity<DataFs>) -> Addresses {
         let file = config.node.data.join(ADDRESSES);
         let (moved_sender, moved) = mpsc::unbounded_channel();
         let changed = identity.members().iter().filter_map(|joined| {

@@ -7,19 +7,19 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use kvd_api::protocol::MemberAddress;
-use raft_log::fs::OsFs;
 use raft_net::{Hello, Refusal};
 use tokio::sync::{Mutex, mpsc};
 
 use super::knocks::Knocker;
 use crate::exit::Failure;
+use crate::node::disk::data_fs::DataFs;
 use crate::node::disk::log_thread::FromLog;
 use kvd_core::peers::lineage::{Incarnation, Lineage};
 use kvd_core::storage::identity::{IdentityError, NodeIdentity};
 
 /// The identity file. It is synced, so each write runs on another thread; writes happen in order.
 pub(crate) struct IdentityFile {
-    identity: Arc<Mutex<NodeIdentity<OsFs>>>,
+    identity: Arc<Mutex<NodeIdentity<DataFs>>>,
     /// Former members. Updated at once, while the write to the file may still wait for a disk.
     removed: parking_lot::Mutex<BTreeSet<u64>>,
     /// Former members that a forced recovery has left behind. They are told that they must never
@@ -33,7 +33,7 @@ pub(crate) struct IdentityFile {
 
 impl IdentityFile {
     pub(crate) fn new(
-        identity: NodeIdentity<OsFs>,
+        identity: NodeIdentity<DataFs>,
         reports: mpsc::UnboundedSender<FromLog>,
         knocker: Knocker,
     ) -> IdentityFile {
@@ -83,7 +83,7 @@ impl IdentityFile {
     fn write(
         &self,
         number: Option<u64>,
-        change: impl FnOnce(&mut NodeIdentity<OsFs>) -> Result<(), IdentityError> + Send + 'static,
+        change: impl FnOnce(&mut NodeIdentity<DataFs>) -> Result<(), IdentityError> + Send + 'static,
     ) {
         let identity = self.identity.clone();
         let reports = self.reports.clone();

@@ -181,6 +181,40 @@ fn data_that_is_copied_into_a_waiting_node_is_used() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn volume_that_comes_after_a_founding_ends_the_node_and_stays_whole() {
+    let mut cluster = SelfStarted::with_secret();
+    let alone = format!("n1={}", cluster.address(1));
+    cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    cluster.run(1, "kvctl set color red").ok();
+    cluster.nodes.clear();
+    cluster.run(1, "mv n1 disk1").ok();
+    let sums =
+        |dir| format!("cd {dir}/data; find identity log snapshots -type f | sort | xargs cksum");
+    let before = cluster.run(1, &sums("disk1")).ok();
+
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    let [path, disk] = ["n1", "disk1"].map(|it| cluster.file(it));
+    renameat_with(CWD, path, CWD, disk, RenameFlags::EXCHANGE).unwrap();
+    // These may fail, because the node ends.
+    let work = "export KVD_CONFIG=disk1 KVCTL_TIMEOUT=2s
+        kvctl node discard-log --yes || true
+        kvctl set color blue || true";
+    eventually("the node to end", || {
+        cluster.run(1, work).ok();
+        cluster.nodes.get_mut(&1).unwrap().status().is_some()
+    });
+    assert_eq!(cluster.nodes.get_mut(&1).unwrap().end(), Some(74));
+    assert_eq!(cluster.run(1, &sums("n1")).ok(), before);
+    cluster.start(&[1]);
+    cluster.wait_whole();
+    assert_eq!(cluster.run(1, "kvctl get color").ok().trim(), "red");
+}
+
+#[test]
 fn lock_of_an_earlier_start_does_not_end_the_wait_for_a_disk() {
     let cluster = SelfStarted::with_secret();
     cluster.run(1, "mkdir -p n1/data; touch n1/data/lock").ok();

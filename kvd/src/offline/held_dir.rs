@@ -13,15 +13,16 @@ use std::path::Path;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, openat, renameat, unlinkat};
 use rustix::io::Errno;
 
-pub(super) struct HeldDir(File);
+#[derive(Debug)]
+pub(crate) struct HeldDir(File);
 
 impl HeldDir {
-    pub(super) fn open(path: &Path) -> io::Result<HeldDir> {
+    pub(crate) fn open(path: &Path) -> io::Result<HeldDir> {
         File::open(path).map(HeldDir)
     }
 
     /// Whether a path leads to this directory.
-    pub(super) fn is_at(&self, path: &Path) -> io::Result<bool> {
+    pub(crate) fn is_at(&self, path: &Path) -> io::Result<bool> {
         let held = self.0.metadata()?;
         match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
