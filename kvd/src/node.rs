@@ -11,6 +11,7 @@ mod boot;
 mod clients;
 mod commits;
 mod control;
+mod data_fs;
 mod disk;
 mod entrance;
 mod etcd;

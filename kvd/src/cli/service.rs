@@ -4,6 +4,7 @@ mod control;
 mod newcomer;
 mod orphans;
 
+use std::fs::DirEntry;
 use std::io;
 use std::path::Path;
 use std::sync::mpsc;
@@ -15,6 +16,7 @@ use crate::config::{Config, Loaded, Sources};
 use crate::exit::{ExitCode, Failure};
 use crate::kv::auth::{Principal, Role};
 use crate::node::{Asker, Node};
+use crate::offline::draft::STAGING;
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeRole;
 use kvd_core::peers::newcomer::DRAFT_PATIENCE;
@@ -221,9 +223,10 @@ impl Run<'_> {
 /// Waits at most `patience` while the data directory is missing or empty, as it is before its disk
 /// is mounted. Returns false if a signal ended the wait. The start reports all other problems.
 async fn wait_for_mount(data: &Path, patience: Duration, signals: &mut Signals) -> bool {
+    // An earlier start without the disk may have left these.
+    let is_leftover = |entry: DirEntry| [LOCK, STAGING].iter().any(|it| entry.file_name() == *it);
     let is_absent = || match std::fs::read_dir(data) {
-        // An earlier start without the disk leaves its lock.
-        Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|it| it.file_name() == LOCK)),
+        Ok(mut entries) => entries.all(|entry| entry.is_ok_and(is_leftover)),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     };
     let status = format!(

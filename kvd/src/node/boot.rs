@@ -11,7 +11,7 @@ use raft_net::{Credentials, EndpointOptions, Hello, Identity, PeerAddress};
 use super::tls::source::{Source, Stamp};
 use crate::config::{Budget, Config, FoundBudget};
 use crate::exit::{ExitCode, Failure};
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use crate::offline::lost_quorum;
 use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Note, TURN_APPLY_BYTES};
 use kvd_core::peers::wire::peer::PEER_VERSION;
@@ -35,6 +35,7 @@ const LOGGED_DAMAGE_MAX: usize = 16;
 /// Everything that a node needs to start serving.
 pub(super) struct Booted {
     pub(super) cluster: u32,
+    pub(super) fs: DataFs,
     pub(super) identity: NodeIdentity<DataFs>,
     pub(super) credentials: Credentials,
     /// State of the certificate files when the credentials were read.
@@ -121,6 +122,7 @@ pub(super) fn boot(
     driver.step(Note::HasHelper { turn_keys }.into());
     Ok(Booted {
         cluster,
+        fs,
         hello: Hello {
             cluster: config.cluster.id,
             node,

@@ -1,7 +1,6 @@
 //! The threads and tasks that wait for the disk or work for long, so that the event loop never
 //! does.
 
-pub(crate) mod data_fs;
 mod disk_delay;
 mod facts;
 mod fetch;
@@ -14,14 +13,12 @@ mod snapshot_tasks;
 
 use std::collections::HashMap;
 use std::io;
-use std::path::Path;
 use std::sync::Weak;
 
 use raft_log::Reader;
 use raft_net::IncomingSnapshot;
 use tokio::sync::oneshot;
 
-use self::data_fs::DataFs;
 use self::facts::FactFinder;
 use self::freshness::FreshnessKeeper;
 use self::log_thread::LogThread;
@@ -29,6 +26,7 @@ use self::scrub_thread::ScrubThread;
 pub(crate) use self::snapshot_tasks::SnapshotTasks;
 use super::outlet::Answers;
 use crate::exit::Failure;
+use crate::node::data_fs::DataFs;
 use kvd_core::driver::{ApplyOrder, ClientId, Driver};
 use kvd_core::storage::log_worker::LogWorker;
 
@@ -51,7 +49,7 @@ impl Disk {
     /// Starts the threads of the log. They report where the snapshot tasks do. `own_client` makes
     /// the reads that prove the freshness of the data.
     pub(super) fn start(
-        data: &Path,
+        fs: &DataFs,
         own_client: (ClientId, Answers),
         worker: LogWorker<DataFs>,
         reader: Reader<DataFs>,
@@ -61,8 +59,8 @@ impl Disk {
             log: LogThread::start(worker, snapshots.failures.clone())?,
             _scrub: ScrubThread::start(&reader, snapshots.inbox.clone())?,
             snapshots,
-            facts: FactFinder::new(data),
-            freshness: FreshnessKeeper::new(data, own_client),
+            facts: FactFinder::new(fs.path()),
+            freshness: FreshnessKeeper::new(fs.clone(), own_client),
             reader,
             staged: HashMap::new(),
             vacating: HashMap::new(),

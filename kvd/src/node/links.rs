@@ -35,7 +35,7 @@ use super::observe::recorder::Recorder;
 use super::shared::Shared;
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use kvd_core::driver::{Input, Note};
 use kvd_core::peers::admission::{Admission, AdmissionOptions};
 use kvd_core::peers::lineage::Incarnation;
@@ -57,6 +57,7 @@ impl Links {
     /// Reads what earlier starts of `node` have learned about its peers.
     pub(super) fn open(
         config: &Config,
+        fs: &DataFs,
         node: u64,
         identity: NodeIdentity<DataFs>,
         peers: &[PeerAddress],
@@ -68,10 +69,10 @@ impl Links {
             founders: identity.founders(),
             lineage: identity.lineage().clone(),
         });
-        let (refusals, mut refused) = RefusalsFile::open(&config.node.data);
+        let (refusals, mut refused) = RefusalsFile::open(fs);
         refused.retain(|member, _| peers.iter().any(|peer| peer.id == *member));
         admission.recall_refused(refused);
-        let addresses = Addresses::open(config, &identity);
+        let addresses = Addresses::open(config, fs, &identity);
         let (knocker, knocks) = Knocks::new();
         let links = Links {
             gate: Gate::new(IdentityFile::new(identity, reports, knocker), refusals),

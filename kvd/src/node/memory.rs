@@ -21,7 +21,7 @@ use super::inbox::Inbox;
 use super::intake::Intake;
 use crate::config::{Budget, FoundBudget, mebibytes};
 use crate::exit::Failure;
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 
 /// Ticks between two measurements while there is plenty of memory, and between two steps of relief.
 const ROUND_TICKS: u64 = 100 / TICK_MS;

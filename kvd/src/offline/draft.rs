@@ -32,7 +32,7 @@ use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 
 /// Where a draft is written.
-const STAGING: &str = "draft.tmp";
+pub(crate) const STAGING: &str = "draft.tmp";
 /// What a draft consists of.
 const PARTS: [&str; 4] = [LOG, SNAPSHOTS, REVOKED, IDENTITY];
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_log::{ReadError, Reader};
 
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use kvd_core::driver::Input;

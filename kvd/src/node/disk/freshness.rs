@@ -3,7 +3,6 @@
 use std::fs::OpenOptions;
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,6 +10,7 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::protocol::{Consistency, Request, RequestFrame, Response};
 
+use crate::node::data_fs::DataFs;
 use crate::node::outlet::Answers;
 use crate::node::shared::{Shared, now_ms};
 use kvd_core::driver::{ClientId, Input};
@@ -21,7 +21,7 @@ use kvd_core::storage::freshness::{Freshness, Moment};
 const TIMEOUT_MS: u32 = 1_000;
 
 pub(crate) struct FreshnessKeeper {
-    file: Arc<PathBuf>,
+    fs: DataFs,
     known: Freshness,
     /// The client in whose name the loop asks.
     client: ClientId,
@@ -36,11 +36,11 @@ pub(crate) struct FreshnessKeeper {
 
 impl FreshnessKeeper {
     pub(in crate::node) fn new(
-        data: &Path,
+        fs: DataFs,
         (client, answers): (ClientId, Answers),
     ) -> FreshnessKeeper {
         FreshnessKeeper {
-            file: Arc::new(data.join(FRESHNESS)),
+            fs,
             known: Freshness::default(),
             client,
             answers,
@@ -68,10 +68,10 @@ impl FreshnessKeeper {
         if self.is_writing.swap(true, Ordering::AcqRel) {
             return;
         }
-        let (known, file, is_writing) = (self.known, self.file.clone(), self.is_writing.clone());
+        let (known, fs, is_writing) = (self.known, self.fs.clone(), self.is_writing.clone());
         tokio::task::spawn_blocking(move || {
-            if let Err(error) = write(&file, &known) {
-                tracing::debug!(file = %file.display(), %error, "freshness not written");
+            if let Err(error) = write(&fs, &known) {
+                tracing::debug!(dir = %fs.path().display(), %error, "freshness not written");
             }
             is_writing.store(false, Ordering::Release);
         });
@@ -112,7 +112,8 @@ impl FreshnessKeeper {
 }
 
 /// Overwrites the file, without a sync.
-fn write(file: &Path, freshness: &Freshness) -> io::Result<()> {
+fn write(fs: &DataFs, freshness: &Freshness) -> io::Result<()> {
+    let file = fs.checked_path()?.join(FRESHNESS);
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(false).mode(0o600);
     options.open(file)?.write_all_at(&freshness.encode(), 0)

@@ -13,6 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::disk_delay::DiskDelay;
 use crate::exit::{ExitCode, Failure};
+use crate::node::data_fs::DataFs;
 use crate::node::known_problems::KnownProblems;
 use kvd_core::storage::log_worker::{LogJob, LogReport, LogWorker};
 
@@ -235,7 +236,7 @@ impl<F: Fs> Loop<F> {
                     let _ = self.reports.send(FromLog::IdleSync(micros_since(begun)));
                     continue;
                 }
-                Err(RecvTimeoutError::Timeout) if full || self.lacks_space_while_idle() => {
+                Err(RecvTimeoutError::Timeout) if full || self.lacks_space_while_idle()? => {
                     Next::Work
                 }
                 Err(RecvTimeoutError::Timeout) => continue,
@@ -290,20 +291,24 @@ impl<F: Fs> Loop<F> {
     }
 
     /// Measures the disk when no write depends on it. After a failure the last result stands.
-    fn lacks_space_while_idle(&mut self) -> bool {
+    ///
+    /// # Errors
+    /// A volume hides the data of this node, which must not serve in its place.
+    fn lacks_space_while_idle(&mut self) -> Result<bool, WalError> {
         const PROBLEM: &str = "free space";
         match self.worker.try_lacks_free_space() {
             Ok(lacks) => {
                 self.problems.end(PROBLEM);
                 self.lacks_space = lacks;
             }
+            Err(error) if DataFs::is_replaced(&error.source) => return Err(error.into()),
             Err(error) => {
                 if self.problems.is_new(PROBLEM, &error.to_string()) {
                     tracing::warn!(%error, "free space not measured");
                 }
             }
         }
-        self.lacks_space
+        Ok(self.lacks_space)
     }
 
     /// The state grows with the entries in segments that are allocated already. So the room for its
@@ -324,7 +329,7 @@ impl<F: Fs> Loop<F> {
         self.lacks_space = match report.persisted {
             // A failure ends the node: the write may have gone to a deleted directory.
             Some(_) => self.worker.lacks_free_space()?,
-            None => self.lacks_space_while_idle(),
+            None => self.lacks_space_while_idle()?,
         };
         self.had_space_at = (!self.lacks_space).then(|| (Instant::now(), report.prepared_bytes));
         Ok(self.lacks_space)

@@ -4,7 +4,7 @@
 use raft_core::LogIndex;
 
 use crate::config::LogConfig;
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use kvd_core::driver::Driver;
 use kvd_core::storage::open::Recovered;
 use kvd_core::storage::snapshots::SnapshotDir;

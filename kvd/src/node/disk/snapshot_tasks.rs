@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::log_thread::FromLog;
 use crate::exit::Failure;
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use kvd_core::driver::{Input, SnapshotOrder, StagedSnapshot};

@@ -89,6 +89,7 @@ impl EventLoop {
         let member_address = own.map(|member| member.address.clone());
         let (links, admission) = Links::open(
             config,
+            &booted.fs,
             hello.node,
             booted.identity,
             &booted.peers,
@@ -98,10 +99,9 @@ impl EventLoop {
         let (options, judge) = (booted.endpoint_options, links.handshake_judge());
         let frame_bytes_max = options.client_frame_bytes_max;
         let (endpoint, network) = Endpoint::bind(options, booted.credentials, hello, judge)?;
-        let data = &config.node.data;
         let endpoint = Arc::new(endpoint);
         let gate = Gate::new(config, endpoint.clone());
-        let revocations = Revocations::start(data, cluster, &mut booted.driver, gate.clone());
+        let revocations = Revocations::start(&booted.fs, cluster, &mut booted.driver, gate.clone());
         links.connect(&endpoint, booted.peers);
         let store = booted.driver.store();
         let logins = Logins::new(
@@ -175,7 +175,7 @@ impl EventLoop {
             receiving: Arc::default(),
         };
         let disk = Disk::start(
-            data,
+            &booted.fs,
             clients.add(inbox.account.own()),
             booted.worker,
             booted.reader,
@@ -189,8 +189,8 @@ impl EventLoop {
             gate.clone(),
         );
         let backups = Backups::start(config, inbox.clone(), connector).map_err(no_thread)?;
-        let mut observer =
-            Observer::start(config, boot_counter, metrics, recent).map_err(no_thread)?;
+        let mut observer = Observer::start(config, &booted.fs, boot_counter, metrics, recent)
+            .map_err(no_thread)?;
 
         let address = endpoint.local_addr();
         // The receiver is `Node::start`, which waits for this.

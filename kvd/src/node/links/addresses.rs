@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use raft_net::{Endpoint, Hello, Lane};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::config::Config;
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use crate::node::shared::Shared;
 use kvd_core::driver::Note;
 use kvd_core::peers::addresses::{AddressBook, may_replace, means_the_same};
@@ -48,7 +48,7 @@ impl Linked {
 }
 
 pub(crate) struct Addresses {
-    file: Arc<Mutex<PathBuf>>,
+    fs: Arc<Mutex<DataFs>>,
     book: AddressBook,
     /// Addresses in the configuration file that were changed since this node joined.
     configured: BTreeMap<u64, String>,
@@ -61,8 +61,8 @@ pub(crate) struct Addresses {
 
 impl Addresses {
     /// Reads what earlier starts have learned, and what the configuration file says.
-    pub(crate) fn open(config: &Config, identity: &NodeIdentity<DataFs>) -> Addresses {
-        let file = config.node.data.join(ADDRESSES);
+    pub(crate) fn open(config: &Config, fs: &DataFs, identity: &NodeIdentity<DataFs>) -> Addresses {
+        let file = fs.path().join(ADDRESSES);
         let (moved_sender, moved) = mpsc::unbounded_channel();
         let changed = identity.members().iter().filter_map(|joined| {
             let configured = config.cluster.members.get(&joined.name)?;
@@ -70,7 +70,7 @@ impl Addresses {
         });
         Addresses {
             book: read(&file),
-            file: Arc::new(Mutex::new(file)),
+            fs: Arc::new(Mutex::new(fs.clone())),
             configured: changed.collect(),
             linked: BTreeMap::new(),
             lost: BTreeMap::new(),
@@ -117,13 +117,14 @@ impl Addresses {
     /// Writes the address book on a thread that may wait for a disk. The file is not synced: what
     /// is lost is learned again.
     fn save(&self) {
-        let (file, text) = (self.file.clone(), self.book.to_text());
+        let (fs, text) = (self.fs.clone(), self.book.to_text());
         tokio::spawn(async move {
             // The lock keeps the writes in order, so that the newest one is the last.
-            let file = file.lock_owned().await;
+            let fs = fs.lock_owned().await;
             let written = tokio::task::spawn_blocking(move || {
+                let file = fs.checked_path()?.join(ADDRESSES);
                 let new = file.with_extension("new");
-                std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &*file))
+                std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &file))
             });
             if let Err(error) = written.await.expect("writing a file does not panic") {
                 tracing::warn!(%error, "learned addresses of members not saved");

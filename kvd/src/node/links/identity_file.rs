@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, mpsc};
 
 use super::knocks::Knocker;
 use crate::exit::Failure;
-use crate::node::disk::data_fs::DataFs;
+use crate::node::data_fs::DataFs;
 use crate::node::disk::log_thread::FromLog;
 use kvd_core::peers::lineage::{Incarnation, Lineage};
 use kvd_core::storage::identity::{IdentityError, NodeIdentity};

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kvd_api::codec;
 use tokio::sync::watch;
 
+use crate::node::data_fs::DataFs;
 use kvd_core::peers::lineage::Lacks;
 use kvd_core::storage::data_dir::REFUSALS;
 
@@ -24,14 +25,14 @@ pub(crate) struct RefusalsFile(watch::Sender<Refusals>);
 
 impl RefusalsFile {
     /// Reads the file, and starts the task that writes it.
-    pub(crate) fn open(data: &Path) -> (RefusalsFile, Refusals) {
-        let file = data.join(REFUSALS);
+    pub(crate) fn open(fs: &DataFs) -> (RefusalsFile, Refusals) {
+        let file = fs.path().join(REFUSALS);
         let refusals = read(&file).unwrap_or_else(|error| {
             tracing::warn!(file = %file.display(), %error, "refused members not read");
             Refusals::new()
         });
         let (changes, changed) = watch::channel(refusals.clone());
-        tokio::spawn(keep(file, changed));
+        tokio::spawn(keep(fs.clone(), changed));
         (RefusalsFile(changes), refusals)
     }
 
@@ -51,11 +52,14 @@ fn read(file: &Path) -> io::Result<Refusals> {
     }
 }
 
-async fn keep(file: PathBuf, mut changed: watch::Receiver<Refusals>) {
+async fn keep(fs: DataFs, mut changed: watch::Receiver<Refusals>) {
     while changed.changed().await.is_ok() {
         let bytes = codec::encode(VERSION, &*changed.borrow_and_update());
-        let file = file.clone();
-        let write = move || kvd_client::durable_file::replace(&file, &bytes, 0o600);
+        let fs = fs.clone();
+        let write = move || {
+            let file = fs.checked_path()?.join(REFUSALS);
+            kvd_client::durable_file::replace(&file, &bytes, 0o600)
+        };
         let written = tokio::task::spawn_blocking(write).await;
         if let Err(error) = written.expect("writing a file does not panic") {
             tracing::warn!(%error, "refused members not saved");

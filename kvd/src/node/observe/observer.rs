@@ -17,6 +17,7 @@ use super::recent::Recent;
 use super::recorder::Recorder;
 use super::tally::Tally;
 use crate::config::Config;
+use crate::node::data_fs::DataFs;
 use crate::node::shared::Shared;
 use kvd_core::driver::WriteTimes;
 use kvd_core::peers::wire::peer::PeerMessage;
@@ -44,6 +45,7 @@ impl Observer {
     /// Starts the thread of the recorder.
     pub(crate) fn start(
         config: &Config,
+        fs: &DataFs,
         boot_counter: u64,
         metrics: Arc<Metrics>,
         recent: Arc<Recent>,
@@ -51,7 +53,7 @@ impl Observer {
         let data = &config.node.data;
         let bytes = config.recorder_bytes;
         Ok(Observer {
-            recorder: Recorder::start(data, bytes, &config.node.name, boot_counter, recent)?,
+            recorder: Recorder::start(fs, bytes, &config.node.name, boot_counter, recent)?,
             metrics,
             tally: Tally::default(),
             data: data.clone(),

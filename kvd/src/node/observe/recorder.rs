@@ -15,6 +15,7 @@ use kvd_client::events::{DIR, file_name, files, read};
 use kvd_timeline::{Event, Record};
 
 use super::recent::Recent;
+use crate::node::data_fs::DataFs;
 use kvd_core::records::is_synced;
 
 /// The event files are this many, so that removing the oldest loses little.
@@ -60,13 +61,13 @@ impl Recorder {
     /// Goes on after the records of earlier starts. `max_bytes`: size of all files together; 0
     /// turns recording off.
     pub(crate) fn start(
-        data: &Path,
+        data: &DataFs,
         max_bytes: u64,
         node: &str,
         boot: u64,
         recent: Arc<Recent>,
     ) -> io::Result<Recorder> {
-        let dir = data.join(DIR);
+        let dir = data.path().join(DIR);
         let mut recorder = Recorder {
             lines: None,
             recent,
@@ -87,6 +88,7 @@ impl Recorder {
         }
         let (lines, waiting) = sync_channel(WAITING_MAX);
         let writer = Writer {
+            data: data.clone(),
             dir,
             file_bytes: max_bytes.div_ceil(FILES),
             file: None,
@@ -215,6 +217,7 @@ fn leading_up_to(mut boot: u64, lines: &[u8]) -> Vec<Record> {
 
 /// The thread's end.
 struct Writer {
+    data: DataFs,
     dir: PathBuf,
     file_bytes: u64,
     /// The newest file and its length.
@@ -263,6 +266,7 @@ impl Writer {
 
     /// Begins a file with these lines, and removes the oldest if there are too many.
     fn begin_file(&mut self, lines: &[u8]) -> io::Result<()> {
+        self.data.checked_path()?;
         fs::create_dir_all(&self.dir)?;
         let first: Record = serde_json::from_slice(
             lines
@@ -310,8 +314,16 @@ mod tests {
     fn appended_entries_share_a_record_and_numbers_go_on_after_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let recent = Arc::new(Recent::default());
-        let start =
-            |boot| Recorder::start(dir.path(), 1 << 20, "n1", boot, recent.clone()).unwrap();
+        let start = |boot| {
+            Recorder::start(
+                &DataFs::of(dir.path()).unwrap(),
+                1 << 20,
+                "n1",
+                boot,
+                recent.clone(),
+            )
+            .unwrap()
+        };
         let mut recorder = start(1);
         for index in 5..100 {
             let (first, last, term) = (index, index, 2);
@@ -333,7 +345,14 @@ mod tests {
     #[test]
     fn files_stay_within_their_limit_and_the_newest_records_are_kept() {
         let dir = tempfile::tempdir().unwrap();
-        let mut recorder = Recorder::start(dir.path(), 8_000, "n1", 1, Arc::default()).unwrap();
+        let mut recorder = Recorder::start(
+            &DataFs::of(dir.path()).unwrap(),
+            8_000,
+            "n1",
+            1,
+            Arc::default(),
+        )
+        .unwrap();
         for term in 1..=1_000 {
             recorder.record(Event::VotesAsked { term });
             if term % 10 == 0 {
@@ -348,7 +367,8 @@ mod tests {
     #[test]
     fn recorder_that_is_off_writes_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        let mut recorder = Recorder::start(dir.path(), 0, "n1", 1, Arc::default()).unwrap();
+        let mut recorder =
+            Recorder::start(&DataFs::of(dir.path()).unwrap(), 0, "n1", 1, Arc::default()).unwrap();
         recorder.record(Event::Stopping);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }

@@ -4,7 +4,7 @@
 //! The store decides about each request. The gate refuses handshakes, and ends connections.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use kvd_api::rights::Denials;
 use kvd_api::wording::counted;
 use tokio::sync::watch;
 
+use crate::node::data_fs::DataFs;
 use crate::node::gate::Gate;
 use crate::node::shared::Shared;
 use kvd_core::driver::{Driver, Note};
@@ -35,12 +36,12 @@ pub(crate) struct Revocations {
 impl Revocations {
     /// Puts the copy to use. To be called before the endpoint has served a client.
     pub(in crate::node) fn start(
-        data: &Path,
+        fs: &DataFs,
         cluster: u32,
         driver: &mut Driver,
         gate: Arc<Gate>,
     ) -> Revocations {
-        let copy = read_copy(data, cluster, driver);
+        let copy = read_copy(fs.path(), cluster, driver);
         driver.step(Note::RightsSeenAt(copy.index).into());
         let is_from_file = copy.index > driver.store().applied_index();
         if copy.entries.contains(Denials::HTTP_CLOSED) {
@@ -48,7 +49,7 @@ impl Revocations {
         }
         gate.follow(&copy.entries);
         let (in_use, changes) = watch::channel(copy);
-        tokio::spawn(write_copies(data.to_owned(), changes));
+        tokio::spawn(write_copies(fs.clone(), changes));
         let revocations = Revocations {
             in_use,
             is_from_file,
@@ -157,14 +158,14 @@ fn read_copy(data: &Path, cluster: u32, driver: &Driver) -> Revoked {
 }
 
 /// Writes the newest value, one at a time. A full disk only delays that.
-async fn write_copies(data: PathBuf, mut changes: watch::Receiver<Revoked>) {
+async fn write_copies(fs: DataFs, mut changes: watch::Receiver<Revoked>) {
     let mut has_failed = false;
     while has_failed || changes.changed().await.is_ok() {
-        let (copy, dir) = (changes.borrow_and_update().clone(), data.clone());
-        let written = tokio::task::spawn_blocking(move || copy.write(&dir)).await;
+        let (copy, dir) = (changes.borrow_and_update().clone(), fs.clone());
+        let written = tokio::task::spawn_blocking(move || copy.write(dir.checked_path()?)).await;
         let error = written.unwrap_or_else(|error| Err(error.into())).err();
         if let Some(error) = error.as_ref().filter(|_| !has_failed) {
-            let file = data.join(REVOKED);
+            let file = fs.path().join(REVOKED);
             tracing::warn!(file = %file.display(), %error, "copy of the revoked clients not written");
         }
         has_failed = error.is_some();

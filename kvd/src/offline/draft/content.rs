@@ -46,8 +46,9 @@ impl Content {
 }
 
 /// etcd keeps `member` at the root of its volume, which is the directory above that of a node's
-/// data. Bitnami's image keeps it in `data`.
+/// data, or there in `default.etcd`. Bitnami's image keeps it in `data`.
 fn etcd_near(data: &Path) -> Option<PathBuf> {
-    let mut members = data.ancestors().take(2).map(|dir| dir.join("member"));
+    let below = |dir: &Path| ["member", "default.etcd/member"].map(|name| dir.join(name));
+    let mut members = data.ancestors().take(2).flat_map(below);
     members.find(|member| member.join("wal").is_dir() || member.join("snap").is_dir())
 }

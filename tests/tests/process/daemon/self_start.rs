@@ -182,7 +182,22 @@ fn data_that_is_copied_into_a_waiting_node_is_used() {
 
 #[test]
 #[ignore = "slow"]
-fn volume_that_comes_after_a_founding_ends_the_node_and_stays_whole() {
+fn volume_that_comes_after_a_founding_ends_a_busy_node_and_stays_whole() {
+    // These may fail, because the node ends.
+    assert_late_volume_ends_the_node(
+        "export KVD_CONFIG=disk1 KVCTL_TIMEOUT=2s
+        kvctl node discard-log --yes || true
+        kvctl set color blue || true",
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn volume_that_comes_after_a_founding_ends_an_idle_node_and_stays_whole() {
+    assert_late_volume_ends_the_node("true");
+}
+
+fn assert_late_volume_ends_the_node(work: &str) {
     let mut cluster = SelfStarted::with_secret();
     let alone = format!("n1={}", cluster.address(1));
     cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
@@ -191,23 +206,19 @@ fn volume_that_comes_after_a_founding_ends_the_node_and_stays_whole() {
     cluster.run(1, "kvctl set color red").ok();
     cluster.nodes.clear();
     cluster.run(1, "mv n1 disk1").ok();
-    let sums =
-        |dir| format!("cd {dir}/data; find identity log snapshots -type f | sort | xargs cksum");
+    let sums = |dir| format!("cd {dir}/data; find . -type f | sort | xargs cksum");
     let before = cluster.run(1, &sums("disk1")).ok();
 
     cluster.start(&[1]);
     cluster.wait_whole();
     let [path, disk] = ["n1", "disk1"].map(|it| cluster.file(it));
-    renameat_with(CWD, path, CWD, disk, RenameFlags::EXCHANGE).unwrap();
-    // These may fail, because the node ends.
-    let work = "export KVD_CONFIG=disk1 KVCTL_TIMEOUT=2s
-        kvctl node discard-log --yes || true
-        kvctl set color blue || true";
+    renameat_with(CWD, path, CWD, disk, RenameFlags::EXCHANGE).expect("both exist");
+    let mut node = cluster.nodes.remove(&1).expect("it was started");
     eventually("the node to end", || {
         cluster.run(1, work).ok();
-        cluster.nodes.get_mut(&1).unwrap().status().is_some()
+        node.status().is_some()
     });
-    assert_eq!(cluster.nodes.get_mut(&1).unwrap().end(), Some(74));
+    assert_eq!(node.end(), Some(74));
     assert_eq!(cluster.run(1, &sums("n1")).ok(), before);
     cluster.start(&[1]);
     cluster.wait_whole();
@@ -215,9 +226,11 @@ fn volume_that_comes_after_a_founding_ends_the_node_and_stays_whole() {
 }
 
 #[test]
-fn lock_of_an_earlier_start_does_not_end_the_wait_for_a_disk() {
+fn leftovers_of_an_earlier_start_do_not_end_the_wait_for_a_disk() {
     let cluster = SelfStarted::with_secret();
-    cluster.run(1, "mkdir -p n1/data; touch n1/data/lock").ok();
+    cluster
+        .run(1, "mkdir -p n1/data/draft.tmp; touch n1/data/lock")
+        .ok();
     let node = cluster.spawn(1, "exec kvd run --wait-for-data 1h");
     node.wait_for_note("is its disk mounted?");
 }
@@ -245,7 +258,7 @@ fn own_certificate_is_valid_at_any_time_and_that_of_a_client_is_not() {
 
 #[test]
 fn directory_of_etcd_is_not_taken_for_an_empty_one() {
-    for member in ["member/wal", "data/member/snap"] {
+    for member in ["member/wal", "data/member/snap", "default.etcd/member/wal"] {
         let mut cluster = SelfStarted::with_secret();
         let alone = format!("n1={}", cluster.address(1));
         cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);

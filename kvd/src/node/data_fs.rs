@@ -1,7 +1,7 @@
 //! The file system of a running node, which refuses to work on another data directory.
 //!
-//! The log and the snapshots name their files by paths. If a volume is mounted over the directory,
-//! those paths lead to the files of another node, and a purge would remove them.
+//! A node names its files by paths. If a volume is mounted over the directory, those paths lead to
+//! the files of another node, and a purge would remove them.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,10 @@ pub(crate) struct DataFs {
     held: Arc<HeldDir>,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("another directory has taken the place of the data directory")]
+struct Replaced;
+
 impl DataFs {
     /// Remembers the directory to which this path leads.
     pub(crate) fn of(data: &Path) -> Result<DataFs, IdentityError> {
@@ -31,14 +35,27 @@ impl DataFs {
         }
     }
 
-    /// A path that leads nowhere passes, so that each call fails in its own way.
-    fn checked(&self) -> io::Result<OsFs> {
+    /// The path of the directory, for reading and for messages.
+    pub(crate) fn path(&self) -> &Path {
+        &self.data
+    }
+
+    /// The path of the directory, directly before a write. One that leads nowhere passes, so that
+    /// each write fails in its own way.
+    pub(crate) fn checked_path(&self) -> io::Result<&Path> {
         if !self.held.is_at(&self.data)? && self.data.try_exists()? {
-            return Err(io::Error::other(
-                "another directory has taken the place of the data directory",
-            ));
+            return Err(io::Error::other(Replaced));
         }
-        Ok(OsFs)
+        Ok(&self.data)
+    }
+
+    /// Whether a call was refused because the path leads to another directory.
+    pub(crate) fn is_replaced(error: &io::Error) -> bool {
+        error.get_ref().is_some_and(|it| it.is::<Replaced>())
+    }
+
+    fn checked(&self) -> io::Result<OsFs> {
+        self.checked_path().map(|_| OsFs)
     }
 }
 
