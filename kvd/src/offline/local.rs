@@ -213,11 +213,11 @@ fn name_at(place: usize) -> String {
     format!("n{}", place + 1)
 }
 
-pub(super) fn sync(dir: &Path) -> Result<(), Failure> {
+fn sync(dir: &Path) -> Result<(), Failure> {
     OsFs.sync_dir(dir).map_err(in_file(dir))
 }
 
-pub(super) fn ignore_absence(removed: io::Result<()>) -> io::Result<()> {
+fn ignore_absence(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
