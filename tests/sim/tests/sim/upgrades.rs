@@ -140,7 +140,7 @@ fn gap_that_the_untyped_store_takes_is_found() {
         account: u64,
         amounts: Vec<u64>,
     }
-    // Without the fee, these bytes are also those of a payment to account 1 without amounts.
+    // The missing fee shifts the fields: this is read as a payment to account 1 without amounts.
     let misread = || Payment {
         fee: None,
         account: 0,
