@@ -3,17 +3,23 @@
 use std::io::{BufRead as _, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Mutex, PoisonError};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::signals::stop_passing_on_ignored;
 use super::wait::{PATIENCE, wait_for};
 
-/// A running program. It is killed when this is dropped.
+/// Lines of standard error that a failed test shows.
+const SHOWN_NOTES: usize = 40;
+
+/// A running program. It is killed when this is dropped. A failed test shows its last notes.
 pub struct Background {
     child: Child,
     lines: Receiver<String>,
     notes: Receiver<String>,
+    /// The lines that were taken from `notes`.
+    read_notes: Mutex<Vec<String>>,
 }
 
 impl Background {
@@ -41,6 +47,7 @@ impl Background {
         Background {
             lines: lines_of(child.stdout.take()),
             notes: lines_of(child.stderr.take()),
+            read_notes: Mutex::default(),
             child,
         }
     }
@@ -54,7 +61,7 @@ impl Background {
     pub fn line(&self) -> String {
         match self.lines.recv_timeout(PATIENCE) {
             Ok(line) => line,
-            Err(error) => panic!("{error}: {:?}", Vec::from_iter(self.notes.try_iter())),
+            Err(error) => panic!("no line: {error}"),
         }
     }
 
@@ -76,7 +83,9 @@ impl Background {
     #[track_caller]
     pub fn wait_for_note(&self, text: &str) {
         wait_for(text, PATIENCE, || {
-            self.notes.try_iter().find(|line| line.contains(text))
+            let mut read = self.read_notes.lock().expect("no holder panics");
+            let mut notes = self.notes.try_iter().inspect(|it| read.push(it.clone()));
+            notes.find(|line| line.contains(text))
         });
     }
 
@@ -112,7 +121,14 @@ impl Drop for Background {
     fn drop(&mut self) {
         // It may have ended already.
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let status = self.child.wait();
+        if std::thread::panicking() {
+            let notes = self.read_notes.get_mut();
+            let notes = notes.unwrap_or_else(PoisonError::into_inner);
+            notes.extend(self.notes.try_iter());
+            let last = &notes[notes.len().saturating_sub(SHOWN_NOTES)..];
+            println!("--- {status:?}\n{}", last.join("\n"));
+        }
     }
 }
 
