@@ -17,7 +17,8 @@ mod tests {
         assert_eq!(parse_bytes("7B"), Ok(7));
         assert!(parse_bytes("").is_err());
         assert!(parse_bytes("-1").is_err());
-        assert!(parse_bytes("1.5GiB").is_err());
+        assert_eq!(parse_bytes("1.5Gi"), Ok(1536 << 20));
+        assert!(parse_bytes("1.5").is_err() && parse_bytes("1.2.3MB").is_err());
         assert!(parse_bytes("12parsecs").is_err());
         assert!(parse_bytes("99999999TiB").is_err());
     }

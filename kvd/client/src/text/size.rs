@@ -13,7 +13,8 @@ const SUFFIXES: [(&str, u64); 8] = [
     ("kB", 1_000),
 ];
 
-/// Parses a size: a whole number, optionally with a suffix (`KiB MiB GiB TiB kB MB GB TB B`).
+/// Parses a size: a number, optionally with a suffix (`KiB MiB GiB TiB kB MB GB TB B`). A unit above
+/// bytes may have a fraction, which is rounded down to bytes.
 ///
 /// # Errors
 /// A sentence without a subject, such as "is not a size like \"64MiB\"".
@@ -21,17 +22,17 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let text = text.trim();
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let suffix = text[digits.len()..].trim();
-    let number: u64 = digits
-        .trim()
-        .replace('_', "")
-        .parse()
-        .map_err(|_| "is not a size like \"64MiB\"".to_owned())?;
+    let no_size = || "is not a size like \"64MiB\"".to_owned();
+    let digits = digits.trim().replace('_', "");
+    let (whole, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
+    let number: u64 = [whole, fraction].concat().parse().map_err(|_| no_size())?;
+    let divisor = 10_u128.checked_pow(fraction.len() as u32);
     let factor = factor_of(suffix).ok_or_else(|| {
         format!("has the unknown unit `{suffix}`; known are B, KiB, MiB, GiB, TiB, kB, MB, GB, TB")
     })?;
-    number
-        .checked_mul(factor)
-        .ok_or_else(|| "is larger than 64 bits can hold".to_owned())
+    let divisor = divisor.filter(|it| *it == 1 || factor > 1 && !whole.is_empty());
+    let bytes = u128::from(number) * u128::from(factor) / divisor.ok_or_else(no_size)?;
+    u64::try_from(bytes).map_err(|_| "is larger than 64 bits can hold".to_owned())
 }
 
 fn factor_of(suffix: &str) -> Option<u64> {
