@@ -27,6 +27,8 @@ pub enum Access {
     Owner,
     /// Its owner and its group, as on the volumes of a container.
     Group,
+    /// Anybody, as on a share that has no Unix modes.
+    Any,
 }
 
 impl Access {
@@ -36,6 +38,7 @@ impl Access {
         let closed = match self {
             Access::Owner => 0o077,
             Access::Group => 0o007,
+            Access::Any => 0,
         };
         mode & closed == 0
     }

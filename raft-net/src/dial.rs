@@ -26,7 +26,7 @@ use crate::endpoint::Shared;
 use crate::error::HandshakeError;
 use crate::event::NetEvent;
 use crate::handshake::close_code;
-use crate::limits::{DIAL_ANSWER_TIMEOUT, HINT_LOOKUP_TIMEOUT, PATIENT_DIAL_EVERY, YOUNG_LINK};
+use crate::limits::{DIAL_ANSWER_TIMEOUT, PATIENT_DIAL_EVERY, QUICK_LOOKUP, YOUNG_LINK};
 use crate::link;
 use crate::peer::{Peer, close};
 
@@ -205,17 +205,13 @@ async fn addresses_of(shared: &Shared, peer: &Peer) -> Result<Vec<SocketAddr>, H
     let others = peer.other_addresses();
     let mut found = Vec::new();
     let mut fault = None;
+    // A name service that does not answer must not hold up the other addresses.
+    let patience = match others.is_empty() {
+        true => Duration::MAX,
+        false => QUICK_LOOKUP,
+    };
     for address in std::iter::once(&configured).chain(&others) {
-        let lookup = resolve(address);
-        let addresses = match others.is_empty() {
-            true => lookup.await,
-            // A name service that does not answer must not hold up the other addresses.
-            false => match tokio::time::timeout(HINT_LOOKUP_TIMEOUT, lookup).await {
-                Ok(addresses) => addresses,
-                Err(_) => Err("DNS does not answer".to_owned()),
-            },
-        };
-        match addresses {
+        match shared.lookups.resolve(address, patience).await {
             Ok(addresses) => found.extend(addresses),
             Err(error) => drop(fault.get_or_insert(format!("{address}: {error}"))),
         }

@@ -28,6 +28,7 @@ use crate::identity::Identity;
 use crate::impair::{ImpairedSocket, Impairer, Impairment};
 use crate::judge::{Judge, Verdict};
 use crate::lane::PushError;
+use crate::lookups::Lookups;
 use crate::options::EndpointOptions;
 use crate::peer::{Link, Peer, PeerAddress, PeerStats};
 use crate::question::{self, Answer};
@@ -72,6 +73,7 @@ pub(crate) struct Shared {
     pub(crate) handshakes: Arc<AtomicUsize>,
     pub(crate) clients: Clients,
     pub(crate) seen: SeenClients,
+    pub(crate) lookups: Lookups,
     revoked: ArcSwap<RevokedClients>,
     judge: ArcSwap<Option<Judge>>,
     /// Counts reloads and revocations. Connections check the lists again when it changes.
@@ -215,6 +217,7 @@ impl Endpoint {
             handshakes: Arc::default(),
             clients: Clients::new(options.clients_max, options.clients_per_identity_max),
             seen: SeenClients::default(),
+            lookups: Lookups::default(),
             revoked: ArcSwap::default(),
             judge: ArcSwap::default(),
             reloads: watch::Sender::new(0),
@@ -307,6 +310,25 @@ impl Endpoint {
         timeout: Duration,
     ) -> Result<Answer, ConnectError> {
         question::ask_as_endpoint(&self.shared, address, question, timeout).await
+    }
+
+    /// Asks at each IP address behind `address` (host and port), and returns all outcomes. The name
+    /// service has eight seconds, and each node has `timeout`.
+    ///
+    /// A silent node is also asked from a new port. A packet that came before its port was
+    /// published may have left an entry in its connection table that drops all later ones from the
+    /// same port.
+    ///
+    /// # Errors
+    ///
+    /// [`ConnectError::Resolve`].
+    pub async fn ask_each(
+        &self,
+        address: &str,
+        question: Bytes,
+        timeout: Duration,
+    ) -> Result<BTreeMap<SocketAddr, Result<Answer, ConnectError>>, ConnectError> {
+        question::ask_each(&self.shared, address, question, timeout).await
     }
 
     /// Queues one message for a peer. The message is given in parts. Never waits.

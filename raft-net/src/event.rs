@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::client::ClientStream;
 use crate::handshake::{Hello, Refusal};
+use crate::identity::Identity;
 use crate::question::Question;
 use crate::snapshot_stream::IncomingSnapshot;
 
@@ -124,6 +125,14 @@ pub enum NetEvent {
         id: u64,
         /// The reason.
         refusal: Refusal,
+    },
+    /// A node of another cluster has a certificate of the same CA, and was refused. Only an endpoint
+    /// [`with_newcomers`](crate::Credentials::with_newcomers) reports that.
+    OtherCluster {
+        /// The address of that node.
+        remote: SocketAddr,
+        /// The node, by its certificate.
+        node: Identity,
     },
     /// This node refused another side, or the handshake with it failed. For logs.
     Refused {

@@ -87,6 +87,7 @@ mod judge;
 mod lane;
 pub mod limits;
 mod link;
+mod lookups;
 mod named;
 mod options;
 mod peer;

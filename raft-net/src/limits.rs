@@ -47,8 +47,17 @@ pub(crate) const DIAL_ANSWER_TIMEOUT: Duration = Duration::from_millis(310);
 /// TCP.
 pub(crate) const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(200);
 
-/// Time limit for the name service while other addresses of the peer are known.
-pub(crate) const HINT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a caller waits for the name service if it has another address to try.
+pub(crate) const QUICK_LOOKUP: Duration = Duration::from_secs(1);
+
+/// Longer than a resolver needs to turn to its second server.
+pub(crate) const SLOW_LOOKUP: Duration = Duration::from_secs(8);
+
+/// After this silence a question is also put from a new port.
+pub(crate) const NEW_PORT_AFTER: Duration = Duration::from_millis(500);
+
+/// How long an answer of a slow name service stands in for the next one.
+pub(crate) const LOOKUP_LASTS: Duration = Duration::from_secs(30);
 
 /// One in this many attempts waits for the whole handshake timeout, for links slower than the
 /// answer timeout.

@@ -14,13 +14,14 @@ use crate::endpoint::Shared;
 use crate::error::{CloseReason, HandshakeError};
 use crate::event::{Lane, NetEvent};
 use crate::handshake::{Hello, Refusal, close_code};
-use crate::identity::Identity;
+use crate::identity::{ClusterId, Identity};
 use crate::lane::stream_error;
 use crate::limits::{HELLO_BYTES_MAX, SNAPSHOTS_AT_ONCE};
+use crate::named::cluster_name;
 use crate::peer::{Link, Peer, close};
 use crate::retirement;
 use crate::snapshot_stream::{IncomingSnapshot, SNAPSHOT_TAG};
-use crate::tls;
+use crate::tls::{self, PeerError};
 use crate::wire::{FrameReceiver, FrameSender, StreamReader, StreamWriter};
 
 /// Stands in the place of a hello, and asks for the fingerprint of the present link.
@@ -171,8 +172,29 @@ pub(crate) fn peer_id(
         Ok(Identity::Client { .. } | Identity::Admin { .. }) => {
             Err(HandshakeError::Refused(Refusal::WrongRole))
         }
+        Err(PeerError::Refused(node @ Identity::Node { .. }, Refusal::WrongCluster)) => {
+            Err(meet_outsider(shared, connection, node))
+        }
         Err(error) => Err(HandshakeError::Refused(error.refusal())),
     }
+}
+
+/// Handles a node that does not belong to this cluster.
+fn meet_outsider(
+    shared: &Shared,
+    connection: &quinn::Connection,
+    node: Identity,
+) -> HandshakeError {
+    // The peer has not started yet: a newcomer has its address.
+    if node.cluster() == ClusterId::NONE {
+        return HandshakeError::NoAnswer;
+    }
+    let (own, chain) = (&shared.tls.load().credentials, tls::peer_chain(connection));
+    if own.knows_newcomers && cluster_name(&chain[0]) == cluster_name(own.certificate()) {
+        let remote = canonical(connection.remote_address());
+        shared.emit_if_room(NetEvent::OtherCluster { remote, node });
+    }
+    HandshakeError::Refused(Refusal::WrongCluster)
 }
 
 /// Checks that the hello agrees with the certificate, and is not older than one that was seen

@@ -3,12 +3,14 @@
 //! A question has a connection of its own. It needs no link and makes none, and the two nodes need
 //! not be peers. So a node can learn about another one without taking part in anything.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use crate::Refusal;
 use crate::addresses::{can_send, canonical, first_success, has_route, resolve};
@@ -19,7 +21,7 @@ use crate::error::{CloseReason, ConnectError, HandshakeError};
 use crate::event::NetEvent;
 use crate::handshake::close_code;
 use crate::identity::{ANY_NODE_NAME, Identity};
-use crate::limits::{LINGER, QUESTION_BYTES_MAX};
+use crate::limits::{LINGER, NEW_PORT_AFTER, QUESTION_BYTES_MAX, SLOW_LOOKUP};
 use crate::peer::close;
 use crate::tls::{self, QUESTION_ALPN, negotiated_alpn};
 
@@ -75,8 +77,11 @@ pub async fn ask(
     question: Bytes,
     timeout: Duration,
 ) -> Result<Answer, ConnectError> {
+    let found = tokio::time::timeout(timeout, resolve(address)).await;
+    let found = found.unwrap_or_else(|_| Err("DNS does not answer".to_owned()));
+    let found = found.map_err(|reason| unusable(address, reason))?;
     let socket = |remote| client_endpoint(remote, QUESTION_BYTES_MAX);
-    ask_from(socket, |_| true, address, credentials, question, timeout).await
+    ask_from(socket, found, address, credentials, question, timeout).await
 }
 
 /// As [`ask`], from the port of an endpoint.
@@ -87,29 +92,68 @@ pub(crate) async fn ask_as_endpoint(
     timeout: Duration,
 ) -> Result<Answer, ConnectError> {
     let credentials = shared.tls.load().credentials.clone();
+    let found = shared.lookups.resolve(address, timeout).await;
+    let mut found = found.map_err(|reason| unusable(address, reason))?;
+    found.retain(|remote| can_send(shared.local_addr, *remote));
     let socket = |_| Ok(shared.quinn.clone());
-    let reaches = |remote| can_send(shared.local_addr, remote);
-    ask_from(socket, reaches, address, &credentials, question, timeout).await
+    ask_from(socket, found, address, &credentials, question, timeout).await
+}
+
+/// See [`Endpoint::ask_each`](crate::Endpoint::ask_each).
+pub(crate) async fn ask_each(
+    shared: &Arc<Shared>,
+    address: &str,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<BTreeMap<SocketAddr, Result<Answer, ConnectError>>, ConnectError> {
+    let found = shared.lookups.resolve(address, SLOW_LOOKUP).await;
+    let found = found.map_err(|reason| unusable(address, reason))?;
+    let asking = JoinSet::from_iter(found.into_iter().map(|remote| {
+        let (shared, question) = (shared.clone(), question.clone());
+        async move {
+            let answer = ask_from_any_port(&shared, &remote.to_string(), question, timeout).await;
+            (remote, answer)
+        }
+    }));
+    Ok(asking.join_all().await.into_iter().collect())
+}
+
+async fn ask_from_any_port(
+    shared: &Shared,
+    address: &str,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<Answer, ConnectError> {
+    let from_new_port = async {
+        tokio::time::sleep(NEW_PORT_AFTER).await;
+        let credentials = shared.tls.load().credentials.clone();
+        ask(address, &credentials, question.clone(), timeout).await
+    };
+    tokio::select! {
+        answer = ask_as_endpoint(shared, address, question.clone(), timeout) => answer,
+        Ok(answer) = from_new_port => Ok(answer),
+    }
+}
+
+fn unusable(address: &str, reason: String) -> ConnectError {
+    let address = address.to_owned();
+    ConnectError::Resolve { address, reason }
 }
 
 async fn ask_from(
     socket: impl Fn(SocketAddr) -> std::io::Result<quinn::Endpoint>,
-    reaches: impl Fn(SocketAddr) -> bool,
+    mut found: Vec<SocketAddr>,
     address: &str,
     credentials: &Credentials,
     question: Bytes,
     timeout: Duration,
 ) -> Result<Answer, ConnectError> {
-    let unusable = |reason: String| ConnectError::Resolve {
-        address: address.to_owned(),
-        reason,
-    };
-    let found = tokio::time::timeout(timeout, resolve(address)).await;
-    let found = found.unwrap_or_else(|_| Err("DNS does not answer".to_owned()));
-    let mut found = found.map_err(unusable)?;
-    found.retain(|remote| reaches(*remote) && has_route(*remote));
+    found.retain(|remote| has_route(*remote));
     if found.is_empty() {
-        return Err(unusable("this machine has no route there".to_owned()));
+        return Err(unusable(
+            address,
+            "this machine has no route there".to_owned(),
+        ));
     }
     let config = tls::quic_asker(credentials).map_err(|reason| ConnectError::Tls { reason })?;
 

@@ -11,7 +11,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use crate::credentials::Credentials;
 use crate::seen::{SeenClients, Visit};
+use crate::tls::rustls_server_for_anonymous;
 
 /// How long the other side may take to read why it was refused.
 const LAST_WORDS: Duration = Duration::from_secs(1);
@@ -47,6 +49,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SecureStream<S> {
             stream,
             _visit: visit,
         })
+    }
+
+    /// As [`Endpoint::secure_or_anonymous`](crate::Endpoint::secure_or_anonymous), without an
+    /// endpoint. So nobody can tell whether the client is denied: treat it as anonymous.
+    ///
+    /// # Errors
+    ///
+    /// If the handshake fails.
+    pub async fn accept_anybody(
+        stream: S,
+        credentials: &Credentials,
+        alpn: &[&[u8]],
+    ) -> io::Result<SecureStream<S>> {
+        let config = rustls_server_for_anonymous(credentials).map_err(io::Error::other)?;
+        SecureStream::accept(stream, config, alpn, &SeenClients::default()).await
     }
 
     /// The certificate of the client, followed by the intermediate ones that it sent. It is empty
