@@ -102,10 +102,13 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
         Command::Run {
             node,
             wait_for_data,
+            wait_for_joined_data,
         } => {
             let (sources, loaded) = load(&node, logging)?;
-            let wait_for_data = wait_for_data.unwrap_or_default();
-            return service::run(sources, loaded, wait_for_data, logging, allocator);
+            let if_joined = wait_for_joined_data.filter(|_| loaded.config.self_start.is_none());
+            let wait_for_data = wait_for_data.or(if_joined).unwrap_or_default();
+            let ended = service::run(sources, loaded, wait_for_data, logging, allocator);
+            return ended.map_err(node_files::name_owner);
         }
         Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
         Command::Dev(args) => demo::run_dev(&args)?,

@@ -7,6 +7,7 @@ mod cgroup;
 mod check;
 pub mod key;
 mod layer;
+mod machine;
 mod memory;
 mod problem;
 mod reload;
@@ -405,6 +406,7 @@ impl Config {
         layer::add_flags(&mut settings, &sources.flags, &mut problems);
         let base = sources.file.as_deref().and_then(Path::parent);
         self_start::add_defaults(&mut settings, sources.file.as_deref());
+        machine::fit_defaults(&mut settings, base);
         let config = match is_toml {
             true => check::understand(&settings, base, &mut problems),
             false => None,

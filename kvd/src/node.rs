@@ -55,6 +55,8 @@ pub use self::gate::Proof;
 use self::leaders::Herald;
 pub use self::leaders::{Leader, Leaders};
 pub use self::memory::Allocator;
+#[cfg(feature = "server")]
+pub(crate) use self::{clients::unix_socket::tell_waiting, http::waiting::WaitingPort};
 use crate::config::Config;
 use crate::exit::Failure;
 
@@ -134,7 +136,15 @@ impl Node {
     /// # Panics
     /// As [`Machines::with`].
     pub fn start_with(config: Config, machines: impl Into<Machines>) -> Result<Node, Failure> {
-        let machines = machines.into();
+        Node::start_on(config, machines.into(), None)
+    }
+
+    /// As [`Node::start_with`]. `http_port` is the port of `http.listen`, if it is open already.
+    pub(crate) fn start_on(
+        config: Config,
+        machines: Machines,
+        http_port: Option<std::net::TcpListener>,
+    ) -> Result<Node, Failure> {
         let (controls, inbox) = mpsc::channel(64);
         let (orders, ordered) = mpsc::unbounded_channel();
         let removed = Arc::new(AtomicBool::new(false));
@@ -157,7 +167,7 @@ impl Node {
         let thread = builder
             .spawn(move || {
                 let _alive = (alive, running);
-                event_loop::run(&config, machines, own, inputs, ready)
+                event_loop::run(&config, machines, http_port, own, inputs, ready)
             })
             .map_err(|error| Failure::start("a thread", &error))?;
         match started.recv() {

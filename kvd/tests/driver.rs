@@ -5,6 +5,7 @@
     reason = "the modules of one test share their helpers"
 )]
 
+mod applications;
 mod applying;
 mod bursts;
 mod checks;
@@ -26,6 +27,7 @@ mod member_refusals;
 mod members;
 mod memory;
 mod moves;
+mod newer;
 mod outcomes;
 mod peer_restarts;
 mod queue;

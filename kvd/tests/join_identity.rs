@@ -244,6 +244,25 @@ fn member_that_was_removed_stays_so_whatever_older_table_is_told() {
     assert_eq!(identity.record_seen(PEER, 1, 1).unwrap(), Seen::Removed);
 }
 
+#[test]
+fn identity_keeps_the_latest_of_any_number_of_removed_members() {
+    let fs = joined(1);
+    let mut identity = open(&fs);
+    let mut removed = BTreeSet::new();
+    // The latest have the lowest ids.
+    let ids = (0..2_000).map(|number| u64::MAX - number);
+    for id in ids.clone() {
+        let members = vec![member(NODE), member(id)];
+        identity.record_members(members, removed.clone()).unwrap();
+        removed.insert(id);
+    }
+    identity
+        .record_members(vec![member(NODE)], removed)
+        .unwrap();
+    drop(identity);
+    assert_eq!(open(&fs).removed_members(), ids.rev().take(128).collect());
+}
+
 /// After a restart, the node must know which peers to dial and admit before it has applied the
 /// entries that name them.
 #[test]

@@ -49,6 +49,15 @@ impl SelfStarted {
         all
     }
 
+    /// The same, with only the first place listed.
+    #[must_use]
+    pub fn alone() -> SelfStarted {
+        let mut all = SelfStarted::with_secret();
+        let members = format!("n1={}", all.address(1));
+        all.settings.insert("KVD_CLUSTER_MEMBERS", members);
+        all
+    }
+
     /// The address of a node.
     #[must_use]
     pub fn address(&self, node: usize) -> String {

@@ -107,6 +107,8 @@ pub enum Phrase {
     HangingSync,
     /// The note of a member whose memory budget admits no further key.
     MemoryFull,
+    /// The note of a member that meets a node of another cluster with the same secret or CA.
+    OtherCluster,
     /// The note in which older releases record an unfit leader.
     UnfitLeader,
     /// A node rejects a valid certificate at one of its connection limits.
@@ -199,6 +201,7 @@ impl Phrase {
             Phrase::Stopping => "stopping",
             Phrase::HangingSync => "its disk hangs: a sync does not end",
             Phrase::MemoryFull => "its memory is full",
+            Phrase::OtherCluster => "a second cluster runs beside this one",
             Phrase::UnfitLeader => "is not fit to lead",
             Phrase::TooManyConnections => {
                 "too many connections (limits.clients or limits.clients_per_identity)"
@@ -221,7 +224,9 @@ impl Phrase {
             | Phrase::TooManyConnections
             | Phrase::MalformedCa
             | Phrase::MalformedKey => text == self.text(),
-            Phrase::UnfitLeader | Phrase::MemoryFull => text.starts_with(self.text()),
+            Phrase::UnfitLeader | Phrase::MemoryFull | Phrase::OtherCluster => {
+                text.starts_with(self.text())
+            }
             Phrase::Stopping
             | Phrase::HttpListener
             | Phrase::NoTunnels

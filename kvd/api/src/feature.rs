@@ -94,6 +94,8 @@ features! {
     VERSION_8 = (8, 7, 7, 7);
     /// A node tells its limit of leases.
     LEASE_LIMIT = (8, 7, 7, 7);
+    /// A newcomer takes over a member that was added without a node.
+    BINDING = (8, 7, 7, 7);
 }
 
 impl Feature {

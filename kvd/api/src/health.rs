@@ -18,6 +18,7 @@ use serde::Serialize;
 
 use self::links::MissingLinks;
 pub use self::survey::{Contact, Packets, Survey, TrustedAuthority, Vitals, grouped};
+use crate::cause::Phrase;
 use crate::wording::{agreeing, counted};
 
 /// A sync of the log is slow if it takes this long: it comes near the default election timeout.
@@ -31,7 +32,8 @@ pub const SLOW_SYNC: Duration = Duration::from_millis(100);
 pub enum State {
     /// The cluster serves, and all members are well.
     Healthy,
-    /// The cluster serves, but a member is unwell, slow or out of memory, or two voters have no link.
+    /// The cluster serves, but a member is unwell, slow or out of memory, two voters have no link, or
+    /// a second cluster runs beside it.
     Degraded,
     /// The cluster takes no writes, as far as the observer can tell.
     Unavailable,
@@ -86,6 +88,9 @@ pub struct Health {
     /// `n2 and n3 have no link`, for each such pair of voters that are well.
     #[serde(skip)]
     pub missing_links: Vec<String>,
+    /// Whether a member meets a second cluster with the same secret or CA.
+    #[serde(skip)]
+    pub meets_other_cluster: bool,
 }
 
 impl Health {
@@ -193,10 +198,12 @@ pub fn assess(survey: &Survey) -> Health {
         cause,
         missing_links: links.lines(),
         slow: member::slow_disks(survey, &problems),
+        meets_other_cluster: !survey.other_clusters().is_empty(),
         problems,
     };
     health.reasons = reasons(&health, &members);
     health.reasons.extend(grouped(&survey.full_memories()));
+    health.reasons.extend(grouped(&survey.other_clusters()));
     if health.cause.is_some() {
         health.state = State::Unavailable;
     } else if !health.reasons.is_empty() {
@@ -276,6 +283,9 @@ fn degradation(health: &Health, survey: &Survey) -> Vec<String> {
     }
     if !survey.full_memories().is_empty() {
         parts.push("the memory is full, so new keys are refused".to_owned());
+    }
+    if health.meets_other_cluster {
+        parts.push(Phrase::OtherCluster.text().to_owned());
     }
     if !health.slow.is_empty() {
         parts.push(counted(health.slow.len(), "slow disk"));

@@ -114,8 +114,18 @@ pub struct MemberRecord {
     /// The state of the member.
     pub state: MemberState,
     /// The member that it replaces. Both change in one step: this one becomes a voter, the other
-    /// one leaves.
+    /// one leaves. After [`MemberEdit::Bind`] it is the id of the newcomer, which is no member.
     pub replaces: Option<u64>,
+}
+
+impl MemberRecord {
+    /// Whether it was added with nothing but [its address](MemberAddress::named_after), and no
+    /// newcomer has taken it.
+    pub fn awaits_node(&self) -> bool {
+        self.state < MemberState::Voter
+            && self.replaces.is_none()
+            && self.name == name_after(&self.address)
+    }
 }
 
 /// One change of the table.
@@ -143,6 +153,16 @@ pub enum MemberEdit {
         /// The new state.
         state: MemberState,
     },
+    /// Gives the id of a member that [waits for its node](MemberRecord::awaits_node) to a newcomer.
+    /// That happens once, so the id belongs to one directory.
+    Bind {
+        /// The id of the member.
+        id: u64,
+        /// The name of the newcomer, which the member gets.
+        name: String,
+        /// The id that the newcomer has drawn for its wait. One process has it.
+        newcomer: u64,
+    },
 }
 
 /// An update of the table. Either all edits take effect or none.
@@ -154,6 +174,14 @@ pub struct MemberUpdate {
     /// The changes.
     #[serde(deserialize_with = "vec_at_most::<_, _, MEMBER_EDITS_CEILING>")]
     pub edits: Vec<MemberEdit>,
+}
+
+impl MemberUpdate {
+    /// Whether it has an edit that 0.1.2 lacks.
+    pub(crate) fn binds(&self) -> bool {
+        let binds = |edit: &MemberEdit| matches!(edit, MemberEdit::Bind { .. });
+        self.edits.iter().any(binds)
+    }
 }
 
 /// Why an update of the members is refused.

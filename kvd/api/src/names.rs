@@ -90,6 +90,12 @@ pub fn is_certificate_file_name(text: &str) -> bool {
 /// # Errors
 /// What is wrong, as a sentence without its subject: "has no port; expected HOST:PORT".
 pub fn check_address(address: &str) -> Result<(), String> {
+    if address.contains("://") {
+        return Err("is a URL; expected HOST:PORT".to_owned());
+    }
+    if address.contains(char::is_whitespace) {
+        return Err("has a space; commas separate addresses".to_owned());
+    }
     if let Some(right) = bracketed(address) {
         return Err(format!(
             "has an IPv6 address without brackets: write {right}"

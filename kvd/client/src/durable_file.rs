@@ -47,7 +47,10 @@ pub fn replace(file: &Path, content: &[u8], mode: u32) -> io::Result<()> {
         keep_owner(&file, &handle)?;
         handle.write_all(content)?;
         // The umask may have removed permissions that other readers need.
-        handle.set_permissions(fs::Permissions::from_mode(mode))?;
+        match handle.set_permissions(fs::Permissions::from_mode(mode)) {
+            Err(error) if lacks_modes(&error) => {}
+            set => set?,
+        }
         handle.sync_all()?;
         fs::rename(&temporary, &file)
     };
@@ -56,6 +59,15 @@ pub fn replace(file: &Path, content: &[u8], mode: u32) -> io::Result<()> {
         let _ = fs::remove_file(&temporary);
     })?;
     sync_dir_of(&file)
+}
+
+/// Whether the error of a `chmod` by the maker of a file says that its file system has no modes.
+#[must_use]
+pub fn lacks_modes(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::PermissionDenied | ErrorKind::Unsupported
+    )
 }
 
 /// As [`replace`], for a file that people may have arranged: it also keeps its mode, and never

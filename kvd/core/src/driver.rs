@@ -67,6 +67,8 @@ use crate::storage::snapshots::Divergence;
 pub use self::applying::TURN_APPLY_BYTES;
 pub use self::applying::heavy::{ApplyOrder, ApplyOutcome, TURN_APPLY_KEYS};
 pub use self::input::{Input, Note};
+#[doc(hidden)]
+pub use self::members::applications::Evidence;
 pub use self::memory::Usage;
 pub use self::output::Output;
 pub use self::reads::backups::BackupOrder;

@@ -1,5 +1,6 @@
 //! The files of a data directory: identity, log and snapshots, and how they are opened.
 
+pub mod content;
 pub mod data_dir;
 pub mod freshness;
 pub mod identity;

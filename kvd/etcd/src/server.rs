@@ -19,6 +19,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use kvd_account::{Holder, Kind, Metered};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
 
 use self::complaints::Complaints;
 use self::filtered::Filtered;
@@ -46,7 +47,7 @@ const REFUSED_STAY_MAX: Duration = Duration::from_secs(15);
 #[derive(Clone)]
 pub struct Server {
     shared: Arc<Shared>,
-    client_url: Arc<str>,
+    client_url: watch::Sender<String>,
     complaints: Complaints,
     /// [`Server::stop`] was called.
     keeps_connections: Arc<AtomicBool>,
@@ -58,10 +59,16 @@ impl Server {
     pub fn new(node: Arc<dyn Node>, client_url: String) -> Server {
         Server {
             shared: Arc::new(Shared::new(node)),
-            client_url: client_url.into(),
+            client_url: watch::Sender::new(client_url),
             complaints: Complaints::new(),
             keeps_connections: Arc::default(),
         }
+    }
+
+    /// Changes the URL in the list of members, for example after the node has moved.
+    pub fn set_client_url(&self, url: &str) {
+        self.client_url
+            .send_if_modified(|old| std::mem::replace(old, url.to_owned()) != url);
     }
 
     /// Does the work that all connections share. No call ends unless this runs. It never returns.
@@ -71,7 +78,7 @@ impl Server {
             shared.linearizable.run(&*shared.node),
             shared.local.run(&*shared.node),
             shared.hub.run(),
-            upkeep::publish(shared, &self.client_url),
+            upkeep::keep_published(shared, self.client_url.subscribe()),
             upkeep::watch_leader(shared),
             upkeep::forget_idle_writers(shared),
         );

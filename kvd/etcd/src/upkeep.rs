@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kvd_api::etcd::EtcdChange;
+use tokio::sync::watch;
 use tonic::Status;
 
 use crate::refusals;
@@ -24,9 +25,18 @@ const LEADERLESS_MIN: Duration = Duration::from_secs(3);
 
 const FORGET_PAUSE: Duration = Duration::from_secs(30);
 
+/// Publishes the node's URL, and again whenever it changes.
+pub(crate) async fn keep_published(shared: &Shared, mut urls: watch::Receiver<String>) {
+    urls.mark_changed();
+    while urls.changed().await.is_ok() {
+        let url = urls.borrow_and_update().clone();
+        publish(shared, &url).await;
+    }
+}
+
 /// Writes the node's URL into the log, unless it is there. The first such command of a cluster also
 /// prepares the store for this API.
-pub(crate) async fn publish(shared: &Shared, url: &str) {
+async fn publish(shared: &Shared, url: &str) {
     let (mut pause, mut is_told) = (LOOK_PAUSE, false);
     while let Err(status) = try_to_publish(shared, url).await {
         if pause == PUBLISH_PAUSE_MAX && !std::mem::replace(&mut is_told, true) {

@@ -53,9 +53,10 @@ fn access() -> Result<Access, Failure> {
     {
         Some("" | "owner") => Ok(Access::Owner),
         Some("group") => Ok(Access::Group),
+        Some("any") => Ok(Access::Any),
         _ => Err(Failure::new(
             ExitCode::Configuration,
-            "KVD_NODE_ACCESS must be owner or group",
+            "KVD_NODE_ACCESS must be owner, group or any",
         )),
     }
 }
@@ -74,7 +75,7 @@ pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
     if has_joined(&bundle, args.dir.as_deref()) {
         return repeat(&bundle, args);
     }
-    let outcome = join_with(&bundle, &terms, args.dir.as_deref().into(), None)?;
+    let outcome = join_with(&bundle, &terms, args.dir.as_deref().into(), None, access()?)?;
     finish(&report(&bundle, &outcome, args), args)
 }
 

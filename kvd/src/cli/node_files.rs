@@ -1,9 +1,12 @@
 //! Compares a configuration with the files around it, for `kvd run` and `kvd config`.
 
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
+use kvd_api::cause::SystemError;
 use kvd_client::node_dir::{self, NodeDirError};
 use raft_net::{CredentialError, Credentials, Foreign};
 
@@ -50,4 +53,27 @@ pub(crate) fn check_key_mode(config: &Config) -> Result<(), Failure> {
     let mut errors = of_node.into_iter().chain(of_etcd);
     let wide = errors.find(|error| matches!(error, CredentialError::WidePermissions { .. }));
     wide.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// Adds the owner of a file that the node may not use. A bind mount often belongs to root.
+pub(crate) fn name_owner(failure: Failure) -> Failure {
+    let cause = SystemError::at_end_of(&failure.what).map(|it| it.kind);
+    let is_denied = failure.help.is_none() && cause == Some(ErrorKind::PermissionDenied);
+    let file = failure.file.as_ref();
+    let file = file.and_then(|it| std::path::absolute(it).ok());
+    let mut above = file.iter().flat_map(|file| file.ancestors());
+    match above.find_map(|path| Some((path, path.metadata().ok()?))) {
+        Some((path, found)) if is_denied => {
+            let help = format!(
+                "{} belongs to user {} and has mode {:04o}, and kvd runs as user {}; change its \
+                 owner with chown, or run kvd as that owner",
+                path.display(),
+                found.uid(),
+                found.mode() & 0o7777,
+                rustix::process::geteuid().as_raw()
+            );
+            failure.with_help(help)
+        }
+        _ => failure,
+    }
 }

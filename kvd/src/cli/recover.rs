@@ -84,7 +84,7 @@ fn ask(node: &str) -> Result<String, Failure> {
 fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> Result<(), Failure> {
     let (newest, lost) = (survivors.plan().newest(), survivors.plan().others());
     let (name, cluster) = (newest.name.clone(), newest.cluster_name.clone());
-    let start = survivors.start_command();
+    let (start, grow) = (survivors.start_command(), survivors.growth_advice());
     let running = survivors.running();
     let running = running.map_or_else(String::new, |names| format!("  stop kvd on {names}\n"));
     let rights = survivors.rights_text();
@@ -93,7 +93,7 @@ fn apply(survivors: Survivors, print: impl Fn(&str) -> Result<(), Failure>) -> R
         "recovered\n  {name} is the only member of {cluster}; excluded for good: {}\n  \
          the former state is kept in {}\n{rights}\
          next\n{running}  {start}\n  kvctl health --wait 30s\n  \
-         kvctl member add NEW=ADDR\n",
+         {grow}\n",
         lost.join(", "),
         kept.display(),
     ))

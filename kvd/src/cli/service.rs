@@ -15,13 +15,14 @@ use crate::config::key;
 use crate::config::{Config, Loaded, Sources};
 use crate::exit::{ExitCode, Failure};
 use crate::kv::auth::{Principal, Role};
-use crate::node::{Asker, Node};
+use crate::node::{Asker, Node, WaitingPort};
 use crate::offline::draft::STAGING;
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeRole;
-use kvd_core::peers::newcomer::DRAFT_PATIENCE;
+use kvd_core::peers::newcomer::{DRAFT_PATIENCE, Draft};
 use kvd_core::storage::data_dir::LOCK;
 use kvd_core::storage::identity;
+use kvd_store::machine::Machines;
 use raft_log::fs::OsFs;
 use raft_net::ClusterId;
 use raft_net::{CredentialError, Credentials};
@@ -35,7 +36,7 @@ use crate::cli::logging::Logging;
 /// How often the status is sent to the service manager.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often a recovering node asks the service manager for more time.
+/// How often a slow start asks the service manager for more time.
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
 /// How much more time a slow start asks for.
 const START_EXTENSION: Duration = Duration::from_secs(60);
@@ -98,7 +99,7 @@ pub(crate) fn run(
         || Credentials::load_with(&config.tls.dir, config.access),
         &mut signals,
     )) {
-        run.node(sources, loaded, std::future::pending(), &mut signals)
+        run.node(sources, loaded, None, std::future::pending(), &mut signals)
     } else {
         Ok(Ended::Stopped)
     };
@@ -124,7 +125,7 @@ impl Run<'_> {
         signals: &mut Signals,
     ) -> Result<Ended, Failure> {
         let mut patience = DRAFT_PATIENCE;
-        while let Some(cluster) = self
+        while let Some((cluster, port)) = self
             .runtime
             .block_on(newcomer::find_place(config, signals))?
         {
@@ -135,11 +136,7 @@ impl Run<'_> {
                     .extend(key::find("cluster", "id").map(|key| (key, cluster.to_string())));
             }
             let loaded = Config::load(&sources)?;
-            let draft = || {
-                identity::look(&OsFs, &config.node.data)
-                    .ok()
-                    .and_then(|it| it.draft())
-            };
+            let draft = || draft_in(&config.node.data);
             let mut has_given_up = false;
             let give_up = async {
                 tokio::time::sleep(patience).await;
@@ -148,7 +145,7 @@ impl Run<'_> {
                     std::future::pending().await
                 }
             };
-            match self.node(sources, loaded, give_up, signals) {
+            match self.node(sources, loaded, port, give_up, signals) {
                 // The others may be slow to start, for example from a large backup.
                 Ok(_) if has_given_up => patience *= 2,
                 Err(_) if draft().is_some_and(|it| it.is_refused) => {}
@@ -162,11 +159,12 @@ impl Run<'_> {
         Ok(Ended::Stopped)
     }
 
-    /// Runs the node once, at most until `give_up` is ready.
+    /// Runs the node once, at most until `give_up` is ready. `port` answers probes until the node does.
     fn node(
         self,
         sources: Sources,
         loaded: Loaded,
+        port: Option<WaitingPort>,
         give_up: impl Future<Output = ()>,
         signals: &mut Signals,
     ) -> Result<Ended, Failure> {
@@ -177,8 +175,9 @@ impl Run<'_> {
         } = self;
         let config = loaded.config.clone();
         let name = config.node.name.clone();
-        let recovery = report_recovery();
-        let started = runtime.block_on(start(config, signals));
+        let data = config.self_start.as_ref().map(|_| config.node.data.clone());
+        let recovery = report_progress("recovering the log");
+        let started = runtime.block_on(start(config, port, signals));
         drop(recovery);
         let Some(started) = started else {
             tracing::info!(node = name, "stopped before it served");
@@ -187,22 +186,27 @@ impl Run<'_> {
         };
         let mut node = started?;
         node.own_allocator(allocator);
-        tracing::info!(node = name, address = %node.address(), http = ?node.http(), "serving");
+        let http = node.http().map(tracing::field::display);
+        tracing::info!(node = name, address = %node.address(), http, "serving");
         notify(&[
             NotifyState::Ready,
             NotifyState::Status("serving, waiting for a quorum"),
         ]);
         let controller = Controller::new(sources, loaded, logging);
-        runtime.block_on(async {
+        let has_given_up = runtime.block_on(async {
             tokio::select! {
-                () = serve(&node, controller, signals, logging) => {}
-                () = give_up => {}
+                () = serve(&node, controller, signals, logging) => false,
+                () = give_up => true,
             }
         });
-        notify(&[
-            NotifyState::Stopping,
-            NotifyState::Status("handing leadership over"),
-        ]);
+        // The process goes on after a draft that was given up or refused. The service manager would
+        // kill it when the time for a stop is over.
+        if !has_given_up && data.as_deref().and_then(draft_in).is_none() {
+            notify(&[
+                NotifyState::Stopping,
+                NotifyState::Status("handing leadership over"),
+            ]);
+        }
         if let Some(again) = runtime.block_on(stop(&mut node, signals)) {
             tracing::warn!("second signal: stopping at once");
             // As after `kill -9`, everything that was acknowledged is on the disk.
@@ -218,6 +222,10 @@ impl Run<'_> {
         tracing::info!(node = name, ?ended, "stopped");
         Ok(ended)
     }
+}
+
+fn draft_in(data: &Path) -> Option<Draft> {
+    identity::look(&OsFs, data).ok()?.draft()
 }
 
 /// Waits at most `patience` while the data directory is missing or empty, as it is before its disk
@@ -313,8 +321,15 @@ impl Signals {
 
 /// Starts the node, which may take long. `None` if a signal arrived meanwhile: the next start
 /// completes the rest, as after `kill -9`.
-async fn start(config: Config, signals: &mut Signals) -> Option<Result<Node, Failure>> {
-    let starting = tokio::task::spawn_blocking(|| Node::start(config));
+async fn start(
+    config: Config,
+    port: Option<WaitingPort>,
+    signals: &mut Signals,
+) -> Option<Result<Node, Failure>> {
+    let starting = tokio::task::spawn_blocking(move || {
+        let open = port.as_ref().and_then(|it| it.for_node(&config));
+        Node::start_on(config, Machines::new(), open.transpose()?)
+    });
     tokio::select! {
         started = starting => Some(started.expect("starting a node does not panic")),
         _ = signals.end() => None,
@@ -372,17 +387,17 @@ async fn send_status(node: &Asker) {
 
 /// Asks the service manager for more time as long as the start of the node makes progress. Ends
 /// when the sender is dropped.
-fn report_recovery() -> mpsc::Sender<()> {
+fn report_progress(work: &'static str) -> mpsc::Sender<()> {
     let (running, ended) = mpsc::channel::<()>();
     thread::spawn(move || {
         let begun = Instant::now();
         let mut worked = work_done();
         while ended.recv_timeout(RECOVERY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             // A start that hangs must be ended by the service manager.
-            let work = work_done();
-            if work >= worked + PROGRESS_BYTES_MIN {
-                worked = work;
-                let line = format!("recovering the log, for {} s", begun.elapsed().as_secs());
+            let done = work_done();
+            if done >= worked + PROGRESS_BYTES_MIN {
+                worked = done;
+                let line = format!("{work}, for {} s", begun.elapsed().as_secs());
                 notify(&[
                     NotifyState::Status(&line),
                     NotifyState::ExtendTimeoutUsec(extension_us()),

@@ -4,7 +4,7 @@ mod etcd;
 mod self_start;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -192,7 +192,7 @@ impl Reader<'_> {
     fn listen(&mut self, path: &str) -> Option<SocketAddr> {
         self.parse(path, |text| {
             if let Some(Ok(port)) = text.strip_prefix(':').map(str::parse) {
-                return Ok(SocketAddr::from(([0; 4], port)));
+                return Ok(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)));
             }
             text.parse().map_err(|_| match bracketed(text) {
                 Some(right) => format!("has an IPv6 address without brackets: write {right}"),
@@ -288,7 +288,8 @@ impl Reader<'_> {
         self.parse("node.access", |text| match text {
             "owner" => Ok(Access::Owner),
             "group" => Ok(Access::Group),
-            _ => Err("is neither \"owner\" nor \"group\"".to_owned()),
+            "any" => Ok(Access::Any),
+            _ => Err("is not \"owner\", \"group\" or \"any\"".to_owned()),
         })
     }
 

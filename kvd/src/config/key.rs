@@ -204,7 +204,7 @@ pub static KEYS: [Key; 51] = [
         "access",
         Kind::Text,
         "owner",
-        "\"group\" accepts data and a key that their group may access, as in a container",
+        "\"group\" accepts data and a key that their group may access; \"any\" is for a share without modes",
     ),
     key(
         "tls",
@@ -239,7 +239,7 @@ pub static KEYS: [Key; 51] = [
         "segment_bytes",
         Kind::Bytes,
         "64MiB",
-        "size of one log file, allocated ahead",
+        "size of one log file, allocated ahead; the default is 8MiB on a volume below 1GiB",
     ),
     key(
         "log",
@@ -253,7 +253,7 @@ pub static KEYS: [Key; 51] = [
         "reserve_bytes",
         Kind::Bytes,
         "64MiB",
-        "stays free, so that a full disk leads to refused writes and not to a crash",
+        "stays free, so that a full disk refuses writes; the default is 8MiB on a volume below 1GiB",
     ),
     key(
         "snapshot",

@@ -53,6 +53,17 @@ fn insert(settings: &mut Settings, key: &'static Key, value: Value, origin: Orig
     settings.insert(key.path(), setting);
 }
 
+/// Changes the default of a setting. A value that the user has set stays.
+pub(crate) fn set_default(settings: &mut Settings, path: &str, text: String) {
+    if settings
+        .get(path)
+        .is_none_or(|it| it.origin == Origin::Default)
+    {
+        let (value, origin) = (Value::Text(text), Origin::Default);
+        settings.insert(path.to_owned(), Setting { value, origin });
+    }
+}
+
 /// Adds the settings of the file. Problems are collected, and each is skipped. Returns false if the
 /// text is not TOML, so that nothing is known of its settings.
 pub(crate) fn add_file(settings: &mut Settings, text: &str, problems: &mut Vec<Problem>) -> bool {
@@ -236,7 +247,7 @@ fn add_text(
     }
     let mut entries = Vec::new();
     for part in text
-        .split(',')
+        .split([',', ';', '\n'])
         .map(str::trim)
         .filter(|part| !part.is_empty())
     {

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use kvd_client::node_dir;
 use raft_net::ClusterId;
 
-use super::layer::{self, Setting, Settings, Value};
-use super::{Origin, Places, Sources};
+use super::layer::{self, Settings, Value};
+use super::{Places, Sources};
 
 /// How a node founds or joins its cluster by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,26 +63,10 @@ pub(super) fn add_defaults(settings: &mut Settings, file: Option<&Path>) {
     if !is_chosen(settings) {
         return;
     }
-    let mut set = |key: &str, text: String| {
-        if settings
-            .get(key)
-            .is_none_or(|it| it.origin == Origin::Default)
-        {
-            settings.insert(
-                key.to_owned(),
-                Setting {
-                    value: Value::Text(text),
-                    origin: Origin::Default,
-                },
-            );
-        }
-    };
+    let mut set = |key, text| layer::set_default(settings, key, text);
     set("cluster.id", ClusterId::NONE.to_string());
     set("cluster.name", "kvd".to_owned());
-    set(
-        "node.name",
-        layer::name_of_host(&rustix::system::uname().nodename().to_string_lossy()),
-    );
+    set("node.name", layer::name_of_host(&host_name()));
     let is_in_home =
         |file: &&Path| file.ends_with(node_dir::CONFIG) && **file != Places::system().config;
     if let Some(home) = file.filter(is_in_home).and_then(Path::parent) {
@@ -97,4 +81,9 @@ pub(super) fn add_defaults(settings: &mut Settings, file: Option<&Path>) {
             set(key, path.display().to_string());
         }
     }
+}
+
+pub(super) fn host_name() -> String {
+    let system = rustix::system::uname();
+    system.nodename().to_string_lossy().into_owned()
 }

@@ -117,7 +117,7 @@ fn permissions_help(private: &str, mode: u32) -> String {
         true => {
             format!("{help}; or set node.access = \"group\" if its group is meant to have access")
         }
-        false => help,
+        false => format!("{help}; on a share without Unix modes, set KVD_NODE_ACCESS=any"),
     }
 }
 

@@ -98,7 +98,11 @@ pub(super) fn boot(
         match worker.preparer().prepare_spare() {
             Ok(_) => space = worker.work()?,
             // The node serves reads, and refuses writes until there is space again.
-            Err(error @ WalError::NoSpace { .. }) => tracing::warn!(%error, "no space for the log"),
+            Err(error @ WalError::NoSpace { .. }) => tracing::warn!(
+                %error,
+                "no space for the log, so this node cannot write: enlarge the disk, or lower \
+                 log.segment_bytes and log.reserve_bytes"
+            ),
             Err(error) => return Err(error.into()),
         }
     }

@@ -1,17 +1,20 @@
 //! Accepts the connections of a TCP port, until the node stops.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_account::{Account, Kind};
 use kvd_etcd::Phase;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::farewell::{Farewell, Presence};
 
 /// The most connections that are still taken when the port closes. Each needs a file descriptor.
 const LAST_MAX: usize = 64;
+/// Connections that may wait to be accepted. All clients of a node that has failed come at once.
+const BACKLOG: u32 = 4096;
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
 pub(super) struct Entrance {
@@ -27,7 +30,7 @@ impl Entrance {
         listener: TcpListener,
         account: Arc<Account>,
         farewell: Farewell,
-    ) -> std::io::Result<Entrance> {
+    ) -> io::Result<Entrance> {
         super::memory::limit_unsent(&listener)?;
         // Connections inherit this. Nothing else ends a quiet watch whose client has vanished.
         let keep_alive = socket2::TcpKeepalive::new()
@@ -55,7 +58,7 @@ impl Entrance {
                 biased;
                 () = self.farewell.reached(Phase::Leaving) => self.close(),
                 (stream, remote) = axum::serve::Listener::accept(listener) => {
-                    return (stream, remote, presence.clone());
+                    return (stream, canonical(remote), presence.clone());
                 }
             }
         }
@@ -77,10 +80,45 @@ impl Entrance {
             stream.set_nonblocking(true).ok()?;
             Some((
                 TcpStream::from_std(stream.into()).ok()?,
-                remote.as_socket()?,
+                canonical(remote.as_socket()?),
                 presence.clone(),
             ))
         };
         self.last = std::iter::from_fn(next).take(LAST_MAX).collect();
     }
+}
+
+/// Opens a TCP port. `[::]` means all addresses of both families, as far as the system has them.
+pub(super) fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
+    match bind_exactly(listen) {
+        Err(error)
+            if listen.is_ipv6()
+                && listen.ip().is_unspecified()
+                && error.kind() != io::ErrorKind::AddrInUse =>
+        {
+            tracing::debug!(%error, "no IPv6 on this machine");
+            bind_exactly((Ipv4Addr::UNSPECIFIED, listen.port()).into())
+        }
+        bound => bound,
+    }
+}
+
+fn bind_exactly(listen: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match listen {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    if listen.is_ipv6() {
+        // The system may have another default.
+        socket2::SockRef::from(&socket).set_only_v6(false)?;
+    }
+    // Connections of the last run may still linger.
+    socket.set_reuseaddr(true)?;
+    socket.bind(listen)?;
+    socket.listen(BACKLOG)
+}
+
+/// A socket for both families reports IPv4 addresses in IPv6 form.
+fn canonical(remote: SocketAddr) -> SocketAddr {
+    SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }

@@ -10,26 +10,21 @@ mod reception;
 mod thread;
 mod url;
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvd_etcd::{Phase, Server};
 use raft_net::Foreign;
-use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 
 pub(super) use self::backend::{Backend, Board};
 use self::foreign::ForeignFiles;
 use self::reception::Reception;
 use self::thread::ApiThread;
-use super::entrance::Entrance;
+use super::entrance::{Entrance, bind};
 use super::farewell::Farewell;
 use crate::config::EtcdConfig;
 use crate::exit::Failure;
-
-/// Connections that may wait to be accepted. All clients of a node that has failed come at once.
-const BACKLOG: u32 = 4096;
 
 /// What the listener serves.
 pub(super) struct Service {
@@ -57,6 +52,7 @@ pub(super) struct Port {
     /// The certificates of other authorities that are in use.
     pub(super) foreign: watch::Receiver<Foreign>,
     pub(super) server: Server,
+    config: EtcdConfig,
 }
 
 impl Listener {
@@ -77,6 +73,12 @@ impl Listener {
 }
 
 impl Port {
+    /// Lets the URL for clients follow the address of this member.
+    pub(super) fn follow_address(&self, member_address: &str) {
+        let url = url::client_url(&self.config, self.address, Some(member_address));
+        self.server.set_client_url(&url);
+    }
+
     fn open(service: Service) -> Result<Port, Failure> {
         let config = &service.config;
         let (gate, audit) = (
@@ -97,6 +99,7 @@ impl Port {
             address,
             foreign: files.subscribe(),
             server: server.clone(),
+            config: config.clone(),
         };
         let reception = Arc::new(Reception::new(
             server.clone(),
@@ -119,15 +122,4 @@ impl Port {
         });
         Ok(port)
     }
-}
-
-fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
-    let socket = match listen {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    // Connections of the last run may still linger.
-    socket.set_reuseaddr(true)?;
-    socket.bind(listen)?;
-    socket.listen(BACKLOG)
 }

@@ -81,6 +81,7 @@ pub(super) struct Inputs {
 pub(super) fn run(
     config: &Config,
     machines: Machines,
+    http_port: Option<std::net::TcpListener>,
     controls: mpsc::WeakSender<Control>,
     inputs: Inputs,
     ready: std::sync::mpsc::Sender<Bound>,
@@ -90,7 +91,7 @@ pub(super) fn run(
         .build()
         .map_err(|error| Failure::start("the runtime", &error))?;
     let result = runtime.block_on(async move {
-        let event_loop = EventLoop::start(config, machines, controls, &ready).await?;
+        let event_loop = EventLoop::start(config, machines, http_port, controls, &ready).await?;
         drop(ready);
         // A task is woken through the queue of the runtime. To wake this future would cost two
         // system calls in each turn.

@@ -32,6 +32,8 @@ mod set;
 mod target;
 mod txn;
 mod value;
+#[cfg(feature = "server")]
+pub(super) mod waiting;
 mod watch;
 mod whoami;
 mod write_headers;
@@ -67,7 +69,7 @@ pub(super) use self::connections::{UsualPlaces, WatcherPlaces, share_descriptors
 pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
-use super::entrance::Entrance;
+use super::entrance::{Entrance, bind};
 use super::farewell::Farewell;
 use super::gate::Gate;
 
@@ -130,18 +132,21 @@ struct Endpoint {
     connection: tokio::sync::Mutex<Connection>,
 }
 
-/// Starts the endpoint, and returns the address where it listens.
+/// Starts the endpoint, and returns the address where it listens. `open` is that port, if the
+/// process has opened it already.
 ///
 /// # Errors
 /// The address is taken, or not one of this machine.
-pub(super) async fn serve(listen: SocketAddr, site: Site) -> Result<SocketAddr, Failure> {
-    let what = format!("{} {listen}", Phrase::HttpListener.text());
-    let listener = tokio::net::TcpListener::bind(listen)
-        .await
-        .map_err(|error| Failure::start(&what, &error))?;
+pub(super) async fn serve(
+    listen: SocketAddr,
+    open: Option<std::net::TcpListener>,
+    site: Site,
+) -> Result<SocketAddr, Failure> {
     let account = site.asker.connector.account().clone();
-    let entrance = Entrance::new(listener, account, site.farewell.clone())
-        .map_err(|error| Failure::start(&what, &error))?;
+    let entrance = open
+        .map_or_else(|| bind(listen), tokio::net::TcpListener::from_std)
+        .and_then(|listener| Entrance::new(listener, account, site.farewell.clone()))
+        .map_err(|error| not_opened(listen, &error))?;
     let address = entrance.address;
     let farewell = site.farewell.clone();
     let stopping = async move { farewell.reached(Phase::Closing).await };
@@ -209,6 +214,11 @@ pub(super) async fn serve(listen: SocketAddr, site: Site) -> Result<SocketAddr, 
         });
     }
     Ok(address)
+}
+
+/// The failure of a start whose port cannot be opened.
+fn not_opened(listen: SocketAddr, error: &io::Error) -> Failure {
+    Failure::start(&format!("{} {listen}", Phrase::HttpListener.text()), error)
 }
 
 fn report(ended: io::Result<()>) {

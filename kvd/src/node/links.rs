@@ -5,6 +5,8 @@ mod admission;
 mod gathering;
 mod identity_file;
 pub(crate) mod knocks;
+mod newcomers;
+pub(crate) mod other_cluster;
 pub(crate) mod overview;
 mod probes;
 mod questions;
@@ -16,7 +18,7 @@ use std::sync::Arc;
 
 use kvd_api::protocol::MemberAddress;
 use raft_core::NodeId;
-use raft_net::{Endpoint, Hello, PeerAddress, Question, Refusal};
+use raft_net::{ClusterId, Endpoint, Hello, PeerAddress, Question, Refusal};
 use tokio::sync::mpsc;
 
 use self::addresses::Addresses;
@@ -25,6 +27,8 @@ pub(crate) use self::admission::note_held;
 use self::gathering::Gathering;
 use self::identity_file::IdentityFile;
 use self::knocks::Knocks;
+use self::newcomers::Newcomers;
+use self::other_cluster::OtherCluster;
 use self::probes::Probes;
 use self::questions::Questions;
 use self::refusals::RefusalsFile;
@@ -47,6 +51,8 @@ pub(super) struct Links {
     gate: Gate,
     pub(super) knocks: Knocks,
     questions: Questions,
+    newcomers: Newcomers,
+    pub(super) other_cluster: OtherCluster,
     addresses: Addresses,
     probes: Probes,
     survey: Survey,
@@ -78,6 +84,8 @@ impl Links {
             gate: Gate::new(IdentityFile::new(identity, reports, knocker), refusals),
             knocks,
             questions: Questions::new(),
+            newcomers: Newcomers::new(),
+            other_cluster: OtherCluster::default(),
             addresses,
             probes: Probes::new(),
             survey: Survey::default(),
@@ -131,9 +139,14 @@ impl Links {
             name: member.name.clone(),
             address: member.address.clone(),
         };
-        shared
-            .endpoint
-            .set_peers(members.iter().map(peer).collect());
+        let newer = shared.driver.newer_members();
+        let newer = newer.map(|(id, address)| PeerAddress {
+            id,
+            name: String::new(),
+            address: address.to_owned(),
+        });
+        let peers = members.iter().map(peer).chain(newer);
+        shared.endpoint.set_peers(peers.collect());
         let members: Vec<u64> = members.iter().map(|member| member.id).collect();
         self.addresses.follow_members(shared, &members, &removed);
     }
@@ -194,7 +207,10 @@ impl Links {
     }
 
     pub(super) fn handle_question(&mut self, shared: &mut Shared, question: Question) {
-        self.questions.handle_question(shared, question);
+        match question.asker().cluster() {
+            ClusterId::NONE => self.newcomers.handle_question(shared, question),
+            _ => self.questions.handle_question(shared, question),
+        }
     }
 
     /// Handles a message of a peer, or returns it if it is for the driver.
@@ -263,6 +279,8 @@ impl Links {
     pub(super) fn begin_tick(&mut self, shared: &mut Shared) {
         shared.admission.tick();
         self.questions.tick(shared, &self.addresses);
+        self.newcomers.tick(shared);
+        self.other_cluster.tick(shared);
     }
 
     /// Dials a member at an address that an administrator has given.

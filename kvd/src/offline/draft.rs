@@ -4,18 +4,19 @@
 //! So it is checked directly before each change, and changed only through its handle. A draft is
 //! written by its path, but into a subdirectory that holds no data on any volume.
 
-mod content;
-
 use std::fs::{File, TryLockError};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use kvd_api::protocol::MemberAddress;
 use kvd_api::rights::Denials;
 use kvd_core::peers::newcomer::Draft;
 use kvd_core::peers::wire::inquiry::{Membership, Plan};
-use kvd_core::storage::data_dir::{ADDRESSES, IDENTITY, LOCK, LOG, REFUSALS, REVOKED, SNAPSHOTS};
+use kvd_core::storage::content::Content;
+use kvd_core::storage::data_dir::{
+    ADDRESSES, IDENTITY, LOCK, LOG, REFUSALS, REVOKED, SNAPSHOTS, UNFINISHED,
+};
 use kvd_core::storage::identity::{self, IdentityError, NewIdentity};
 use kvd_core::storage::revoked::Revoked;
 use kvd_core::storage::snapshots::SnapshotDirError;
@@ -23,7 +24,6 @@ use raft_log::Binding;
 use raft_log::fs::OsFs;
 use raft_net::ClusterId;
 
-use self::content::{Content, UNFINISHED};
 use super::held_dir::HeldDir;
 use super::local::in_file;
 use super::restore::{self, FirstState, Longest, backup};
@@ -37,8 +37,8 @@ pub(crate) const STAGING: &str = "draft.tmp";
 const PARTS: [&str; 4] = [LOG, SNAPSHOTS, REVOKED, IDENTITY];
 
 /// A locked data directory that has no data.
-pub(crate) struct EmptyDir<'a> {
-    config: &'a Config,
+pub(crate) struct EmptyDir {
+    config: Config,
     held: HeldDir,
     /// What this process has found or made there.
     content: Content,
@@ -61,16 +61,15 @@ struct Recipe {
     state: Option<FirstState>,
 }
 
-impl EmptyDir<'_> {
+impl EmptyDir {
     /// Creates the directory if needed. `None` if it has data.
-    pub(crate) fn open(config: &Config) -> Result<Option<EmptyDir<'_>>, Failure> {
+    pub(crate) fn open(config: &Config) -> Result<Option<EmptyDir>, Failure> {
         let data = &config.node.data;
         lost_quorum::complete_at_start(data)?;
-        let content = Content::of(data)?;
-        match &content {
+        let content = content_of(data)?;
+        match content {
             Content::Data => return Ok(None),
-            Content::Etcd(member) => return Err(belongs_to_etcd(member)),
-            Content::Empty => join::files::make_private_dir(data)?,
+            Content::Empty => join::files::make_private_dir(data, config.access)?,
             Content::Draft(_) => {}
         }
         let held = HeldDir::open(data).map_err(in_file(data))?;
@@ -82,7 +81,7 @@ impl EmptyDir<'_> {
             locked => locked.map_err(|error| Failure::storage(data, &error.into()))?,
         }
         Ok(Some(EmptyDir {
-            config,
+            config: config.clone(),
             held,
             content,
             _lock: lock,
@@ -139,7 +138,7 @@ impl EmptyDir<'_> {
     fn look(&self) -> Result<Content, Interrupted> {
         let data = &self.config.node.data;
         let is_here = || self.held.is_at(data).map_err(in_file(data));
-        let (was_here, content) = (is_here()?, Content::of(data));
+        let (was_here, content) = (is_here()?, content_of(data));
         if !(was_here && is_here()?) {
             return Err(Interrupted::Changed);
         }
@@ -271,6 +270,22 @@ fn install(
     // The check at the end loads the state once more.
     drop(state);
     snapshot.finish().map(drop)
+}
+
+/// What a data directory holds. Fails if it has no data, but etcd has some there.
+fn content_of(data: &Path) -> Result<Content, Failure> {
+    match (Content::of(&OsFs, data)?, etcd_near(data)) {
+        (Content::Empty | Content::Draft(_), Some(member)) => Err(belongs_to_etcd(&member)),
+        (content, _) => Ok(content),
+    }
+}
+
+/// etcd keeps `member` at the root of its volume, which is the directory above that of a node's
+/// data, or there in `default.etcd`. Bitnami's image keeps it in `data`.
+fn etcd_near(data: &Path) -> Option<PathBuf> {
+    let below = |dir: &Path| ["member", "default.etcd/member"].map(|name| dir.join(name));
+    let mut members = data.ancestors().take(2).flat_map(below);
+    members.find(|member| member.join("wal").is_dir() || member.join("snap").is_dir())
 }
 
 fn belongs_to_etcd(member: &Path) -> Failure {

@@ -112,7 +112,8 @@ impl Issuer {
     pub(crate) fn failure(&self, error: CredentialError) -> Failure {
         let help = match (&error, &self.trust) {
             (CredentialError::WidePermissions { .. }, _) => {
-                "give it mode 0600, or mode 0440 with node.access = \"group\""
+                "give it mode 0600, or mode 0440 with node.access = \"group\"; on a share without \
+                 Unix modes, set node.access = \"any\""
             }
             (_, Trust::Secret(_)) => {
                 "`kvd secret FILE` makes a secret; all nodes need the same one"

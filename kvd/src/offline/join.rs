@@ -147,7 +147,7 @@ pub(crate) fn join_with_file(
     };
     let (bundle, terms, state) =
         restore::open_bundle(file, access).map_err(|error| in_bundle(error.into()))?;
-    let outcome = join_with(&bundle, &terms, home, state).map_err(in_bundle)?;
+    let outcome = join_with(&bundle, &terms, home, state, access).map_err(in_bundle)?;
     Ok((bundle, outcome))
 }
 
@@ -157,7 +157,14 @@ pub(crate) fn join_with_file(
 /// # Errors
 /// Any [`JoinError`]. The join can be repeated unless the identity was made.
 pub fn join(bundle: &Bundle, dir: Option<&Path>) -> Result<Joined, JoinError> {
-    join_with(bundle, &JoinTerms::default(), dir.into(), None).map(|outcome| outcome.joined)
+    join_with(
+        bundle,
+        &JoinTerms::default(),
+        dir.into(),
+        None,
+        Access::Owner,
+    )
+    .map(|outcome| outcome.joined)
 }
 
 pub(crate) fn join_with(
@@ -165,6 +172,7 @@ pub(crate) fn join_with(
     terms: &JoinTerms,
     home: Home<'_>,
     state: Option<Carried>,
+    access: Access,
 ) -> Result<Outcome, JoinError> {
     terms.check_time(SystemTime::now())?;
     check_certificate(bundle)?;
@@ -188,9 +196,10 @@ pub(crate) fn join_with(
         &places,
         former.as_deref(),
         longest,
+        access,
     )?;
-    let kept_tls = files::keep_former_key(&places.tls, bundle)?;
-    files::write_certificates(&places.tls, bundle, &terms.denied)?;
+    let kept_tls = files::keep_former_key(&places.tls, bundle, config.access)?;
+    files::write_certificates(&places.tls, bundle, &terms.denied, config.access)?;
     let kept = files::write_config(&places.config, &text)?;
     let binding = Binding {
         cluster: bundle.cluster.0,
@@ -269,10 +278,10 @@ pub(super) fn make_data(
     binding: Binding,
     config: &Config,
 ) -> Result<(), JoinError> {
-    files::make_private_dir(data)?;
-    files::make_private_dir(&snapshot_dir(data))?;
     let log = log_dir(data);
-    files::make_private_dir(&log)?;
+    for dir in [data, &snapshot_dir(data), &log] {
+        files::make_private_dir(dir, config.access)?;
+    }
 
     let options = config.log.options();
     match Wal::create(fs, &log, binding, &options) {

@@ -125,6 +125,14 @@ impl Survivors {
         dir.expect("the plan was made from them").start_command()
     }
 
+    /// How the cluster gets further members after the recovery.
+    pub(crate) fn growth_advice(&self) -> &'static str {
+        match self.inquiry.has_newcomers {
+            true => "start the other nodes with empty directories; they join by themselves",
+            false => "kvctl member add NEW=ADDR",
+        }
+    }
+
     fn refusal(&self, obstacle: Obstacle) -> Failure {
         let what = format!("{}; nothing was changed", self.explain(obstacle));
         let help = format!(

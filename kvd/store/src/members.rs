@@ -48,6 +48,20 @@ impl MemberTable {
         self.present().find(|(_, record)| record.name == name)
     }
 
+    /// The present member whose id a [`MemberEdit::Bind`] has given to this newcomer.
+    pub fn bound_to(&self, newcomer: u64) -> Option<u64> {
+        let (id, _) = self
+            .present()
+            .find(|(_, record)| record.replaces == Some(newcomer))?;
+        self.get(newcomer).is_none().then_some(id)
+    }
+
+    /// Whether this is the id of a present member.
+    pub fn is_present(&self, id: u64) -> bool {
+        self.get(id)
+            .is_some_and(|record| record.state != MemberState::Removed)
+    }
+
     /// Whether this is the id of a former member.
     pub fn is_removed(&self, id: u64) -> bool {
         self.get(id)
@@ -147,8 +161,28 @@ impl MemberTable {
                 self.put(*id, record);
                 Ok(())
             }
+            MemberEdit::Bind { id, name, newcomer } => self.bind(*id, name, *newcomer),
             _ => Err(MemberRefusal::Malformed),
         }
+    }
+
+    fn bind(&mut self, id: u64, name: &str, newcomer: u64) -> Result<(), MemberRefusal> {
+        check_text(name)?;
+        let (mut record, name) = (self.known(id)?.clone(), name.to_owned());
+        if !record.awaits_node() {
+            let name = record.name;
+            return Err(MemberRefusal::IsMember { id, name });
+        }
+        if self.named(&name).is_some_and(|(other, _)| other != id) {
+            return Err(MemberRefusal::NameInUse { name });
+        }
+        // A promotion would remove that member.
+        if newcomer == 0 || self.get(newcomer).is_some() {
+            return Err(MemberRefusal::Malformed);
+        }
+        (record.name, record.replaces) = (name, Some(newcomer));
+        self.put(id, record);
+        Ok(())
     }
 
     /// Adds a founding member without checks, because its name and address were settled when the
@@ -221,11 +255,6 @@ impl MemberTable {
                 name: record.name.clone(),
             })
         })
-    }
-
-    fn is_present(&self, id: u64) -> bool {
-        self.get(id)
-            .is_some_and(|record| record.state != MemberState::Removed)
     }
 
     fn known(&self, id: u64) -> Result<&MemberRecord, MemberRefusal> {

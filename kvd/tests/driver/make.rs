@@ -70,18 +70,35 @@ pub fn driver_with_log(
     disk: &Disk,
     last: Option<EntryId>,
 ) -> Driver {
-    let mut config = raft_core::Config::new(NodeId(id), 0x5EED + id);
-    config.election_timeout_ticks = u32::try_from(ET).unwrap();
-    config.max_apply_bytes = TURN_APPLY_BYTES;
-    let mut initial = InitialState {
-        configuration: Configuration::new((1..=count).map(NodeId)),
-        ..InitialState::default()
-    };
+    let mut initial = founded_by(count);
     initial.hard_state.term = last.unwrap_or_default().term;
     let mut log = LogCache::new(initial, EntryId::default(), None, 1 << 20);
     if let Some(last) = last {
         log.note_stored(last.index, last.term);
     }
+    start(id, options, log, disk)
+}
+
+/// As [`driver`], after a restart. The entries of the disk are committed, and change no voter.
+pub fn restarted_driver(id: u64, count: u64, disk: &mut Disk) -> Driver {
+    let mut initial = founded_by(count);
+    (initial.hard_state, initial.commit) = (disk.restart(), disk.synced());
+    let mut log = LogCache::new(initial, EntryId::default(), None, u64::MAX);
+    log.append(&Vec::from_iter(disk.entries.values().cloned()));
+    start(id, options(id, count), log, disk)
+}
+
+fn founded_by(count: u64) -> InitialState {
+    InitialState {
+        configuration: Configuration::new((1..=count).map(NodeId)),
+        ..InitialState::default()
+    }
+}
+
+fn start(id: u64, options: DriverOptions, log: LogCache, disk: &Disk) -> Driver {
+    let mut config = raft_core::Config::new(NodeId(id), 0x5EED + id);
+    config.election_timeout_ticks = u32::try_from(ET).unwrap();
+    config.max_apply_bytes = TURN_APPLY_BYTES;
     let node = Node::new(config, log).unwrap();
     Driver::start(
         options,

@@ -1,13 +1,13 @@
-//! Local reads on a node that has not replayed its log yet.
+//! A node that has not replayed its log yet.
 
 use kvd::driver::TICK_MS;
 use kvd::kv::auth::{Principal, Role};
 use kvd::kv::command::RangeQuery;
-use kvd::wire::client::{Consistency, Request, Response};
+use kvd::wire::client::{Consistency, MemberRequest, Request, Response};
 use raft_core::{EntryId, LogIndex, Term};
 
 use crate::driver::history::cluster;
-use crate::driver::make::{driver_with_log, options, present_peer_up};
+use crate::driver::make::{driver_with_log, options, present_peer_up, restarted_driver};
 use crate::driver::members::add;
 use crate::driver::world::{ET, World};
 
@@ -51,4 +51,27 @@ fn new_member_serves_nothing_from_before_it_was_added() {
     world.change(1, vec![add(4)]);
     world.run(3 * ET);
     assert!(serves(&mut world, 4));
+}
+
+/// Its identity has only the latest removed members, so an older table could admit an earlier one.
+#[test]
+fn restarted_node_reports_no_table_that_its_log_has_replaced() {
+    let mut world = World::led_by_n1(3);
+    for address in ["n3:2", "n3:3"] {
+        // More entries than one turn applies.
+        for _ in 0..3 {
+            world.can_write(1, &"x".repeat(300 << 10));
+        }
+        let (name, address) = ("n3".into(), address.into());
+        world.change(1, vec![MemberRequest::Update { name, address }]);
+        world.settle();
+    }
+    world.isolate(2);
+    let node = world.node_mut(2);
+    node.driver = restarted_driver(2, 3, &mut node.disk);
+    node.told.clear();
+    world.run(ET);
+    let told = world.node(2).told.iter();
+    let addresses = Vec::from_iter(told.map(|(members, _)| &members[2].address));
+    assert_eq!(addresses, ["n3:3"]);
 }

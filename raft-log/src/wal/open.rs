@@ -1,5 +1,6 @@
 //! Creating and opening a log directory.
 
+use std::io::ErrorKind::{PermissionDenied, Unsupported};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
@@ -225,8 +226,11 @@ impl<F: Fs> Wal<F> {
 
 fn create<F: Fs>(fs: &F, dir: &Path, binding: Binding) -> Result<(), CreateError> {
     fs.create_dir_all(dir).during("create", dir)?;
-    fs.set_permissions(dir, 0o700)
-        .during("set permissions of", dir)?;
+    match fs.set_permissions(dir, 0o700) {
+        // A network share may have no modes.
+        Err(error) if matches!(error.kind(), PermissionDenied | Unsupported) => {}
+        set => set.during("set permissions of", dir)?,
+    }
     let exists = || CreateError::Exists {
         dir: dir.to_path_buf(),
     };

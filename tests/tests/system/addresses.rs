@@ -1,7 +1,9 @@
 //! Tests nodes whose addresses change: they find each other again, and only `node.listen` must be
 //! edited.
 
-use kvd_tests::{Cluster, eventually};
+use std::net::{SocketAddr, UdpSocket};
+
+use kvd_tests::{Cluster, eventually, http_request};
 use tempfile::TempDir;
 
 use crate::machines::{Machines, with_own_network};
@@ -176,6 +178,48 @@ fn nodes_with_names_move_all_at_once() {
         moving.assert_serves("all moved");
         // The context of `kvctl` also has names.
         moving.cluster.kvctl(&["health", "--require-all"]).ok();
+    });
+}
+
+#[test]
+fn nodes_with_names_move_while_dns_is_slow() {
+    with_own_network(|| {
+        let places = IPV4.each_ref().map(|both| &both[..1]);
+        let mut moving = Moving::start(places, |node, _| format!("n{}.test:7400", node + 1));
+        for node in &mut moving.cluster.nodes {
+            node.stop();
+        }
+        for (node, [_, new]) in IPV4.into_iter().enumerate() {
+            moving.place(node, &[new]);
+        }
+        let silent = UdpSocket::bind("10.7.255.1:53").unwrap();
+        moving.machines.ask_first(silent.local_addr().unwrap().ip());
+        moving.cluster.start_all();
+        moving.assert_serves("all moved");
+        let mut logs = moving.cluster.nodes.iter().map(|it| it.log());
+        assert!(logs.any(|log| log.contains("DNS is slow")));
+    });
+}
+
+#[test]
+fn url_for_etcd_clients_follows_a_move() {
+    with_own_network(|| {
+        let places = IPV4.each_ref().map(|both| &both[..1]);
+        let mut moving = Moving::start(places, |node, all| all.address(node).to_string());
+        moving.cluster.nodes[0].configure(&[
+            ("etcd", "listen", "0.0.0.0:2379".into()),
+            ("etcd", "allow_without_tls", true.into()),
+        ]);
+        for place in IPV4[0] {
+            moving.cluster.nodes[0].stop();
+            moving.place(0, &[place]);
+            moving.cluster.nodes[0].start();
+            let port = SocketAddr::new(place.parse().unwrap(), 2379);
+            eventually(&format!("{port} to be listed"), || {
+                let listed = http_request(port, "POST", "/v3/cluster/member/list", &[], b"{}");
+                listed.is_ok_and(|it| it.text().contains(&format!("http://{port}")))
+            });
+        }
     });
 }
 

@@ -97,6 +97,16 @@ impl Machines {
         fs::write(&self.hosts, lines.collect::<String>()).expect("the test owns the directory");
     }
 
+    /// Lets each lookup of a name wait two seconds for this server.
+    pub(crate) fn ask_first(&self, server: IpAddr) {
+        let servers = format!("nameserver {server}\noptions timeout:2 attempts:1\n");
+        for (name, text) in [("resolv", &*servers), ("nsswitch", "hosts: dns files\n")] {
+            let file = self.hosts.with_file_name(name);
+            fs::write(&file, text).expect("the test owns the directory");
+            run(&format!("mount --bind {} /etc/{name}.conf", file.display()));
+        }
+    }
+
     /// The address of the node on this machine: the first address of the machine.
     pub(crate) fn address(&self, machine: usize) -> SocketAddr {
         SocketAddr::new(self.addresses[machine][0], PORT)

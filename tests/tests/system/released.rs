@@ -54,6 +54,11 @@ pub(crate) fn with_0_1_1(test: impl FnMut(&Release)) {
     with_each(|version| version == "0.1.1", test);
 }
 
+/// Runs a test with 0.1.2, the last release whose `identity` keeps every removed member.
+pub(crate) fn with_0_1_2(test: impl FnMut(&Release)) {
+    with_each(|version| version == "0.1.2", test);
+}
+
 /// As [`with_each_release`], among those whose nodes start from a shared secret.
 pub(crate) fn with_each_since_0_1_2(test: impl FnMut(&Release)) {
     with_each(|version| !["0.1.0", "0.1.1"].contains(&version), test);

@@ -138,8 +138,14 @@ impl Command {
             }
             Command::Rights(_) => keyless(Feature::RIGHTS, ManageRights).using_reserve(),
 
-            Command::Members(_) => keyless(Feature::MEMBERS, EditMembers)
-                .cluster_only("the table of members is edited by the cluster itself"),
+            Command::Members(update) => {
+                let feature = match update.binds() {
+                    true => Feature::BINDING,
+                    false => Feature::MEMBERS,
+                };
+                keyless(feature, EditMembers)
+                    .cluster_only("the table of members is edited by the cluster itself")
+            }
             Command::StateHash(_) => keyless(Feature::STATE_HASH, AgreeOnState)
                 .cluster_only("only the cluster may propose a state hash"),
             Command::Clock { .. } => keyless(Feature::AUTHORS, SetClock)

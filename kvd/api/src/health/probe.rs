@@ -99,7 +99,8 @@ impl Query<'_> {
         let counts = |trouble: &Trouble| match trouble.words().strip_prefix("ALARM ") {
             Some(alarm) => !self.excludes(alarm),
             None if self.is_serializable() => *trouble == Trouble::Dead,
-            None => self.fails_readiness(*trouble),
+            // As in etcd: a probe of liveness must not end a learner that catches up.
+            None => *trouble != Trouble::Learner && self.fails_readiness(*trouble),
         };
         let first = troubles.iter().map(|(it, _)| *it).filter(counts).min();
         let (is_healthy, reason) = (first.is_none(), first.map_or("", Trouble::words));

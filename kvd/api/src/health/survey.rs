@@ -126,7 +126,8 @@ pub struct Survey {
     pub members: BTreeMap<String, Contact>,
     /// The problem that a node sees with a member, by the name of that member.
     pub concerns: BTreeMap<String, String>,
-    /// Notes, such as the expiry of a certificate. Only that of a full memory affects the state.
+    /// Notes, such as the expiry of a certificate. Only those of a full memory and of a second
+    /// cluster affect the state.
     #[serde(deserialize_with = "vec_at_most::<_, _, MEMBERS_CEILING>")]
     pub notes: Vec<Concern>,
     /// The alarm that nodes of more than one line answer.
@@ -151,6 +152,12 @@ impl Survey {
             .filter(|it| self.voters().contains(&it.member));
         let full = of_voters.filter(|note| Phrase::MemoryFull.matches(&note.text));
         full.cloned().collect()
+    }
+
+    /// The notes of members that meet a second cluster.
+    pub(super) fn other_clusters(&self) -> Vec<Concern> {
+        let is_meant = |note: &&Concern| Phrase::OtherCluster.matches(&note.text);
+        self.notes.iter().filter(is_meant).cloned().collect()
     }
 
     /// The status with the newest configuration.

@@ -263,6 +263,9 @@ async fn greet(link: &mut Link) -> Result<Greeting, Reachability> {
     if let Response::Refused(refusal) = &answer {
         return Err(Reachability::CertificateRejected(refusal.to_string()));
     }
+    if let Response::Health { reasons, .. } = &answer {
+        return Err(Reachability::Waiting(reasons.join("; ")));
+    }
     let Response::Hello {
         version,
         node,

@@ -202,6 +202,8 @@ pub enum Reachability {
         /// The reason.
         why: String,
     },
+    /// The node has no data yet, and waits for this.
+    Waiting(String),
 }
 
 impl Reachability {
@@ -248,6 +250,7 @@ impl fmt::Display for Reachability {
             Reachability::NotTrusted(reason) => write!(f, "not trusted: {reason}"),
             Reachability::Unresolved(reason) => write!(f, "no such host: {reason}"),
             Reachability::Lost(reason) => write!(f, "connection lost: {reason}"),
+            Reachability::Waiting(why) => write!(f, "has no data yet, and waits: {why}"),
             Reachability::NotAsked => f.write_str("was not asked"),
             Reachability::Ended => f.write_str("has ended"),
             Reachability::NoWay { through, why } => {

@@ -164,6 +164,8 @@ pub enum Note {
     Line(Option<Line>),
     /// The alarm about another, halted line, for `status`.
     OtherLine(Option<String>),
+    /// The alarm about a second cluster with the same secret or CA, for `status` and `health`.
+    OtherCluster(Option<String>),
     /// The cluster has a second history. This node takes no part until its next start, for this
     /// reason.
     SecondHistory(String),

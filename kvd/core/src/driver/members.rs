@@ -14,7 +14,8 @@
 //! table. So all state is in the log, and no change stays half done when a leader dies.
 
 mod addresses;
-mod applications;
+pub(super) mod applications;
+mod newer;
 pub(super) mod peers;
 mod plan;
 mod reconcile;
@@ -33,6 +34,7 @@ use kvd_store::store::ApplyRefusal;
 use raft_core::{Configuration, ConfigurationChange, EntryId, LogIndex, NodeId, Term};
 
 use self::addresses::Moves;
+use self::newer::Newer;
 use self::plan::{check_quorum, founded_table, refusal_of};
 use self::reconcile::due_edits;
 use self::relays::Relays;
@@ -66,6 +68,7 @@ pub(super) struct Members {
     /// The tick of the last check of the learners.
     looked_at_tick: Tick,
     moves: Moves,
+    newer: Newer,
     pub(super) relays: Relays,
     pub(super) tokens: Tokens,
     /// Addresses from an administrator that the caller has not taken yet.
@@ -368,10 +371,12 @@ impl Members {
             && due_edits(replica).is_empty()
     }
 
-    /// Tells the caller who the members are, if that has changed.
+    /// Tells the caller who the members are, if that has changed. The tables that a start passes in
+    /// its replay are left out: they list members that were removed long ago.
     pub(super) fn report(&mut self, replica: &mut Replica) {
         let table = replica.store.members();
-        if table.changed_at() == self.reported {
+        let is_replaying = replica.store.applied_index() < replica.committed_at_start.0;
+        if table.changed_at() == self.reported || is_replaying {
             return;
         }
         self.reported = table.changed_at();
@@ -456,7 +461,7 @@ pub(super) fn member_table(replica: &Replica) -> Response {
     let line = |member: MemberAddress| {
         let record = table.get(member.id);
         let replaces = record.and_then(|record| record.replaces);
-        let replaced = replaces.filter(|old| !table.is_removed(*old));
+        let replaced = replaces.filter(|old| table.is_present(*old));
         MemberLine {
             state: record.map_or(MemberState::Voter, |record| record.state),
             replaces: replaced.map(|old| replica.name_of(NodeId(old))),

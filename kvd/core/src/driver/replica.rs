@@ -64,6 +64,8 @@ pub(crate) struct Replica {
     pub(super) rights_seen_at: u64,
     /// The last entry that an earlier start may have applied.
     pub(super) replay_end: LogIndex,
+    /// The commit index that the log had stored.
+    pub(super) committed_at_start: LogIndex,
     /// The nodes with a join token that had a link to this one in time. Followers note them too,
     /// because there may be no leader until the time is over.
     pub(super) joined_before_token_expiry: BTreeSet<u64>,
@@ -97,6 +99,8 @@ pub(crate) struct Replica {
     pub(super) line: Option<Line>,
     /// The alarm about another line that runs but has halted.
     pub(super) other_line: Option<String>,
+    /// The alarm about a second cluster.
+    pub(super) other_cluster: Option<String>,
     pub(super) space: LogSpace,
     pub(super) memory: Memory,
     pub(super) helper: Helper,
@@ -121,6 +125,7 @@ impl Replica {
             applied_term: snapshot.map_or(Term(0), |meta| meta.id.term),
             rights_seen_at: 0,
             replay_end: node.storage().last_index(),
+            committed_at_start: node.commit_index(),
             joined_before_token_expiry: BTreeSet::new(),
             now: Tick(0),
             leader: None,
@@ -140,6 +145,7 @@ impl Replica {
             second_history: None,
             line: None,
             other_line: None,
+            other_cluster: None,
             space: LogSpace::new(log),
             memory: Memory::default(),
             helper: Helper::default(),

@@ -155,6 +155,7 @@ impl Driver {
         reasons.extend(self.peers.concerns(&self.replica).into_iter().map(line));
         reasons.extend(Budgets::of(&self.replica).warnings().into_iter().map(line));
         reasons.extend(self.certificate_warnings.iter().cloned());
+        reasons.extend(self.replica.other_cluster.clone());
         Response::Health { healthy, reasons }
     }
 
@@ -284,6 +285,7 @@ impl Driver {
         let certificates = self.certificate_warnings.iter().cloned();
         let all = certificates.chain(backup).chain(self.drained());
         all.chain(self.replica.other_line.clone())
+            .chain(self.replica.other_cluster.clone())
             .chain(self.clocks.warning(&self.replica))
             .map(note)
             .chain(Budgets::of(&self.replica).warnings())

@@ -34,8 +34,8 @@ pub const STARTS_KEPT: usize = 256;
 /// be asked.
 pub const MET_KEPT: usize = 8;
 
-/// Members whose incarnations are kept. The data comes from peers and must fit into the identity
-/// file.
+/// Members whose incarnations and held indexes are kept. The data comes from peers and must fit into
+/// the identity file.
 const MEMBERS_KEPT: usize = 64;
 
 /// One start of a node. With counter 0 it stands for the creation of the data directory.
@@ -233,6 +233,9 @@ impl Known {
 
     /// Raises the held index of a member; returns whether it was lower.
     pub fn hold(&mut self, member: u64, index: u64) -> bool {
+        if self.held.len() >= MEMBERS_KEPT && !self.held.contains_key(&member) {
+            return false;
+        }
         let held = self.held.entry(member).or_default();
         let is_higher = *held < index;
         *held = index.max(*held);

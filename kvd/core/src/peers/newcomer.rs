@@ -86,6 +86,8 @@ pub struct Newcomer {
     knows_cluster: bool,
     /// Addresses of members that it has heard of.
     learned: BTreeSet<String>,
+    /// The id of a member that the cluster has bound to this process.
+    granted: Option<u64>,
     inquiry: Inquiry,
 }
 
@@ -118,11 +120,12 @@ impl Newcomer {
             plan: None,
             reachable_since: None,
             learned: BTreeSet::new(),
+            granted: None,
             inquiry: None,
         }
     }
 
-    /// The newcomer as a member.
+    /// The newcomer as a member. [`Step::Join`] may give it another id.
     pub fn own(&self) -> &MemberAddress {
         &self.settings.own
     }
@@ -174,6 +177,11 @@ impl Newcomer {
         self.knows_cluster = true;
         self.learned
             .extend(members.iter().map(|it| it.address.clone()));
+    }
+
+    /// Reports that a reply has granted the id of a member.
+    pub fn hear_of_grant(&mut self, id: u64) {
+        self.granted = Some(id);
     }
 
     /// Takes the outcome of a round.

@@ -32,6 +32,9 @@ pub const BACKUPS: &str = "backups.json";
 pub const REFUSALS: &str = "refusals";
 /// The copy of the denied clients.
 pub const REVOKED: &str = "revoked";
+/// Exists while the parts of a draft are removed or put in place. Without it, a directory that has
+/// merely lost its identity keeps its data.
+pub const UNFINISHED: &str = "unfinished";
 
 /// Where the write-ahead log lies in a data directory.
 #[must_use]

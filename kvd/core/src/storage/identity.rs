@@ -148,7 +148,7 @@ pub enum IdentityError {
 }
 
 impl IdentityError {
-    fn io(file: &Path) -> impl FnOnce(std::io::Error) -> IdentityError {
+    pub(super) fn io(file: &Path) -> impl FnOnce(std::io::Error) -> IdentityError {
         move |source| IdentityError::Io {
             file: file.to_owned(),
             source,
@@ -204,7 +204,7 @@ pub struct Owner {
     pub founders: Vec<MemberAddress>,
     /// The last members that this node knew.
     pub members: Vec<MemberAddress>,
-    /// Ids of former members.
+    /// Ids of the latest former members.
     pub removed: BTreeSet<u64>,
     /// The starts of this directory, and what is known of the starts of other members.
     pub lineage: Lineage,
@@ -237,7 +237,7 @@ pub fn look<F: Fs>(fs: &F, data: &Path) -> Result<Owner, IdentityError> {
     let record = decode(&content, || fs.random_u64());
     let record = record.map_err(|reason| IdentityError::Record { file: path, reason })?;
     let (members, removed) = match record.known {
-        Some(known) => (known.members, known.removed),
+        Some(known) => (known.members, known.removed.into_iter().collect()),
         None => (record.members.clone(), BTreeSet::new()),
     };
     Ok(Owner {
@@ -294,6 +294,7 @@ pub fn create_recovered<F: Fs>(
     for member in left_behind.union(&earlier) {
         lineage.known.meet(*member, Incarnation::LEFT_BEHIND);
     }
+    let earlier_removed = before.removed.difference(left_behind);
     let mut record = Record {
         cluster: before.cluster.0,
         cluster_name: before.cluster_name.clone(),
@@ -303,7 +304,7 @@ pub fn create_recovered<F: Fs>(
         members: vec![own.clone()],
         known: Some(KnownMembers {
             members: vec![own],
-            removed: before.removed.union(left_behind).copied().collect(),
+            removed: earlier_removed.chain(left_behind).copied().collect(),
         }),
         lineage,
     };
@@ -446,18 +447,22 @@ impl<F: Fs> NodeIdentity<F> {
     /// then all nodes lose power. Without this record n4 would connect to n1 to n3 and admit no
     /// other node.
     ///
-    /// A removed member stays removed: a restarted node applies its log again, and reports older
-    /// member tables on the way.
+    /// The latest removed members stay removed, whatever a later call says: the stored commit index
+    /// lags, so a restarted node may report an older table. Only the table has all of them.
     ///
     /// # Errors
     /// The write failed; then the node must end.
     pub fn record_members(
         &mut self,
         members: Vec<MemberAddress>,
-        mut removed: BTreeSet<u64>,
+        removed: BTreeSet<u64>,
     ) -> Result<(), IdentityError> {
-        removed.extend(self.removed_members());
-        let known = Some(KnownMembers { members, removed });
+        let was_member = |id: &u64| self.known_members().iter().any(|it| it.id == *id);
+        let added = &removed - &self.removed_members();
+        let (latest, of_any_age): (Vec<u64>, Vec<u64>) = added.into_iter().partition(was_member);
+        let kept = self.record.known.iter().flat_map(|it| &it.removed).copied();
+        let removed = of_any_age.into_iter().chain(kept).chain(latest).collect();
+        let known = Some(KnownMembers { members, removed }.bounded());
         if self.record.known == known {
             return Ok(());
         }
@@ -528,11 +533,11 @@ impl<F: Fs> NodeIdentity<F> {
         member.map_or_else(|| format!("{id:016x}"), |member| member.name.clone())
     }
 
-    /// Ids of former members.
+    /// Ids of the latest former members.
     #[must_use]
     pub fn removed_members(&self) -> BTreeSet<u64> {
-        let known = self.record.known.as_ref();
-        known.map_or_else(BTreeSet::new, |known| known.removed.clone())
+        let known = self.record.known.iter();
+        known.flat_map(|known| &known.removed).copied().collect()
     }
 
     /// Number of starts, including this one.

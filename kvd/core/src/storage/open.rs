@@ -120,7 +120,10 @@ impl fmt::Display for Findings {
             last_index,
             ..
         } = &self.log;
-        write!(f, "entries {first_index}..={last_index}, term {term}")?;
+        match first_index <= last_index {
+            true => write!(f, "entries {first_index}..={last_index}, term {term}")?,
+            false => write!(f, "no entries, term {term}")?,
+        }
         if let Tail::TornDropped {
             segment,
             offset,

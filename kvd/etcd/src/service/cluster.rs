@@ -18,8 +18,8 @@ pub(crate) async fn list(call: &Call, request: MemberListRequest) -> Result<Answ
     all_members(call, !request.linearizable).await
 }
 
-/// A new member begins as a learner, and stays one if that is asked for. It needs a bundle from
-/// `kvctl` to start.
+/// A new member begins as a learner, and stays one if that is asked for. An empty node at its
+/// address takes it over, or it gets a bundle from `kvctl`.
 pub(crate) async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer, Status> {
     let address = free_address(call, &request.peer_urls, None).await?;
     let new =

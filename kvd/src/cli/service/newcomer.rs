@@ -1,43 +1,46 @@
 //! Runs a [`Newcomer`] on the port of the node, until the data directory can be started.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use kvd_api::protocol::MemberAddress;
 use kvd_core::peers::newcomer::{Newcomer, Round, Settings, Step, Wait};
-use kvd_core::peers::wire::inquiry::{self, Reply};
+use kvd_core::peers::wire::inquiry::{self, Plan, Reply};
 use kvd_core::peers::wire::standing::{self, Standing};
 use kvd_core::storage::identity;
 use raft_log::fs::OsFs;
-use raft_net::{ClusterId, Endpoint, Identity, NetEvent};
+use raft_net::{Answer, ClusterId, ConnectError, Endpoint, Identity, NetEvent};
 use sd_notify::NotifyState;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
-use super::{Signals, extension_us, has_valid_certificate, notify};
+use super::{Signals, extension_us, has_valid_certificate, notify, report_progress};
 use crate::config::{Config, SelfStart};
 use crate::exit::Failure;
+use crate::node::{WaitingPort, tell_waiting};
 use crate::offline::draft::{EmptyDir, Interrupted};
 use crate::offline::issuer::Issuer;
 use crate::offline::restore::backup;
 
 const PAUSE: Duration = Duration::from_millis(250);
 const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
-/// Longer than a resolver needs to turn to its second server.
-const DNS_PATIENCE: Duration = Duration::from_secs(8);
 /// How long closed connections may keep the port.
 const PORT_PATIENCE: Duration = Duration::from_secs(15);
 /// How often the log repeats why the node waits.
 const REMINDER: Duration = Duration::from_secs(30);
+const RESTORING: &str = "restoring the backup";
 
-/// Returns the cluster of the data directory, once it has one. `None` if a signal ended the wait.
+/// Returns the cluster of the data directory, once it has one, and the port that has answered probes
+/// meanwhile. `None` if a signal ended the wait.
 pub(super) async fn find_place(
     config: &Config,
     signals: &mut Signals,
-) -> Result<Option<ClusterId>, Failure> {
+) -> Result<Option<(ClusterId, Option<WaitingPort>)>, Failure> {
+    let mut port = None;
     loop {
-        match search(config, signals).await {
+        match search(config, &mut port, signals).await {
             Ok(true) => break,
             Ok(false) => return Ok(None),
             Err(Interrupted::Changed) => {
@@ -51,12 +54,16 @@ pub(super) async fn find_place(
         Err(error @ identity::IdentityError::Missing { .. }) => {
             Err(Failure::from(error).with_help(super::START_EMPTY))
         }
-        owner => Ok(Some(owner?.cluster)),
+        owner => Ok(Some((owner?.cluster, port))),
     }
 }
 
 /// Waits under a new id until the directory can be started. Returns false if a signal ended the wait.
-async fn search(config: &Config, signals: &mut Signals) -> Result<bool, Interrupted> {
+async fn search(
+    config: &Config,
+    port: &mut Option<WaitingPort>,
+    signals: &mut Signals,
+) -> Result<bool, Interrupted> {
     let start = config.self_start.as_ref().expect("the node has no bundle");
     let own = MemberAddress {
         name: config.node.name.clone(),
@@ -86,20 +93,27 @@ async fn search(config: &Config, signals: &mut Signals) -> Result<bool, Interrup
         listed: config.cluster.members.clone(),
         service: start.service.clone(),
     };
-    let opened = Endpoint::open(config.node.listen, credentials);
+    let opened = Endpoint::open(config.node.listen, credentials.clone());
     let (endpoint, events) = opened.map_err(Failure::from)?;
+    if let (None, Some(listen)) = (&port, config.http.listen) {
+        *port = Some(WaitingPort::open(listen, credentials)?);
+    }
+    let (status, why) = watch::channel("it asks the other nodes".to_owned());
+    let socket = config.node.socket.as_deref();
+    let telling = socket.map(|path| tell_waiting(path, why)).transpose()?;
     let search = Search {
         newcomer: Newcomer::new(settings, dir.draft()),
         start,
-        dir,
         issuer,
         endpoint,
         events,
         begun: Instant::now(),
+        status,
         logged: None,
     };
     let found = tokio::select! {
-        found = search.run() => found,
+        found = search.run(dir) => found,
+        Some(()) = OptionFuture::from(telling) => unreachable!("the socket is served for ever"),
         _ = signals.end() => return Ok(false),
     };
     if !matches!(found, Err(Interrupted::Failed(_))) {
@@ -108,9 +122,14 @@ async fn search(config: &Config, signals: &mut Signals) -> Result<bool, Interrup
     found.map(|()| true)
 }
 
-async fn wait_for_port(address: SocketAddr) {
+async fn wait_for_port(mut address: SocketAddr) {
+    // Every wildcard includes this one, also on a kernel without IPv6.
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::UNSPECIFIED.into());
+    }
     let closed = Instant::now();
-    while UdpSocket::bind(address).is_err() && closed.elapsed() < PORT_PATIENCE {
+    let is_taken = || UdpSocket::bind(address).is_err_and(|it| it.kind() == ErrorKind::AddrInUse);
+    while is_taken() && closed.elapsed() < PORT_PATIENCE {
         tokio::time::sleep(PAUSE / 10).await;
     }
 }
@@ -118,41 +137,53 @@ async fn wait_for_port(address: SocketAddr) {
 struct Search<'a> {
     newcomer: Newcomer,
     start: &'a SelfStart,
-    dir: EmptyDir<'a>,
     issuer: Issuer,
     endpoint: Endpoint,
     events: mpsc::Receiver<NetEvent>,
     begun: Instant,
+    /// What the node waits for.
+    status: watch::Sender<String>,
     logged: Option<(String, Instant)>,
 }
 
 impl Search<'_> {
-    async fn run(mut self) -> Result<(), Interrupted> {
-        let id = self.newcomer.own().id;
-        let mut has_written = false;
+    async fn run(mut self, mut dir: EmptyDir) -> Result<(), Interrupted> {
+        let (mut has_written, mut pause) = (false, Duration::ZERO);
         loop {
             let unusable = self.read_files().err();
-            let round = self.round().await;
-            self.dir.check()?;
+            let round = self.round(std::mem::take(&mut pause)).await;
+            dir.check()?;
             match self.newcomer.decide(&round) {
-                Ok(Step::Found(plan)) => {
-                    tracing::info!(cluster = %ClusterId(plan.cluster), backup = plan.backup, "founding");
-                    self.dir
-                        .found(id, plan, self.start.from_backup.as_deref())?;
-                }
+                Ok(Step::Found(plan)) => dir = self.found(dir, plan).await?,
                 Ok(Step::Join(view)) => {
                     tracing::info!(cluster = %ClusterId(view.cluster), "joining as a learner");
-                    return self.dir.join(id, view);
+                    return dir.join(self.newcomer.own().id, view);
                 }
                 Ok(Step::Run) => return Ok(()),
-                Err(wait) => self.report(&wait, unusable),
+                Err(wait) => {
+                    self.report(&wait, unusable);
+                    pause = PAUSE;
+                }
             }
             if let Some(application) = self.newcomer.inquiry()
                 && !std::mem::replace(&mut has_written, true)
             {
-                self.dir.prove_writable(application.cluster, id)?;
+                dir.prove_writable(application.cluster, application.member.id)?;
             }
         }
+    }
+
+    /// Makes the draft on another thread: a backup may take minutes, and probes must be answered.
+    async fn found(&self, mut dir: EmptyDir, plan: Plan) -> Result<EmptyDir, Interrupted> {
+        tracing::info!(cluster = %ClusterId(plan.cluster), backup = plan.backup, "founding");
+        let (id, backup) = (self.newcomer.own().id, self.start.from_backup.clone());
+        let _progress = backup.is_some().then(|| {
+            self.status.send_replace(RESTORING.to_owned());
+            report_progress(RESTORING)
+        });
+        let make = move || dir.found(id, plan, backup.as_deref()).map(|()| dir);
+        let made = tokio::task::spawn_blocking(make).await;
+        made.expect("making a draft does not panic")
     }
 
     /// Follows the backup and the certificates: the wait may be long, and they may be its cause.
@@ -168,12 +199,12 @@ impl Search<'_> {
         Ok(self.endpoint.reload(self.issuer.issue()?)?)
     }
 
-    /// Asks everywhere, and answers meanwhile.
-    async fn round(&mut self) -> Round {
+    /// Asks everywhere after a pause, and answers meanwhile.
+    async fn round(&mut self, pause: Duration) -> Round {
         let (endpoint, question) = (&self.endpoint, &inquiry::encode(self.newcomer.inquiry()));
         let mut asking = join_all(self.newcomer.addresses().into_iter().map(
             |address| async move {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(pause).await;
                 let outcomes = ask_all(endpoint, &address, question).await;
                 (address, outcomes)
             },
@@ -184,11 +215,21 @@ impl Search<'_> {
                 Some(event) = self.events.recv() => answer(&mut self.newcomer, event),
             }
         };
+        let mut take_grant = |(reply, granted): (Reply, Option<u64>)| {
+            if let Some(id) = granted {
+                self.newcomer.hear_of_grant(id);
+            }
+            reply
+        };
+        let found = found.into_iter().map(|(address, outcomes)| {
+            let replies = outcomes.into_iter().map(|it| it.map(&mut take_grant));
+            (address, replies.collect())
+        });
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
         Round {
-            found: found.into_iter().collect(),
+            found: found.collect(),
             uptime: self.begun.elapsed(),
             unix_us: now.as_micros() as u64,
             random: rand::random(),
@@ -196,11 +237,12 @@ impl Search<'_> {
     }
 
     fn report(&mut self, wait: &Wait, unusable: Option<anyhow::Error>) {
+        self.status.send_replace(wait.to_string());
         let status = format!("waiting: {wait}");
+        // This also extends a watchdog that runs. `WATCHDOG=1` would start one.
         notify(&[
             NotifyState::Status(&status),
             NotifyState::ExtendTimeoutUsec(extension_us()),
-            NotifyState::Watchdog,
         ]);
         if self
             .logged
@@ -220,30 +262,21 @@ impl Search<'_> {
     }
 }
 
-/// Asks at each IP address behind an address.
+/// Asks at each IP address behind an address. A reply may come with a granted id.
 async fn ask_all(
     endpoint: &Endpoint,
     address: &str,
     question: &Bytes,
-) -> Vec<Result<Reply, String>> {
-    let mut remotes: Vec<_> =
-        match tokio::time::timeout(DNS_PATIENCE, tokio::net::lookup_host(address)).await {
-            Ok(Ok(remotes)) => remotes.collect(),
-            Ok(Err(error)) => return vec![Err(error.to_string())],
-            Err(_) => return vec![Err("DNS does not answer".to_owned())],
-        };
-    remotes.sort();
-    let ask = async |remote: String| {
-        let answer = endpoint
-            .ask(&remote, question.clone(), ANSWER_PATIENCE)
-            .await;
-        let payload = answer
-            .map_err(|error| error.to_string())?
-            .payload
-            .unwrap_or_default();
-        inquiry::decode(&payload).map_err(|error| error.to_string())
+) -> Vec<Result<(Reply, Option<u64>), String>> {
+    let decode = |answer: Result<Answer, ConnectError>| {
+        let payload = answer.map_err(|error| error.to_string())?.payload;
+        inquiry::decode_reply(&payload.unwrap_or_default()).map_err(|error| error.to_string())
     };
-    join_all(remotes.iter().map(|remote| ask(remote.to_string()))).await
+    let asked = endpoint.ask_each(address, question.clone(), ANSWER_PATIENCE);
+    match asked.await {
+        Ok(answers) => answers.into_values().map(decode).collect(),
+        Err(error) => vec![Err(error.to_string())],
+    }
 }
 
 fn answer(newcomer: &mut Newcomer, event: NetEvent) {

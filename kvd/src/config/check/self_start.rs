@@ -1,5 +1,7 @@
 //! Reads the settings of a node that needs no bundle.
 
+use std::net::SocketAddr;
+
 use kvd_api::names::check_address;
 use raft_net::pki::host_name;
 
@@ -53,6 +55,14 @@ impl Reader<'_> {
                 "is empty; list the nodes, such as n1=HOST:7400",
             );
             return None;
+        }
+        let is_wildcard = |it: &&String| {
+            it.parse::<SocketAddr>()
+                .is_ok_and(|it| it.ip().is_unspecified())
+        };
+        if let Some(address) = cluster.members.values().find(is_wildcard) {
+            let label = format!("has {address}, which names no host that others can dial");
+            self.wrong("cluster.members", label);
         }
         let listed = cluster.members.get(&node.name).cloned();
         let address = self.address_or_none("node.advertise")?.or(listed);

@@ -44,6 +44,11 @@ impl EventLoop {
                 Output::Observe(event) => self.observer.observe(&self.shared, &event),
                 Output::Members { members, removed } => {
                     names::remember(&members);
+                    let id = self.shared.driver.node().id().0;
+                    let own = members.iter().find(|member| member.id == id);
+                    if let Some((etcd, own)) = self.etcd.as_ref().zip(own) {
+                        etcd.port.follow_address(&own.address);
+                    }
                     self.links
                         .follow_members(&mut self.shared, &members, &removed);
                 }

@@ -45,6 +45,9 @@ impl EventLoop {
             NetEvent::Snapshot(incoming) => self.disk.receive_snapshot(incoming),
             NetEvent::RefusedBy { id, refusal } => self.links.refused_by(shared, id, refusal)?,
             NetEvent::Question(question) => self.links.handle_question(shared, question),
+            NetEvent::OtherCluster { remote, node } => {
+                self.links.other_cluster.meet(shared, &node, remote);
+            }
             NetEvent::Refused { remote, reason } => {
                 self.clients.audit.turned_away("quic", remote, &reason);
                 // A refused peer or client tries again and again; clients use another port each

@@ -54,6 +54,7 @@ impl EventLoop {
     pub(super) async fn start(
         config: &Config,
         machines: Machines,
+        http_port: Option<std::net::TcpListener>,
         controls: mpsc::WeakSender<Control>,
         ready: &std::sync::mpsc::Sender<Bound>,
     ) -> Result<EventLoop, Failure> {
@@ -153,7 +154,7 @@ impl EventLoop {
             request_bytes: config.limits.request_bytes,
         };
         let http = match config.http.listen {
-            Some(listen) => Some(http::serve(listen, site).await?),
+            Some(listen) => Some(http::serve(listen, http_port, site).await?),
             None => None,
         };
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
@@ -276,7 +277,10 @@ async fn serve_etcd(
     let Some(settings) = &config.etcd else {
         return Ok(None);
     };
-    let configured = || config.cluster.members.get(&config.node.name).cloned();
+    let configured = || match &config.self_start {
+        Some(start) => Some(start.address.clone()),
+        None => config.cluster.members.get(&config.node.name).cloned(),
+    };
     let service = Service {
         config: settings.clone(),
 

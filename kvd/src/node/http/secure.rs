@@ -21,7 +21,7 @@ use crate::node::known_problems::KnownProblems;
 use crate::node::lobby::Lobby;
 
 /// Health checkers often speak HTTP/1.0.
-const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];
+pub(super) const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];
 
 /// Clients that wait for a place outside of the lobby, and so leave its seats to probes.
 const WAITING_MAX: usize = 64;

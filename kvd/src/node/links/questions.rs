@@ -15,7 +15,6 @@ use crate::node::shared::Shared;
 use kvd_core::driver::Note;
 use kvd_core::peers::admission::meeting::{Meeting, Party, meet};
 use kvd_core::peers::lineage::Line;
-use kvd_core::peers::wire::inquiry;
 use kvd_core::peers::wire::standing;
 use kvd_core::peers::wire::standing::Standing;
 use kvd_core::tick::TICK_MS;
@@ -126,9 +125,6 @@ impl Questions {
     }
 
     pub(crate) fn handle_question(&mut self, shared: &mut Shared, question: Question) {
-        if question.asker().cluster() == raft_net::ClusterId::NONE {
-            return answer_newcomer(shared, question);
-        }
         let from = question.from;
         let asker = match standing::decode(&question.payload) {
             Ok(asker) => asker,
@@ -137,6 +133,7 @@ impl Questions {
         // Before the answer: a node that halts for the asker must not end it.
         if let Some(asker) = &asker {
             self.meet(shared, from, asker);
+            dial_newer_members(shared, from, &question.remote.to_string(), asker);
         }
         let own = Standing {
             calls_copy: asker.is_some_and(|asker| shared.admission.is_copy(from, asker.start)),
@@ -161,7 +158,7 @@ impl Questions {
             }
             Ok(Some(other)) => {
                 self.meet(shared, from, &other);
-                dial_newer_members(shared, from, &other);
+                dial_newer_members(shared, from, address, &other);
             }
             Ok(None) => tracing::warn!(from, "empty answer dropped"),
             Err(error) => tracing::warn!(from, %error, "answer dropped"),
@@ -247,30 +244,14 @@ impl Questions {
     }
 }
 
-/// Makes links to members that an admitted peer knows, and that were added while this node was away.
-/// If one of them leads, the entry that adds it can arrive in no other way.
-fn dial_newer_members(shared: &Shared, from: u64, peer: &Standing) {
-    if !shared.admission.is_open(from) || peer.commit <= shared.driver.node().commit_index().0 {
-        return;
+/// Makes links to members that were added while this node was away.
+fn dial_newer_members(shared: &mut Shared, from: u64, address: &str, standing: &Standing) {
+    // A question may come before the first tick.
+    shared.driver.step(Note::Line(line(shared)).into());
+    shared.driver.hear_of_members(from, address, standing);
+    for (id, address) in shared.driver.newer_members() {
+        shared.endpoint.add_peer(id, address);
     }
-    let (known, table) = (shared.driver.members(), shared.driver.store().members());
-    for member in &peer.members {
-        if table.get(member.id).is_none() && known.iter().all(|it| it.id != member.id) {
-            shared.endpoint.add_peer(member.id, &member.address);
-        }
-    }
-}
-
-fn answer_newcomer(shared: &mut Shared, question: Question) {
-    let (name, id) = (question.asker().name(), question.from);
-    let asked = match inquiry::decode::<inquiry::Inquiry>(&question.payload) {
-        Ok(asked) => asked.filter(|it| it.member.name == name && it.member.id == id),
-        Err(error) => return tracing::warn!(name, %error, "question of an empty node dropped"),
-    };
-    let reply = shared
-        .driver
-        .answer_newcomer(asked, shared.admission.lineage().founded);
-    question.answer(inquiry::encode(&reply));
 }
 
 fn addresses_to_ask(shared: &Shared, known: &Addresses) -> BTreeSet<String> {

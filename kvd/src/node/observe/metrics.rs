@@ -422,6 +422,9 @@ fn encode_health(health: &Health, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
             .encode_family(&[("state", state.as_str())])?
             .encode_gauge(&u64::from(state == health.state))?;
     }
+    let help = "1 while a member meets a second cluster with the same secret or CA";
+    let is_met = u64::from(health.meets_other_cluster);
+    gauge(encoder, "kvd_cluster_conflict", help, None, is_met)?;
     let help = "Further voters that may fail before writes stop";
     let spare = health.survives as u64;
     gauge(encoder, "kvd_cluster_spare_voters", help, None, spare)

@@ -12,6 +12,7 @@ use raft_net::{Access, CREDENTIAL_FILES};
 
 use super::JoinError;
 use kvd_core::storage::data_dir::REVOKED;
+use kvd_core::storage::identity::IdentityError;
 use kvd_core::storage::revoked::Revoked;
 
 fn io_error(file: &Path) -> impl FnOnce(io::Error) -> JoinError {
@@ -22,18 +23,29 @@ fn io_error(file: &Path) -> impl FnOnce(io::Error) -> JoinError {
 }
 
 /// Makes a directory of mode 0700, and missing directories above it, durably. An existing one gets
-/// that mode too, unless it is a volume that another user owns and only a group may access.
-pub(in crate::offline) fn make_private_dir(dir: &Path) -> Result<(), JoinError> {
+/// that mode too. If its mode cannot be changed, only a group may have access, unless `access` allows
+/// more.
+pub(in crate::offline) fn make_private_dir(dir: &Path, access: Access) -> Result<(), JoinError> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(dir)
         .map_err(io_error(dir))?;
-    let is_of_group =
-        || fs::metadata(dir).is_ok_and(|it| Access::Group.allows(it.permissions().mode()));
     match fs::set_permissions(dir, fs::Permissions::from_mode(0o700)) {
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && is_of_group() => {}
+        Err(error) if durable_file::lacks_modes(&error) => {
+            let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
+            writable.map_err(|errno| io_error(dir)(errno.into()))?;
+        }
         changed => changed.map_err(io_error(dir))?,
+    }
+    let mode = fs::metadata(dir)
+        .map_err(io_error(dir))?
+        .permissions()
+        .mode()
+        & 0o7777;
+    if !access.allows(mode) && !Access::Group.allows(mode) {
+        let dir = dir.to_owned();
+        return Err(IdentityError::WidePermissions { dir, mode }.into());
     }
     sync_names_above(dir)
 }
@@ -80,13 +92,17 @@ fn free_name(path: PathBuf) -> PathBuf {
 /// If `dir` has the key of another node, copies it and its certificates into a new directory, and
 /// returns that. The data of that node is of no use without them. The copy is below `dir`, which may
 /// be a mount point.
-pub(super) fn keep_former_key(dir: &Path, bundle: &Bundle) -> Result<Option<PathBuf>, JoinError> {
+pub(super) fn keep_former_key(
+    dir: &Path,
+    bundle: &Bundle,
+    access: Access,
+) -> Result<Option<PathBuf>, JoinError> {
     let key = read_former(&dir.join("node.key"))?;
     if key.is_none_or(|key| key == bundle.key_pem.as_bytes()) {
         return Ok(None);
     }
     let draft = dir.join("before-join.tmp");
-    make_private_dir(&draft)?;
+    make_private_dir(&draft, access)?;
     for name in CREDENTIAL_FILES {
         if let Some(content) = read_former(&dir.join(name))? {
             let copy = draft.join(name);
@@ -104,8 +120,9 @@ pub(super) fn write_certificates(
     dir: &Path,
     bundle: &Bundle,
     denied: &[String],
+    access: Access,
 ) -> Result<(), JoinError> {
-    make_private_dir(dir)?;
+    make_private_dir(dir, access)?;
     // First, so that a repeated join never takes a mix of old and new files for the former ones.
     write_file(&dir.join("node.key"), &bundle.key_pem, 0o600)?;
     write_file(&dir.join("ca.pem"), &bundle.ca_pem, 0o644)?;

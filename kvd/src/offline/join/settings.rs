@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use kvd_client::bundle::Bundle;
+use raft_net::Access;
 use toml::{Table, Value};
 
 use super::Home;
@@ -35,6 +36,7 @@ impl Settings {
         places: &Places,
         former: Option<&str>,
         longest: Longest,
+        access: Access,
     ) -> Result<Settings, ConfigError> {
         let sources = Sources {
             file: Some(places.config.clone()),
@@ -44,6 +46,11 @@ impl Settings {
             let more = match etcd {
                 Some(listen) => with_setting(more.clone(), "etcd", "listen", &listen.to_string()),
                 None => more.clone(),
+            };
+            // The node could not start without it.
+            let more = match access {
+                Access::Any => with_setting(more, "node", "access", "any"),
+                _ => more,
             };
             let text = config_text(bundle, home, places, more);
             let config = Config::load_text(&sources, text.clone())?.config;

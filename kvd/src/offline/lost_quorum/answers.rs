@@ -84,10 +84,14 @@ impl Answers {
             .retain(|id, (_, reply)| reply.is_running() || !off.contains(id));
     }
 
-    /// Name and reply of each member, by name.
+    /// Name and reply of each member, by name. A silent one is left out if an empty node answers
+    /// under its name.
     pub(super) fn replies(&self) -> Vec<(&str, &Reply)> {
         let replies = self.0.values().map(|(name, reply)| (&name[..], reply));
         let mut replies: Vec<_> = replies.collect();
+        let is_empty = |reply: &Reply| reply.standing().is_some_and(|it| it.line.is_none());
+        let is_emptied = |name| self.0.values().any(|it| it.0 == name && is_empty(&it.1));
+        replies.retain(|(name, reply)| **reply != Reply::Silent || !is_emptied(*name));
         replies.sort_by_key(|(name, _)| *name);
         replies
     }

@@ -39,6 +39,8 @@ pub(super) struct Inquiry {
     places: Vec<Place>,
     /// The credentials, or why there are none.
     key: Result<Credentials, String>,
+    /// Whether the nodes start without bundles.
+    pub(super) has_newcomers: bool,
 }
 
 impl Inquiry {
@@ -78,7 +80,12 @@ impl Inquiry {
             }
         }
         let key = find_key(cluster, &setups);
-        Ok(Inquiry { places, key })
+        let has_newcomers = setups.iter().any(|it| it.self_start.is_some());
+        Ok(Inquiry {
+            places,
+            key,
+            has_newcomers,
+        })
     }
 
     /// Asks all members at once, and then those that they name.
@@ -225,15 +232,15 @@ fn find_key(cluster: ClusterId, setups: &[Setup]) -> Result<Credentials, String>
             name,
             id: u64::MAX,
         };
-        let issuer = Issuer::new(&start, node, Access::Group).map_err(|failure| failure.what)?;
+        let issuer = Issuer::new(&start, node, Access::Any).map_err(|failure| failure.what)?;
         return issuer.issue().map_err(|error| error.to_string());
     }
     let is_of_a_node =
         |it: &Identity| matches!(it, Identity::Node { .. }) && it.cluster() == cluster;
     let mut why = None;
     for Setup { tls, .. } in setups.iter().filter(|it| it.tls.exists()) {
-        // Whether the group may have access is for the start of the node to decide.
-        let fault = match Credentials::load_with(tls, Access::Group) {
+        // Who may have access is for the start of the node to decide.
+        let fault = match Credentials::load_with(tls, Access::Any) {
             Ok(key) if is_of_a_node(key.identity()) => return Ok(key),
             Ok(key) => format!("{} has the key of {}", tls.display(), key.identity()),
             Err(error) => format!("the key in {} cannot be used: {error}", tls.display()),

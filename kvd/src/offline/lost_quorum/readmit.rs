@@ -62,7 +62,7 @@ pub(crate) fn readmit(
         );
         return Err(refusal(what).with_help(help));
     }
-    let opened = NodeIdentity::open_with(&OsFs, &data, owner.cluster, owner.node, Access::Group);
+    let opened = NodeIdentity::open_with(&OsFs, &data, owner.cluster, owner.node, Access::Any);
     let (mut file, _) = opened?;
     file.record_lineage(Lineage {
         refused: None,

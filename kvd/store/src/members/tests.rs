@@ -264,3 +264,22 @@ fn the_digest_depends_on_nothing_but_the_records() {
         .unwrap();
     assert_ne!(one.digest(), other.digest());
 }
+
+#[test]
+fn entry_is_bound_once_and_only_if_it_was_added_by_its_address() {
+    let mut store = Store::new(StoreLimits::default());
+    let member = MemberAddress::named_after("10.0.0.9:7400", 9).unwrap();
+    let (name, replaces) = (member.name.clone(), None);
+    applied(&mut store, vec![join(4), MemberEdit::Join { member, replaces }]);
+    let bind = |id, name: &str, newcomer| {
+        let name = name.to_owned();
+        vec![MemberEdit::Bind { id, name, newcomer }]
+    };
+    for wrong in [bind(1, "x", 70), bind(4, "x", 70), bind(9, "n2", 70), bind(9, "x", 2)] {
+        refused(&mut store, wrong);
+    }
+    // It keeps its name, so only the binding tells that it has a node.
+    applied(&mut store, bind(9, &name, 70));
+    refused(&mut store, bind(9, "x", 71));
+    assert_eq!(store.members().bound_to(70), Some(9));
+}

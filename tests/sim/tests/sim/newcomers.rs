@@ -1,9 +1,12 @@
-//! Nodes without bundles start in any order, while disks are wiped, copied and slow, and links cut.
+//! Nodes without bundles start in any order, while disks are wiped, copied, slow and mounted late,
+//! links are cut, nodes restart in a loop, and members are away.
 //!
 //! The usual world has one cluster and one id for each machine. Here the nodes draw both.
 
+mod absence;
 mod faults;
 mod node;
+mod questions;
 mod world;
 
 use self::world::World;
@@ -22,7 +25,17 @@ fn there_is_one_cluster_and_it_keeps_every_write() {
         }
     }
     println!("{} seeds: {counts:?}", seeds.len());
-    for what in ["writes", "replaced", "wiped", "restored", "healed"] {
+    for what in [
+        "writes",
+        "replaced",
+        "wiped",
+        "restored",
+        "mounted under a newcomer",
+        "looped",
+        "twins refused",
+        "healed",
+        "returned",
+    ] {
         assert!(
             seeds.len() == 1 || counts.get(what) > Some(&0),
             "nothing was {what}"

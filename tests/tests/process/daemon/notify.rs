@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
-use kvd_tests::{Cluster, NodeProcess, PATIENCE, hold_up_start};
+use kvd_tests::{Cluster, NodeProcess, PATIENCE, SelfStarted, eventually, hold_up_start};
 
 /// Longer than the interval at which a recovering node asks for more time.
 const LONGER_THAN_A_REQUEST: Duration = Duration::from_secs(7);
@@ -20,6 +20,25 @@ impl Manager {
         let socket = UnixDatagram::bind(&path).expect("the test owns the directory");
         cluster.nodes[0].set_variable("NOTIFY_SOCKET", path);
         Manager(socket)
+    }
+
+    /// Starts a node without a bundle under it.
+    fn start(cluster: &mut SelfStarted, node: usize) -> Manager {
+        let socket = UnixDatagram::bind(cluster.file("notify")).expect("a new directory");
+        let line = "NOTIFY_SOCKET=$PWD/notify exec kvd run";
+        cluster.nodes.insert(node, cluster.spawn(node, line));
+        Manager(socket)
+    }
+
+    /// All messages up to the first one with this text.
+    fn until(&self, text: &str, mut meanwhile: impl FnMut()) -> String {
+        let mut all = String::new();
+        eventually(text, || {
+            meanwhile();
+            all.extend(self.next(Duration::from_millis(100)));
+            all.contains(text)
+        });
+        all
     }
 
     /// The next message; `None` if there is none within this time.
@@ -81,4 +100,41 @@ fn node_that_has_not_started_yet_is_stopped_at_once() {
     let status = cluster.nodes[0].wait_exit(PATIENCE);
     assert!(status.success(), "{status}");
     drop(list);
+}
+
+#[test]
+#[ignore = "slow"]
+fn newcomer_neither_starts_the_watchdog_nor_says_that_it_stops() {
+    let mut cluster = SelfStarted::with_secret();
+    let members = [1, 2].map(|it| format!("n{it}={}", cluster.address(it)));
+    cluster
+        .settings
+        .insert("KVD_CLUSTER_MEMBERS", members.join(","));
+    let manager = Manager::start(&mut cluster, 2);
+    // The other founder makes its draft, and then fails to open this port.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let line = format!("exec kvd run --etcd-listen {}", taken.local_addr().unwrap());
+    let mut other = cluster.spawn(1, &line);
+    let waiting = manager.until("READY=1", || {
+        if other.status().is_some() {
+            other = cluster.spawn(1, &line);
+        }
+    });
+    assert!(waiting.contains("STATUS=waiting: "), "{waiting}");
+    assert!(!waiting.contains("WATCHDOG"), "{waiting}");
+    let given_up = manager.until("STATUS=waiting: ", || ());
+    assert!(!given_up.contains("STOPPING"), "{given_up}");
+}
+
+#[test]
+fn unit_lets_only_a_joined_node_wait_for_its_disk() {
+    let unit = include_str!("../../../../deploy/kvd.service");
+    let start = unit
+        .lines()
+        .find(|it| it.starts_with("ExecStart="))
+        .unwrap();
+    let (_, flags) = start.split_once("kvd.toml").unwrap();
+    let cluster = SelfStarted::alone();
+    let node = cluster.spawn(1, &format!("exec kvd run {flags}"));
+    node.wait_for_note("serving");
 }

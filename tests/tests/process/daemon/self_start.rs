@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 const ALL: &[usize] = &[1, 2, 3];
 
-fn founded() -> SelfStarted {
+pub(super) fn founded() -> SelfStarted {
     let mut cluster = SelfStarted::with_secret();
     cluster.start(ALL);
     cluster.wait_whole();
@@ -68,7 +68,9 @@ fn empty_majority_waits_until_the_survivor_is_recovered() {
     cluster.start(&[1]);
     cluster.nodes[&2].wait_for_note("the cluster exists, but no leader answers");
     cluster.nodes.remove(&1);
-    cluster.run(1, "kvd recover apply n1 --confirm kvd").ok();
+    let report = cluster.run(1, "kvd recover apply n1 --confirm kvd").ok();
+    assert!(report.contains("they join by themselves"), "{report}");
+    assert!(!report.contains("did not answer"), "{report}");
     cluster.start(&[1]);
     cluster.wait_whole();
     assert_eq!(cluster.run(3, "kvctl get color").ok().trim(), "red");
@@ -198,9 +200,7 @@ fn volume_that_comes_after_a_founding_ends_an_idle_node_and_stays_whole() {
 }
 
 fn assert_late_volume_ends_the_node(work: &str) {
-    let mut cluster = SelfStarted::with_secret();
-    let alone = format!("n1={}", cluster.address(1));
-    cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
+    let mut cluster = SelfStarted::alone();
     cluster.start(&[1]);
     cluster.wait_whole();
     cluster.run(1, "kvctl set color red").ok();
@@ -237,9 +237,7 @@ fn leftovers_of_an_earlier_start_do_not_end_the_wait_for_a_disk() {
 
 #[test]
 fn own_certificate_is_valid_at_any_time_and_that_of_a_client_is_not() {
-    let mut cluster = SelfStarted::with_secret();
-    let alone = format!("n1={}", cluster.address(1));
-    cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
+    let mut cluster = SelfStarted::alone();
     cluster.start(&[1]);
     cluster.wait_whole();
     let listed = cluster.run(1, "kvctl cert list -o json").json();
@@ -259,9 +257,7 @@ fn own_certificate_is_valid_at_any_time_and_that_of_a_client_is_not() {
 #[test]
 fn directory_of_etcd_is_not_taken_for_an_empty_one() {
     for member in ["member/wal", "data/member/snap", "default.etcd/member/wal"] {
-        let mut cluster = SelfStarted::with_secret();
-        let alone = format!("n1={}", cluster.address(1));
-        cluster.settings.insert("KVD_CLUSTER_MEMBERS", alone);
+        let mut cluster = SelfStarted::alone();
         let before = cluster
             .run(1, &format!("mkdir -p n1/{member}; find n1"))
             .ok();
@@ -324,6 +320,9 @@ fn wrong_settings_are_named_before_anything_is_written() {
             "kvd run --cluster-certs-dir certs",
             "excludes cluster.secret_file",
         ),
+        ("kvd run --cluster-members n1=http://a:1", "is a URL"),
+        ("kvd run --cluster-members 'a:1 b:1'", "has a space"),
+        ("kvd run --cluster-members n1=0.0.0.0:1", "names no host"),
         ("echo short >secret; kvd run", "32 random characters"),
         ("chmod 644 secret; kvd run", "mode 0644"),
     ] {

@@ -117,7 +117,12 @@ async fn sign_with_secret(
     let client = session.client();
     let cluster = ClusterId(client.connect().await?.cluster);
     client.close().await;
-    let secret = SharedSecret::load(file, Access::Group, cluster).map_err(Fault::usage)?;
+    // The node has this file too, and its setting says what the volume can do.
+    let access = match std::env::var("KVD_NODE_ACCESS").as_deref() {
+        Ok("any") => Access::Any,
+        _ => Access::Group,
+    };
+    let secret = SharedSecret::load(file, access, cluster).map_err(Fault::usage)?;
     let [certificate, _] = files_of(args);
     let mut issued = sign(args, secret.signer(), certificate)?;
     issued.certificate_pem += &secret.ca_pem();

@@ -23,6 +23,7 @@ impl Driver {
             Note::Version(version) => self.version = version,
             Note::Line(line) => replica.line = line,
             Note::OtherLine(alarm) => replica.other_line = alarm,
+            Note::OtherCluster(alarm) => replica.other_cluster = alarm,
             Note::SecondHistory(why) => self.halt(why),
             Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
             Note::BackupFailure(why) => self.backup_failure = why,

@@ -75,7 +75,7 @@ impl Members {
         Ok(plan)
     }
 
-    fn check_may_change(&self, replica: &Replica) -> Result<(), Refusal> {
+    pub(super) fn check_may_change(&self, replica: &Replica) -> Result<(), Refusal> {
         if !replica.is_leader() {
             let leader = replica.leader.and_then(|id| replica.member(id));
             return Err(Refusal::NotLeader { leader });
@@ -111,7 +111,7 @@ impl Members {
     }
 }
 
-fn refused(refusal: &MemberRefusal) -> Refusal {
+pub(super) fn refused(refusal: &MemberRefusal) -> Refusal {
     Refusal::MembersRefused {
         why: refusal.to_string(),
     }

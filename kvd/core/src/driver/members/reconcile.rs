@@ -35,9 +35,9 @@ impl Members {
             };
             return self.propose_update(update, replica).is_ok();
         }
-        let joining = self.joining(replica);
-        if !joining.is_empty() {
-            return propose_change(&joining, replica).is_ok();
+        let learners = self.due_learners(replica);
+        if !learners.is_empty() {
+            return propose_change(&learners, replica).is_ok();
         }
         if has_learners(replica) {
             return self.promote_learners(replica);
@@ -46,18 +46,22 @@ impl Members {
         false
     }
 
-    /// Members that an earlier leader put into the table, but not into the configuration.
-    fn joining(&self, replica: &Replica) -> Vec<MemberChange> {
+    /// The learners that the table has added or removed, and the configuration has not.
+    fn due_learners(&self, replica: &Replica) -> Vec<MemberChange> {
         // A request in progress adds its own members.
         if self.job.is_some() {
             return Vec::new();
         }
         let configuration = replica.node.configuration();
-        let joining = replica.store.members().present().filter(|(id, record)| {
+        let table = replica.store.members();
+        let joining = table.present().filter(|(id, record)| {
             record.state == MemberState::Joining && !configuration.contains(NodeId(*id))
         });
+        let removed = configuration.learners.iter();
+        let removed = removed.filter(|id| table.is_removed(id.0));
         joining
             .map(|(id, _)| MemberChange::AddLearner(NodeId(id)))
+            .chain(removed.map(|id| MemberChange::Remove(*id)))
             .collect()
     }
 

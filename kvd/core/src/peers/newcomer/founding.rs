@@ -1,5 +1,6 @@
 //! Founds a cluster, when all listed nodes are known to be empty.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use kvd_api::protocol::MemberAddress;
@@ -13,7 +14,7 @@ const LISTENING_MIN: Duration = Duration::from_secs(3);
 impl Newcomer {
     pub(super) fn found(&mut self, round: &Round, listened: Duration) -> Result<Step, Wait> {
         let founders = self.founders(round)?;
-        if listened < LISTENING_MIN {
+        if listened < LISTENING_MIN && !self.is_alone_on_loopback() {
             return Err(Wait::Founding);
         }
         let drafted = self.draft.map(|it| it.cluster);
@@ -35,6 +36,16 @@ impl Newcomer {
             is_refused: false,
         });
         Ok(Step::Found(plan))
+    }
+
+    /// Whether it is the only member, at an address at which no other machine can look for it.
+    fn is_alone_on_loopback(&self) -> bool {
+        let address = &self.own().address;
+        let is_loopback = match address.parse::<SocketAddr>() {
+            Ok(address) => address.ip().is_loopback(),
+            Err(_) => address.starts_with("localhost:"),
+        };
+        is_loopback && self.settings.listed.len() == 1
     }
 
     /// The replies of the listed nodes, if they all answer, and nobody else does or might.

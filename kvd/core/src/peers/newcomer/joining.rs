@@ -1,4 +1,4 @@
-//! Gets a place in a cluster that exists, always under a new id.
+//! Gets a place in a cluster that exists, always under an id that no other directory has.
 
 use kvd_api::protocol::MemberAddress;
 
@@ -24,6 +24,9 @@ impl Newcomer {
             .is_some_and(|it| it.cluster == view.cluster && lists(it.id))
         {
             return Ok(Step::Run);
+        }
+        if let Some(id) = self.granted.filter(|id| lists(*id)) {
+            self.settings.own.id = id;
         }
         if lists(self.own().id) {
             return Ok(Step::Join(view.clone()));

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the encoding.
 const INQUIRY_VERSION: u8 = 1;
+/// Version of a reply that is followed by a granted id. No other reply has it.
+const GRANT_VERSION: u8 = 2;
 
 /// The question of a newcomer. Without an application it changes nothing.
 pub type Inquiry = Option<Application>;
@@ -98,4 +100,21 @@ pub fn encode(message: &impl Serialize) -> Bytes {
 /// Decodes an [`Inquiry`] or a [`Reply`].
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     codec::decode(INQUIRY_VERSION, bytes)
+}
+
+/// Encodes a reply. `granted` is the id of a member that the cluster has bound to the asker.
+pub fn encode_reply(reply: &Reply, granted: Option<u64>) -> Bytes {
+    match granted {
+        Some(id) => codec::encode(GRANT_VERSION, &(reply, id)).into(),
+        None => encode(reply),
+    }
+}
+
+/// Decodes what [`encode_reply`] has made.
+pub fn decode_reply(bytes: &[u8]) -> Result<(Reply, Option<u64>), DecodeError> {
+    if bytes.first() == Some(&INQUIRY_VERSION) {
+        return Ok((decode(bytes)?, None));
+    }
+    let (reply, id) = codec::decode(GRANT_VERSION, bytes)?;
+    Ok((reply, Some(id)))
 }

@@ -1,6 +1,6 @@
 //! The content of the identity file, in all versions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_api::{DecodeError, codec};
@@ -14,13 +14,15 @@ use crate::peers::lineage::{Incarnation, Known, Lineage, Starts};
 const RECORD_VERSION: u8 = 3;
 /// Starts that are kept even if the file has little room.
 const STARTS_KEPT_MIN: usize = 16;
+/// Former members that are kept.
+const REMOVED_KEPT: usize = 128;
 
 /// The last members that this node knew.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct KnownMembers {
     pub(super) members: Vec<MemberAddress>,
-    /// Ids of former members.
-    pub(super) removed: BTreeSet<u64>,
+    /// Ids of former members, the latest last. Older releases keep them in the order of the ids.
+    pub(super) removed: Vec<u64>,
 }
 
 /// The content of the file.
@@ -60,6 +62,15 @@ struct FirstRecord {
     seen: BTreeMap<u64, (u64, u64)>,
 }
 
+impl KnownMembers {
+    /// The same without the oldest former members.
+    pub(super) fn bounded(mut self) -> KnownMembers {
+        let surplus = self.removed.len().saturating_sub(REMOVED_KEPT);
+        self.removed.drain(..surplus);
+        self
+    }
+}
+
 impl SecondRecord {
     /// Converts to the present version. A directory of an older release proves its last start. If
     /// it was ever started, it belongs to a founded cluster.
@@ -94,6 +105,8 @@ impl SecondRecord {
 /// Encodes a record. If the members leave too little room for all starts, the oldest starts are
 /// dropped.
 pub(super) fn encode(record: &mut Record) -> Vec<u8> {
+    // An older release may have filled the file with former members.
+    record.known = record.known.take().map(KnownMembers::bounded);
     loop {
         let content = codec::encode(RECORD_VERSION, record);
         let kept = record.lineage.starts.kept();
@@ -149,7 +162,7 @@ mod tests {
     fn members() -> KnownMembers {
         KnownMembers {
             members: first().members,
-            removed: BTreeSet::from([8]),
+            removed: vec![8],
         }
     }
 

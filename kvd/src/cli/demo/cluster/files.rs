@@ -121,7 +121,13 @@ fn join_from_file(bundle: &Bundle, dir: &Path, ports: Ports) -> Result<(), Failu
     let mut terms = JoinTerms::default();
     terms.etcd = Some(ports.etcd()?);
     bundle.write_file_with(&dir.with_extension("kvd"), &terms)?;
-    join_with(bundle, &terms, Home::Fixed(dir), None)?;
+    join_with(
+        bundle,
+        &terms,
+        Home::Fixed(dir),
+        None,
+        raft_net::Access::Owner,
+    )?;
     Ok(())
 }
 

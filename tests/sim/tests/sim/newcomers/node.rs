@@ -9,6 +9,9 @@ use kvd::log_worker::LogWorker;
 use kvd::recover::{RecoverOptions, core_entries, recover};
 use kvd::wire::peer::PeerMessage;
 use kvd_api::protocol::{MemberAddress, Response};
+use kvd_core::peers::lineage::Line;
+use kvd_core::peers::wire::standing::Standing;
+use kvd_core::storage::content::Content;
 use raft_core::{Config, Configuration, NodeId};
 use raft_log::fs::SimFs;
 use raft_log::{Binding, Options, Reader, Wal};
@@ -36,6 +39,10 @@ pub(super) struct Node {
 
 pub(super) fn owner(disk: &SimFs) -> Option<Owner> {
     identity::look(disk, Path::new(DATA)).ok()
+}
+
+pub(super) fn content(disk: &SimFs) -> Content {
+    Content::of(disk, Path::new(DATA)).expect(SOUND)
 }
 
 pub(super) fn make_draft(
@@ -136,6 +143,26 @@ impl Node {
                 from: NodeId(from),
                 message,
             });
+        }
+    }
+
+    /// Whether the endpoint would make a link to this node.
+    pub(super) fn accepts(&self, other: &Node) -> bool {
+        let id = other.file.node();
+        let is_peer = self.file.known_members().iter().any(|it| it.id == id)
+            || self.driver.newer_members().any(|(it, _)| it == id);
+        self.file.cluster() == other.file.cluster()
+            && is_peer
+            && !self.file.removed_members().contains(&id)
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        let lineage = self.admission.lineage();
+        Standing {
+            line: lineage.founded.then(|| Line::of(&lineage.known)),
+            commit: self.driver.node().commit_index().0,
+            members: self.driver.members(),
+            ..Standing::default()
         }
     }
 

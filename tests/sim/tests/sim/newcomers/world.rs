@@ -10,28 +10,39 @@ use kvd::wire::peer::{PEER_VERSION, PeerMessage};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{MemberAddress, Request, RequestFrame};
 use kvd_core::peers::newcomer::{DRAFT_PATIENCE, Newcomer, Round, Settings, Step};
-use kvd_core::peers::wire::inquiry::{Inquiry, Reply};
+use kvd_core::storage::content::Content;
 use raft_core::{NodeId, Term};
 use raft_log::fs::SimFs;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::node::{Node, make_draft, owner};
+use super::faults::has_data;
+use super::node::{Node, content, make_draft, owner};
+use super::questions::address;
 
-/// Three founders, a later node, and a twin at another address.
-pub(super) const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n2"];
+/// Three founders, two later nodes, and a twin.
+pub(super) const NAMES: [&str; 6] = ["n1", "n2", "n3", "n4", "n5", "n2"];
+pub(super) const TWIN: usize = 5;
 pub(super) const LISTED: usize = 3;
 const FAULTY_TICKS: u64 = 3_000;
-const HEALING_TICKS: u64 = 6_000;
+pub(super) const HEALING_TICKS: u64 = 6_000;
 
 pub(super) struct Machine {
     pub(super) disk: SimFs,
     pub(super) copy: Option<SimFs>,
+    /// The volume with the data, and when it is mounted over `disk`.
+    pub(super) volume: Option<(SimFs, u64)>,
     pub(super) is_restored: bool,
+    /// An empty node has run in place of this directory, and may have replaced it.
+    pub(super) was_absent: bool,
     pub(super) slow_until: u64,
-    back_at: u64,
-    newcomer: Option<(Newcomer, Round)>,
-    node: Option<Node>,
+    /// Until then a newcomer dies before it has made the directory of a later member.
+    pub(super) loops_until: u64,
+    pub(super) back_at: u64,
+    /// What the newcomer has last found or made on the disk.
+    content: Content,
+    pub(super) newcomer: Option<(Newcomer, Round)>,
+    pub(super) node: Option<Node>,
 }
 
 pub(super) struct World {
@@ -41,18 +52,16 @@ pub(super) struct World {
     /// Until when two machines are apart; the lower one first.
     pub(super) cuts: BTreeMap<[usize; 2], u64>,
     pub(super) cluster: Option<u32>,
+    /// The twin has the address of its namesake, which its own resolver leads to itself.
+    pub(super) twin_has_same_address: bool,
     /// The id of the sender and its messages, by sender and receiver.
     links: BTreeMap<[usize; 2], (u64, VecDeque<PeerMessage>)>,
     /// Acknowledged keys, and the term of the node that answered.
-    written: Vec<(u64, Term)>,
+    pub(super) written: Vec<(u64, Term)>,
     /// The term of the newest leader, and its sets of voters.
     led: (Term, Vec<BTreeSet<NodeId>>),
     removed: BTreeSet<u64>,
     counts: BTreeMap<&'static str, usize>,
-}
-
-fn address(at: usize) -> String {
-    format!("m{at}:7400")
 }
 
 impl World {
@@ -61,13 +70,18 @@ impl World {
         let machines = NAMES.map(|_| Machine {
             disk: SimFs::new(rng.random()),
             copy: None,
+            volume: None,
             is_restored: false,
+            was_absent: false,
             slow_until: 0,
+            loops_until: 0,
+            content: Content::Empty,
             back_at: rng.random_range(0..300),
             newcomer: None,
             node: None,
         });
         World {
+            twin_has_same_address: rng.random(),
             rng,
             now: 0,
             machines: machines.into(),
@@ -93,7 +107,7 @@ impl World {
             self.tick();
         }
         // The last faults end, and empty nodes have the time to make a mistake.
-        (0..1_000).for_each(|_| self.tick());
+        (0..1_200).for_each(|_| self.tick());
         while !self.is_whole() && self.has_quorum() {
             assert!(
                 self.now < FAULTY_TICKS + HEALING_TICKS,
@@ -110,6 +124,9 @@ impl World {
             },
             1,
         );
+        if self.is_whole() {
+            self.return_among_strangers();
+        }
         self.count("writes", self.written.len());
         self.count("replaced", self.removed.len());
         self.counts
@@ -125,12 +142,13 @@ impl World {
         self.check_links();
     }
 
-    fn tick(&mut self) {
+    pub(super) fn tick(&mut self) {
         self.now += 1;
         if self.now.is_multiple_of(10) {
             self.check_links();
         }
         for at in 0..NAMES.len() {
+            self.mount(at);
             match &self.machines[at] {
                 it if it.node.is_some() => self.tick_node(at),
                 it if it.newcomer.is_some() => self.tick_newcomer(at),
@@ -141,25 +159,27 @@ impl World {
     }
 
     fn start(&mut self, at: usize) {
+        let own_address = self.address_of(at);
         let machine = &mut self.machines[at];
-        match owner(&machine.disk).map(|it| it.draft()) {
-            Some(None) => machine.node = Some(Node::start(&machine.disk, self.rng.random())),
-            draft => {
+        machine.content = content(&machine.disk);
+        match machine.content {
+            Content::Data => machine.node = Some(Node::start(&machine.disk, self.rng.random())),
+            Content::Empty | Content::Draft(_) => {
                 let settings = Settings {
                     cluster_name: "sim".into(),
                     cluster: None,
                     own: MemberAddress {
                         name: NAMES[at].into(),
                         id: self.rng.random(),
-                        address: address(at),
+                        address: own_address,
                     },
                     listed: (0..LISTED)
                         .map(|it| (NAMES[it].into(), address(it)))
                         .collect(),
                     service: None,
                 };
-                machine.newcomer =
-                    Some((Newcomer::new(settings, draft.flatten()), Round::default()));
+                let draft = owner(&machine.disk).and_then(|it| it.draft());
+                machine.newcomer = Some((Newcomer::new(settings, draft), Round::default()));
             }
         }
     }
@@ -184,22 +204,13 @@ impl World {
             .insert(next, vec![reply.ok_or_else(|| "timed out".into())]);
     }
 
-    fn ask(&mut self, from: usize, to: &str, inquiry: Inquiry) -> Option<Reply> {
-        let to = (0..NAMES.len()).find(|it| address(*it) == to && self.reaches(from, *it))?;
-        let Machine { node, newcomer, .. } = &mut self.machines[to];
-        match node {
-            Some(node) => Some(
-                node.driver
-                    .answer_newcomer(inquiry, node.admission.lineage().founded),
-            ),
-            None => Some(newcomer.as_ref()?.0.reply()),
-        }
-    }
-
     fn decide(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         if self.now < machine.slow_until {
             return;
+        }
+        if content(&machine.disk) != machine.content {
+            return self.stop(at, self.now);
         }
         let (newcomer, round) = machine.newcomer.as_mut().expect("it runs");
         let round = Round {
@@ -210,6 +221,11 @@ impl World {
         let Ok(step) = newcomer.decide(&round) else {
             return;
         };
+        if matches!(step, Step::Join(_)) && self.now < machine.loops_until {
+            self.count("looped", 1);
+            return self.stop(at, self.now);
+        }
+        assert!(!has_data(&machine.disk), "a directory with data is erased");
         let (own, seed) = (newcomer.own(), self.rng.random());
         let starts = !matches!(step, Step::Found(_));
         machine.is_restored &= step == Step::Run;
@@ -221,6 +237,7 @@ impl World {
             }
             Step::Run => {}
         }
+        machine.content = content(&machine.disk);
         if starts {
             (machine.newcomer, machine.node) = (None, Some(Node::start(&machine.disk, seed)));
         }
@@ -231,10 +248,14 @@ impl World {
     }
 
     fn tick_node(&mut self, at: usize) {
+        self.ask_around(at);
+        // The address of such a twin leads the leader to its namesake, which may replace it.
+        let is_displaced = at == TWIN && self.twin_has_same_address;
         let Machine {
             node,
             slow_until,
             is_restored,
+            was_absent,
             ..
         } = &mut self.machines[at];
         let node = node.as_mut().expect("it runs");
@@ -268,7 +289,7 @@ impl World {
             node.file.lineage().refused.is_some() || self.removed.contains(&node.file.node());
         let has_given_up = Duration::from_millis(node.driver.ticks() * TICK_MS) > DRAFT_PATIENCE;
         assert!(
-            !is_out || !is_founded || *is_restored,
+            !is_out || !is_founded || *is_restored || *was_absent || is_displaced,
             "a sound member was replaced or refused"
         );
         if is_founded {
@@ -324,17 +345,13 @@ impl World {
         })
     }
 
-    fn reaches(&self, one: usize, other: usize) -> bool {
+    pub(super) fn reaches(&self, one: usize, other: usize) -> bool {
         self.cuts
             .get(&[one.min(other), one.max(other)])
             .is_none_or(|until| *until <= self.now)
     }
 
     fn check_links(&mut self) {
-        let accepts = |one: &Node, other: &Node| {
-            one.file.cluster() == other.file.cluster()
-                && !one.file.removed_members().contains(&other.file.node())
-        };
         for [from, to] in
             (0..NAMES.len()).flat_map(|from| (0..NAMES.len()).map(move |to| [from, to]))
         {
@@ -343,7 +360,7 @@ impl World {
                 .as_ref()
                 .zip(self.machines[to].node.as_ref());
             let pair = pair.filter(|(one, other)| {
-                from != to && self.reaches(from, to) && accepts(one, other) && accepts(other, one)
+                from != to && self.reaches(from, to) && one.accepts(other) && other.accepts(one)
             });
             let hello = pair.map(|(it, _)| (it.file.node(), it.file.lineage().starts.newest()));
             match (hello, &mut self.machines[to].node) {
@@ -364,7 +381,7 @@ impl World {
         }
     }
 
-    fn write(&mut self) {
+    pub(super) fn write(&mut self) {
         let Some(node) = &mut self.machines[self.rng.random_range(0..NAMES.len())].node else {
             return;
         };
@@ -394,10 +411,16 @@ impl World {
             .iter()
             .filter(|it| !it.is_restored)
             .flat_map(|it| &it.node)
+            .filter(|it| !self.removed.contains(&it.file.node()))
     }
 
     /// Whether each name has a voter with all acknowledged writes.
     fn is_whole(&self) -> bool {
+        self.level_voters() == NAMES.len() - 1
+    }
+
+    /// The number of running voters that have all acknowledged writes.
+    pub(super) fn level_voters(&self) -> usize {
         let is_level = |it: &&Node| {
             self.led
                 .1
@@ -405,7 +428,7 @@ impl World {
                 .any(|voters| voters.contains(&NodeId(it.file.node())))
                 && self.missing(it, Term(u64::MAX)).is_none()
         };
-        self.sound_nodes().filter(is_level).count() == NAMES.len() - 1
+        self.sound_nodes().filter(is_level).count()
     }
 
     /// Whether the longest log of the latest term has a majority of its voters left.
@@ -428,7 +451,7 @@ impl World {
         self.cluster.is_none() || self.sound_nodes().max_by_key(last).is_some_and(can_elect)
     }
 
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let line = |it: &Machine| match &it.node {
             Some(node) => node.driver.node().status().to_string(),
             None => format!("{:?}", it.newcomer.as_ref().map(|it| &it.0)),
