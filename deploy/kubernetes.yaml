@@ -103,7 +103,7 @@ spec:
             - {name: quic, containerPort: 7400, protocol: UDP}
             - {name: https, containerPort: 7480}
             - {name: etcd, containerPort: 2379}
-          # An empty node waits without HTTP for as long as it must, and a restart would not help it.
+          # A node replays its log without HTTP for as long as it must, and a restart would not help it.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}
             periodSeconds: 2

@@ -102,11 +102,9 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
         Command::Run {
             node,
             wait_for_data,
-            wait_for_joined_data,
         } => {
             let (sources, loaded) = load(&node, logging)?;
-            let if_joined = wait_for_joined_data.filter(|_| loaded.config.self_start.is_none());
-            let wait_for_data = wait_for_data.or(if_joined).unwrap_or_default();
+            let wait_for_data = wait_for_data.unwrap_or_default();
             let ended = service::run(sources, loaded, wait_for_data, logging, allocator);
             return ended.map_err(node_files::name_owner);
         }

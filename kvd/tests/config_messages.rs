@@ -427,5 +427,5 @@ fn etcd_settings_that_cannot_work_are_refused() {
 #[test]
 fn a_port_alone_stands_for_all_addresses() {
     let loaded = load(&format!("{MINIMAL}[http]\nlisten = \":7480\"\n"));
-    assert_eq!(loaded.config.http.listen, "0.0.0.0:7480".parse().ok());
+    assert_eq!(loaded.config.http.listen, "[::]:7480".parse().ok());
 }

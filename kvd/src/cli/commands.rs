@@ -20,9 +20,6 @@ pub(crate) enum Command {
         /// Wait this long for a disk, if the data directory is empty or missing.
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         wait_for_data: Option<Duration>,
-        /// The same, but only if the node has joined with a bundle.
-        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-        wait_for_joined_data: Option<Duration>,
     },
     /// Run a whole cluster in this process, with a shell.
     Demo {

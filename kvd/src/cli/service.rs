@@ -87,11 +87,7 @@ pub(crate) fn run(
         logging,
         allocator,
     };
-    let ended = if !runtime.block_on(wait_for_mount(
-        &config.node.data,
-        wait_for_data,
-        &mut signals,
-    )) {
+    let ended = if !runtime.block_on(wait_for_mount(&config, wait_for_data, &mut signals)) {
         Ok(Ended::Stopped)
     } else if config.self_start.is_some() {
         run.without_bundle(&sources, &config, &mut signals)
@@ -230,15 +226,21 @@ fn draft_in(data: &Path) -> Option<Draft> {
 
 /// Waits at most `patience` while the data directory is missing or empty, as it is before its disk
 /// is mounted. Returns false if a signal ended the wait. The start reports all other problems.
-async fn wait_for_mount(data: &Path, patience: Duration, signals: &mut Signals) -> bool {
+async fn wait_for_mount(config: &Config, patience: Duration, signals: &mut Signals) -> bool {
+    let data = &config.node.data;
     // An earlier start without the disk may have left these.
     let is_leftover = |entry: DirEntry| [LOCK, STAGING].iter().any(|it| entry.file_name() == *it);
     let is_absent = || match std::fs::read_dir(data) {
         Ok(mut entries) => entries.all(|entry| entry.is_ok_and(is_leftover)),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     };
+    // Only a person can tell a first start from a late disk.
+    let advice = match config.self_start {
+        Some(_) => " If this node is new, create any file there, such as `new`.",
+        None => "",
+    };
     let status = format!(
-        "waiting: {} is empty or missing; is its disk mounted?",
+        "waiting: {} is empty or missing; is its disk mounted?{advice}",
         data.display()
     );
     let begun = Instant::now();

@@ -1,11 +1,10 @@
 //! Fits the defaults of some settings to this machine.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use super::check::understand;
 use super::layer::{Settings, set_default};
-use super::self_start::host_name;
 
 /// The log needs five segments: its tail, a spare, and three that stay free. Below this size, those
 /// of the usual default would take a third of the volume or more.
@@ -23,7 +22,7 @@ pub(super) fn fit_defaults(settings: &mut Settings, base: Option<&Path>) {
             set_default(settings, path, SMALL_SEGMENT.to_owned());
         }
     }
-    if let Some(port) = config.self_start.and_then(|it| own_port(&it.address)) {
+    if let Some(port) = config.self_start.and_then(|it| loopback_port(&it.address)) {
         set_default(settings, "node.listen", format!("0.0.0.0:{port}"));
     }
 }
@@ -38,13 +37,11 @@ fn volume_bytes(dir: &Path) -> Option<u64> {
     Some(found.f_blocks.saturating_mul(found.f_frsize)).filter(|bytes| *bytes > 0)
 }
 
-/// The port of a node's address, if that is an address of this machine. Any other may be
-/// translated, and its port says nothing about the port here.
-fn own_port(address: &str) -> Option<u16> {
-    let (host, port) = address.rsplit_once(':')?;
-    let is_here = match address.parse::<SocketAddr>() {
-        Ok(address) => UdpSocket::bind((address.ip(), 0)).is_ok(),
-        Err(_) => host == "localhost" || host == host_name(),
-    };
-    port.parse().ok().filter(|_| is_here)
+/// The port of a loopback address. Any other address may be translated, and then its port says
+/// nothing about the port here.
+fn loopback_port(address: &str) -> Option<u16> {
+    match address.parse::<SocketAddr>() {
+        Ok(address) => address.ip().is_loopback().then_some(address.port()),
+        Err(_) => address.strip_prefix("localhost:")?.parse().ok(),
+    }
 }

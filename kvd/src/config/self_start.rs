@@ -66,7 +66,9 @@ pub(super) fn add_defaults(settings: &mut Settings, file: Option<&Path>) {
     let mut set = |key, text| layer::set_default(settings, key, text);
     set("cluster.id", ClusterId::NONE.to_string());
     set("cluster.name", "kvd".to_owned());
-    set("node.name", layer::name_of_host(&host_name()));
+    let system = rustix::system::uname();
+    let host = system.nodename().to_string_lossy();
+    set("node.name", layer::name_of_host(&host));
     let is_in_home =
         |file: &&Path| file.ends_with(node_dir::CONFIG) && **file != Places::system().config;
     if let Some(home) = file.filter(is_in_home).and_then(Path::parent) {
@@ -81,9 +83,4 @@ pub(super) fn add_defaults(settings: &mut Settings, file: Option<&Path>) {
             set(key, path.display().to_string());
         }
     }
-}
-
-pub(super) fn host_name() -> String {
-    let system = rustix::system::uname();
-    system.nodename().to_string_lossy().into_owned()
 }

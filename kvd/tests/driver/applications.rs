@@ -3,13 +3,14 @@
 use kvd::kv::members::MemberState;
 use kvd::wire::client::{MemberAddress, MemberRequest};
 use kvd_api::etcd::EtcdChange;
+use kvd_api::feature::Feature;
 use kvd_api::rights::RightsChange;
 use kvd_core::driver::{Evidence, Note};
 use kvd_core::peers::wire::inquiry::{Application, Stage};
 
 use crate::driver::freeing::run_as_admin;
 use crate::driver::history::{cluster, set};
-use crate::driver::make::present_peer_up;
+use crate::driver::make::{peer_up_with, present_peer_up};
 use crate::driver::members::{address, ids};
 use crate::driver::world::{CLUSTER, ET, World};
 
@@ -54,11 +55,15 @@ fn with_held_entry() -> World {
     set(&mut world, "k", "v");
     let hold = run_as_admin(&mut world, EtcdChange::HoldLearner { member: 4 });
     world.written(hold);
-    let entry = MemberAddress::named_after(&address(4).address, 4).unwrap();
+    add_entry(&mut world, 4);
+    world
+}
+
+fn add_entry(world: &mut World, id: u64) {
+    let entry = MemberAddress::named_after(&address(id).address, id).unwrap();
     let change = world.change(1, vec![MemberRequest::Add(entry)]);
     world.settle();
     world.changed(change);
-    world
 }
 
 fn bound_to(world: &World, newcomer: u64) -> Option<u64> {
@@ -136,4 +141,18 @@ fn entry_that_has_started_or_has_a_token_is_not_given_away() {
     assert!(world.written(token).succeeded);
     assert!(apply(&mut world, &newcomer, &found_at(4)).is_some());
     assert_eq!(bound_to(&world, 40), None);
+}
+
+#[test]
+fn binding_waits_for_an_older_node_but_not_for_another_entry() {
+    let mut world = cluster();
+    world.handle(1, peer_up_with(3, Feature::GUARD));
+    add_entry(&mut world, 4);
+    add_entry(&mut world, 5);
+    let newcomer = application(40, 4, None);
+    let refusal = apply(&mut world, &newcomer, &found_at(4)).unwrap();
+    assert!(refusal.contains("n3 may be older"), "{refusal}");
+    world.handle(1, present_peer_up(3));
+    assert_eq!(apply(&mut world, &newcomer, &found_at(4)), None);
+    assert_eq!(bound_to(&world, 40), Some(4));
 }

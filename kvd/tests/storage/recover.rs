@@ -73,7 +73,7 @@ fn new_node_begins_empty_with_the_founding_configuration() {
     assert_eq!(initial.commit, LogIndex(0));
     assert_eq!(recovered.cache.snapshot(), None);
     let text = recovered.opened.to_string();
-    assert_eq!(text, "entries 1..=0, term 0, no snapshot");
+    assert_eq!(text, "no entries, term 0, no snapshot");
     Node::new(Config::new(NodeId(1), 1), recovered.cache).expect("the core accepts it");
 }
 

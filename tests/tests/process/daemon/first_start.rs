@@ -51,3 +51,17 @@ fn members_may_stand_on_lines_of_their_own() {
         assert!(shown.contains("\"b:1\""), "{shown}");
     }
 }
+
+/// A port that depended on the addresses of the machine could differ from one start to the next.
+#[test]
+fn only_a_loopback_entry_gives_the_port() {
+    let cluster = SelfStarted::with_secret();
+    for (host, port) in [("localhost", 1), ("[::1]", 1), ("$(uname -n)", 7400)] {
+        let line = format!(
+            "unset KVD_NODE_LISTEN KVD_NODE_ADVERTISE
+            kvd config show --cluster-members \"n1={host}:1\""
+        );
+        let shown = cluster.run(1, &line).ok();
+        assert!(shown.contains(&format!("\"0.0.0.0:{port}\"")), "{shown}");
+    }
+}

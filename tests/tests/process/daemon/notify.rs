@@ -127,7 +127,7 @@ fn newcomer_neither_starts_the_watchdog_nor_says_that_it_stops() {
 }
 
 #[test]
-fn unit_lets_only_a_joined_node_wait_for_its_disk() {
+fn unit_lets_a_node_without_a_bundle_wait_for_its_disk_until_it_is_called_new() {
     let unit = include_str!("../../../../deploy/kvd.service");
     let start = unit
         .lines()
@@ -136,5 +136,7 @@ fn unit_lets_only_a_joined_node_wait_for_its_disk() {
     let (_, flags) = start.split_once("kvd.toml").unwrap();
     let cluster = SelfStarted::alone();
     let node = cluster.spawn(1, &format!("exec kvd run {flags}"));
+    node.wait_for_note("If this node is new, create any file there");
+    cluster.run(1, "mkdir -p n1/data; touch n1/data/new").ok();
     node.wait_for_note("serving");
 }

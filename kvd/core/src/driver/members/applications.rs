@@ -116,14 +116,14 @@ impl Members {
                 return self.change(MemberRequest::Add(new.clone()), &new, replica);
             };
             evidence.check_holds(entry)?;
-            return self.bind(entry.id, new, replica);
+            return self.bind(entry.id, new, &free, replica);
         };
         if application.replaces != Some(old.id) || replica.reaches(NodeId(old.id)) {
             return Err(busy(&format!("another node is the member {}", old.name)));
         }
         evidence.check_holds(&old)?;
         if free.contains(&old) {
-            self.bind(old.id, new, replica)
+            self.bind(old.id, new, &free, replica)
         } else if is_held(old.id, replica) {
             self.replace_held(old.id, new, replica)
         } else {
@@ -150,10 +150,19 @@ impl Members {
         Ok(())
     }
 
-    fn bind(&mut self, id: u64, new: MemberAddress, replica: &mut Replica) -> Result<(), Refusal> {
+    /// Gives the id of one of the `free` members to a newcomer.
+    fn bind(
+        &mut self,
+        id: u64,
+        new: MemberAddress,
+        free: &[MemberAddress],
+        replica: &mut Replica,
+    ) -> Result<(), Refusal> {
         if !replica.store.has_begun_version_8() {
-            // The member has no node that could announce a version, until the newcomer is that node.
-            replica.versions.note(NodeId(id), PEER_VERSION.into());
+            // They have no node that could announce a version, and no older one can take them.
+            for id in free.iter().map(|it| NodeId(it.id)) {
+                replica.versions.note(id, PEER_VERSION.into());
+            }
             replica.begin_version();
             let older = Vec::from_iter(replica.members_without(Feature::BINDING));
             return Err(match older.is_empty() {

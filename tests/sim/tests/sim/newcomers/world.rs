@@ -108,6 +108,10 @@ impl World {
         }
         // The last faults end, and empty nodes have the time to make a mistake.
         (0..1_200).for_each(|_| self.tick());
+        // It may have won a free name. As a leader, no newcomer would find it at its address.
+        if self.twin_has_same_address {
+            self.stop(TWIN, u64::MAX);
+        }
         while !self.is_whole() && self.has_quorum() {
             assert!(
                 self.now < FAULTY_TICKS + HEALING_TICKS,
