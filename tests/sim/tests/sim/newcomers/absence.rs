@@ -11,10 +11,7 @@ const VOTERS: usize = NAMES.len() - 1;
 impl World {
     /// To be called when the cluster is whole.
     pub(super) fn return_among_strangers(&mut self) {
-        self.run_until("all to run", |world| {
-            world.level_voters() == VOTERS
-                && world.machines.iter().filter(|it| it.node.is_some()).count() == VOTERS
-        });
+        self.run_until("all to run", |it| it.is_settled(VOTERS));
         let (mut voters, idle): (Vec<usize>, Vec<usize>) =
             (0..NAMES.len()).partition(|at| self.machines[*at].node.is_some());
         idle.into_iter().for_each(|at| self.stop(at, u64::MAX));
@@ -25,7 +22,7 @@ impl World {
         for &at in voters.iter().cycle().take(replacements) {
             if self.may_be_replaced(at) {
                 self.wipe(at, self.now);
-                self.run_until("a replacement", |it| it.level_voters() == VOTERS - 1);
+                self.run_until("a replacement", |it| it.is_settled(VOTERS - 1));
                 self.run_until_written();
             }
         }
@@ -36,6 +33,15 @@ impl World {
         self.machines[away].back_at = self.now;
         self.run_until_written();
         self.count("returned", 1);
+    }
+
+    /// Whether so many nodes run, and each knows all voters. Before that, a fault may cost the quorum.
+    fn is_settled(&self, running: usize) -> bool {
+        let nodes = Vec::from_iter(self.machines.iter().flat_map(|it| &it.node));
+        let mut configurations = nodes.iter().map(|it| it.driver.node().configuration());
+        nodes.len() == running
+            && self.level_voters() == running
+            && configurations.all(|it| !it.is_joint() && it.voters.len() == VOTERS)
     }
 
     /// Whether a newcomer on this machine would find the cluster, and the leader would find it.

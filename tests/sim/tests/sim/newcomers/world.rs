@@ -457,7 +457,11 @@ impl World {
 
     pub(super) fn describe(&self) -> String {
         let line = |it: &Machine| match &it.node {
-            Some(node) => node.driver.node().status().to_string(),
+            Some(node) => {
+                let core = node.driver.node();
+                let refused = node.file.lineage().refused;
+                format!("{}, {}, {refused:?}", core.status(), core.configuration())
+            }
             None => format!("{:?}", it.newcomer.as_ref().map(|it| &it.0)),
         };
         Vec::from_iter(self.machines.iter().map(line)).join("\n")
