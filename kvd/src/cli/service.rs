@@ -236,7 +236,7 @@ async fn wait_for_mount(config: &Config, patience: Duration, signals: &mut Signa
     };
     // Only a person can tell a first start from a late disk.
     let advice = match config.self_start {
-        Some(_) => " If this node is new, create any file there, such as `new`.",
+        Some(_) => " If it is, and this node is new, create the file `new` there.",
         None => "",
     };
     let status = format!(
@@ -253,7 +253,21 @@ async fn wait_for_mount(config: &Config, patience: Duration, signals: &mut Signa
             return false;
         }
     }
+    if config.self_start.is_some() && !patience.is_zero() {
+        remove_mark(&data.join("new"));
+    }
     true
+}
+
+/// Removes the empty file that has ended a wait. Below a volume that is mounted later, it would end
+/// every wait for that volume.
+fn remove_mark(file: &Path) {
+    let is_mark = |it: std::fs::Metadata| it.is_file() && it.len() == 0;
+    if file.symlink_metadata().is_ok_and(is_mark)
+        && let Err(error) = std::fs::remove_file(file)
+    {
+        tracing::warn!(file = %file.display(), %error, "not removed, so no start waits for a disk");
+    }
 }
 
 /// Waits a moment, and tells the service manager why. Returns false if a signal ended the wait.

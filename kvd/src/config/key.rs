@@ -176,7 +176,7 @@ pub static KEYS: [Key; 51] = [
         "listen",
         Kind::Listen,
         "0.0.0.0:7400",
-        "UDP, for peers and clients; 0.0.0.0 and [::] mean all IPv4 and IPv6 addresses",
+        "UDP, for peers and clients; 0.0.0.0 and [::] mean all IPv4 and IPv6 addresses; a loopback entry in members gives the default port",
     ),
     key(
         "node",

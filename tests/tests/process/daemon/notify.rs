@@ -136,7 +136,9 @@ fn unit_lets_a_node_without_a_bundle_wait_for_its_disk_until_it_is_called_new() 
     let (_, flags) = start.split_once("kvd.toml").unwrap();
     let cluster = SelfStarted::alone();
     let node = cluster.spawn(1, &format!("exec kvd run {flags}"));
-    node.wait_for_note("If this node is new, create any file there");
+    node.wait_for_note("create the file `new` there");
     cluster.run(1, "mkdir -p n1/data; touch n1/data/new").ok();
     node.wait_for_note("serving");
+    // Under a volume that is mounted later, it would end every wait.
+    assert!(!cluster.file("n1/data/new").exists());
 }
