@@ -13,8 +13,6 @@ use super::farewell::{Farewell, Presence};
 
 /// The most connections that are still taken when the port closes. Each needs a file descriptor.
 const LAST_MAX: usize = 64;
-/// Connections that may wait to be accepted. All clients of a node that has failed come at once.
-const BACKLOG: u32 = 4096;
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
 pub(super) struct Entrance {
@@ -89,21 +87,22 @@ impl Entrance {
 }
 
 /// Opens a TCP port. `[::]` means all addresses of both families, as far as the system has them.
-pub(super) fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
-    match bind_exactly(listen) {
+/// `backlog` connections may wait to be accepted.
+pub(super) fn bind(listen: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
+    match bind_exactly(listen, backlog) {
         Err(error)
             if listen.is_ipv6()
                 && listen.ip().is_unspecified()
                 && error.kind() != io::ErrorKind::AddrInUse =>
         {
             tracing::debug!(%error, "no IPv6 on this machine");
-            bind_exactly((Ipv4Addr::UNSPECIFIED, listen.port()).into())
+            bind_exactly((Ipv4Addr::UNSPECIFIED, listen.port()).into(), backlog)
         }
         bound => bound,
     }
 }
 
-fn bind_exactly(listen: SocketAddr) -> io::Result<TcpListener> {
+fn bind_exactly(listen: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
     let socket = match listen {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
@@ -115,7 +114,7 @@ fn bind_exactly(listen: SocketAddr) -> io::Result<TcpListener> {
     // Connections of the last run may still linger.
     socket.set_reuseaddr(true)?;
     socket.bind(listen)?;
-    socket.listen(BACKLOG)
+    socket.listen(backlog)
 }
 
 /// A socket for both families reports IPv4 addresses in IPv6 form.

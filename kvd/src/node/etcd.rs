@@ -26,6 +26,9 @@ use super::farewell::Farewell;
 use crate::config::EtcdConfig;
 use crate::exit::Failure;
 
+/// Connections that may wait to be accepted. All clients of a node that has failed come at once.
+const BACKLOG: u32 = 4096;
+
 /// What the listener serves.
 pub(super) struct Service {
     pub(super) config: EtcdConfig,
@@ -88,7 +91,7 @@ impl Port {
         let files = ForeignFiles::load(config, service.access, gate.foreign.clone())?;
         let what = format!("etcd listener {}", config.listen);
         let account = service.backend.asker.connector.account().clone();
-        let entrance = bind(config.listen)
+        let entrance = bind(config.listen, BACKLOG)
             .and_then(|it| Entrance::new(it, account.clone(), service.farewell.clone()));
         let entrance = entrance.map_err(|it| Failure::start(&what, &it))?;
         let address = entrance.address;

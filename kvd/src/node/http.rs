@@ -69,17 +69,19 @@ pub(super) use self::connections::{UsualPlaces, WatcherPlaces, share_descriptors
 pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
+use super::asker::Asker;
+use super::clients::connection::Connection;
 use super::entrance::{Entrance, bind};
 use super::farewell::Farewell;
 use super::gate::Gate;
-
-use super::asker::Asker;
-use super::clients::connection::Connection;
 use super::logins::Logins;
 use super::observe::metrics::{Format, Metrics};
 use super::observe::recent::Recent;
 use crate::config::ClusterConfig;
 use crate::exit::Failure;
+
+/// Connections that may wait to be accepted. A request waits for all idle ones ahead of it.
+const BACKLOG: u32 = 128;
 
 /// How long a request may wait for a quorum.
 const TIMEOUT_MS: u32 = 5_000;
@@ -144,7 +146,7 @@ pub(super) async fn serve(
 ) -> Result<SocketAddr, Failure> {
     let account = site.asker.connector.account().clone();
     let entrance = open
-        .map_or_else(|| bind(listen), tokio::net::TcpListener::from_std)
+        .map_or_else(|| bind(listen, BACKLOG), tokio::net::TcpListener::from_std)
         .and_then(|listener| Entrance::new(listener, account, site.farewell.clone()))
         .map_err(|error| not_opened(listen, &error))?;
     let address = entrance.address;

@@ -11,8 +11,8 @@ use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use super::not_opened;
 use super::secure::PROTOCOLS;
+use super::{BACKLOG, not_opened};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::node::entrance::bind;
@@ -36,7 +36,7 @@ impl WaitingPort {
     /// Opens the port, with TLS unless it is on loopback. Must be called within a runtime.
     pub(crate) fn open(listen: SocketAddr, credentials: Credentials) -> Result<Self, Failure> {
         let open = || {
-            let listener = bind(listen)?;
+            let listener = bind(listen, BACKLOG)?;
             let socket = listener.as_fd().try_clone_to_owned()?.into();
             let credentials = (!listen.ip().is_loopback()).then_some(credentials);
             Ok(WaitingPort {
