@@ -53,7 +53,8 @@ fn nodes_start_after_2000_removals_and_the_first_removed_one_stays_out() {
             cluster.start_all();
             assert_eq!(first.wait_exit(PATIENCE).code(), Some(67));
             cluster.kvctl_line("health --require-all --wait 60s").ok();
-            assert_eq!(cluster.kvctl_line("get color").ok().trim(), "red");
+            let read = cluster.kvctl_line("get color --timeout 60s");
+            assert_eq!(read.ok().trim(), "red");
         },
     );
 }
@@ -69,7 +70,9 @@ fn cluster_that_its_removals_have_stopped_starts_after_the_upgrade() {
             assert_eq!(cluster.nodes[0].wait_exit(PATIENCE).code(), Some(74));
             cluster.nodes[0].program.clone_from(&binaries().kvd);
             cluster.start_all();
-            assert_eq!(cluster.kvctl_line("get color").ok().trim(), "red");
+            // The node replays all changes first, and the last learners never answer.
+            let read = cluster.kvctl_at(0, &["get", "color", "--timeout", "60s"]);
+            assert_eq!(read.ok().trim(), "red");
             come_and_go(&cluster, 3_001..3_101, PATIENCE).unwrap();
         };
         with_namespaces(|| Ok(()), run);

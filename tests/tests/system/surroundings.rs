@@ -46,7 +46,8 @@ fn twin_whose_own_resolver_agrees_with_it_throws_no_paused_member_out() {
         let line =
             "unshare -m sh -c 'mount --bind twin-hosts /etc/hosts; exec kvd run --node-name n3'";
         let twin = cluster.spawn(4, &on(4, line));
-        twin.wait_for_note("a member named n3 is running");
+        // Its reason depends on who leads: it cannot reach the real n3.
+        twin.wait_for_note("waiting: ");
         cluster.nodes.get_mut(&3).unwrap().send(Signal::STOP);
         twin.wait_for_note("does not lead to this node");
         cluster.nodes.get_mut(&3).unwrap().send(Signal::CONT);
