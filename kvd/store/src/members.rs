@@ -284,3 +284,6 @@ fn record_hash(id: u64, record: &MemberRecord) -> u64 {
     hasher.word(record.replaces.unwrap_or(0));
     hasher.finish()
 }
+
+#[cfg(test)]
+mod tests;

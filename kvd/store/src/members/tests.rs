@@ -1,9 +1,10 @@
-use kvd_api::members::*;
 use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{Command, command_crc};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::limits::StoreLimits;
+use kvd_api::members::*;
 
+use super::MemberTable;
 use crate::store::{Applied, ApplyRefusal, Store};
 
 fn member(id: u64) -> MemberAddress {
@@ -270,12 +271,20 @@ fn entry_is_bound_once_and_only_if_it_was_added_by_its_address() {
     let mut store = Store::new(StoreLimits::default());
     let member = MemberAddress::named_after("10.0.0.9:7400", 9).unwrap();
     let (name, replaces) = (member.name.clone(), None);
-    applied(&mut store, vec![join(4), MemberEdit::Join { member, replaces }]);
+    applied(
+        &mut store,
+        vec![join(4), MemberEdit::Join { member, replaces }],
+    );
     let bind = |id, name: &str, newcomer| {
         let name = name.to_owned();
         vec![MemberEdit::Bind { id, name, newcomer }]
     };
-    for wrong in [bind(1, "x", 70), bind(4, "x", 70), bind(9, "n2", 70), bind(9, "x", 2)] {
+    for wrong in [
+        bind(1, "x", 70),
+        bind(4, "x", 70),
+        bind(9, "n2", 70),
+        bind(9, "x", 2),
+    ] {
         refused(&mut store, wrong);
     }
     // It keeps its name, so only the binding tells that it has a node.
