@@ -126,8 +126,8 @@ pub struct Survey {
     pub members: BTreeMap<String, Contact>,
     /// The problem that a node sees with a member, by the name of that member.
     pub concerns: BTreeMap<String, String>,
-    /// Notes, such as the expiry of a certificate. Only those of a full memory and of a second
-    /// cluster affect the state.
+    /// Notes, such as the expiry of a certificate. A note affects the state only if it reports a
+    /// full memory or a second cluster.
     #[serde(deserialize_with = "vec_at_most::<_, _, MEMBERS_CEILING>")]
     pub notes: Vec<Concern>,
     /// The alarm that nodes of more than one line answer.

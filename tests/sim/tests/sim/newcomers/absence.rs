@@ -35,7 +35,8 @@ impl World {
         self.count("returned", 1);
     }
 
-    /// Whether so many nodes run, and each knows all voters. Before that, a fault may cost the quorum.
+    /// Whether exactly `running` nodes run, and each lists all five voters. A fault during a
+    /// promotion may cost the quorum.
     fn is_settled(&self, running: usize) -> bool {
         let nodes = Vec::from_iter(self.machines.iter().flat_map(|it| &it.node));
         let mut configurations = nodes.iter().map(|it| it.driver.node().configuration());
