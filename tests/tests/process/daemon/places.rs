@@ -109,7 +109,10 @@ fn two_clusters_with_one_secret_both_report_it() {
     };
     send(&mut cluster, Signal::STOP);
     let new = start_with(&mut cluster, 1, "--http-listen");
-    cluster.nodes[&1].wait_for_note("founding");
+    // Until it serves, the node would give up its draft and join the others.
+    eventually("the second cluster to serve", || {
+        http_request(new, "GET", "/readyz", &[], b"").is_ok_and(|it| it.code == 200)
+    });
     send(&mut cluster, Signal::CONT);
 
     let has_metric = |port, value: u8| {
