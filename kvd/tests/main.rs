@@ -4,9 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod config_messages;
-mod driver;
 mod join_directory;
 mod join_identity;
 mod library;
 mod released;
-mod storage;

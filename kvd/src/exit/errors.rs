@@ -352,7 +352,94 @@ impl From<&SnapshotDirError> for Failure {
 mod tests {
     use std::path::PathBuf;
 
+    use kvd_core::storage::snapshots::Damage;
+    use kvd_store::SnapshotError;
+    use raft_core::{EntryId, LogIndex, Term, UnknownEntryKind};
+
     use super::*;
+
+    fn file() -> PathBuf {
+        "/d/file".into()
+    }
+
+    fn failed_sync() -> IoFault {
+        IoFault {
+            file: file(),
+            operation: "sync",
+            source: std::io::Error::other("a bad sector"),
+        }
+    }
+
+    #[test]
+    fn damage_that_a_recovery_finds_is_named_with_its_place() {
+        let id = |index| EntryId {
+            index: LogIndex(index),
+            term: Term(1),
+        };
+        let gap = RecoverError::Gap {
+            dir: file(),
+            snapshot: id(0),
+            floor: id(10),
+            rotten: None,
+        };
+        let diverged = RecoverError::Diverged {
+            dir: file(),
+            snapshot: id(20),
+            stored: id(20),
+        };
+        let alone = RecoverError::Alone(Corruption {
+            file: file(),
+            offset: 4096,
+            index: Some(12),
+            term: None,
+            check: raft_log::Check::Magic,
+            expected: 1,
+            found: 2,
+        });
+        for (error, index, offset) in [
+            (gap, 1, None),
+            (diverged, 20, None),
+            (alone, 12, Some(4096)),
+        ] {
+            let failure = Failure::from(error);
+            assert_eq!(failure.code, ExitCode::DataDamaged);
+            assert_eq!(failure.file, Some(file()));
+            assert_eq!((failure.index, failure.offset), (Some(index), offset));
+        }
+    }
+
+    #[test]
+    fn errors_of_the_log_map_to_their_codes() {
+        let newer = Failure::from(RecoverError::UnknownKind(UnknownEntryKind(77)));
+        assert_eq!(newer.code, ExitCode::FormatNewer);
+        assert!(newer.what.contains("77"), "{newer}");
+        let locked = RecoverError::Open(OpenError::Locked { dir: file() });
+        assert_eq!(Failure::from(locked).code, ExitCode::DirectoryInUse);
+        let failed = Failure::from(WalError::Io(failed_sync()));
+        assert_eq!(
+            (failed.code, failed.file),
+            (ExitCode::StorageIo, Some(file()))
+        );
+    }
+
+    #[test]
+    fn errors_of_snapshots_map_to_their_codes() {
+        let code = |error: SnapshotDirError| Failure::from(&error).code;
+        let damaged = SnapshotDirError::Damaged {
+            file: file(),
+            damage: Damage::Unreadable,
+        };
+        assert_eq!(code(damaged), ExitCode::DataDamaged);
+        let newer = SnapshotDirError::NewerFormat {
+            file: file(),
+            error: SnapshotError::NewerVersion { found: 9, known: 1 },
+        };
+        assert_eq!(code(newer), ExitCode::FormatNewer);
+        assert_eq!(
+            code(SnapshotDirError::Io(failed_sync())),
+            ExitCode::StorageIo
+        );
+    }
 
     #[test]
     fn errors_of_a_directory_map_to_their_codes() {

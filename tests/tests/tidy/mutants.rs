@@ -20,7 +20,9 @@ fn next_command() -> Mutant {
 #[test]
 fn new_command_needs_at_most_four_files_of_the_product() {
     let files = next_command().edits.into_iter().map(|edit| edit.file);
-    let files: BTreeSet<_> = files.filter(|it| !it.starts_with("kvd/tests")).collect();
+    let files: BTreeSet<_> = files
+        .filter(|it| !it.starts_with("kvd/core/tests"))
+        .collect();
     assert!(files.len() <= 4, "{files:?}");
 }
 

@@ -1,0 +1,110 @@
+//! Creates the drivers that tests start with.
+
+use kvd_api::feature::Feature;
+use kvd_api::limits::{CommandLimits, StoreLimits};
+use kvd_api::protocol::MemberAddress;
+use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Input, TURN_APPLY_BYTES};
+use kvd_core::peers::wire::peer::LINEAGE_PROTOCOL;
+use kvd_core::storage::log_cache::LogCache;
+use kvd_store::store::Store;
+use raft_core::{Configuration, EntryId, InitialState, Node, NodeId};
+
+use crate::disk::Disk;
+use crate::world::{CLUSTER, ET};
+
+/// A link to a peer whose release has no past revisions. The cluster therefore proposes no entry to
+/// start the history, and the tests can count log indexes.
+pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
+    Input::PeerUp {
+        peer: NodeId(peer),
+        boot_counter,
+        protocol: LINEAGE_PROTOCOL,
+    }
+}
+
+/// A link to a peer that knows no later feature than this one.
+pub fn peer_up_with(peer: u64, latest: Feature) -> Input {
+    Input::PeerUp {
+        peer: NodeId(peer),
+        boot_counter: 1,
+        protocol: latest.peer.into(),
+    }
+}
+
+/// A link to a peer of this release.
+pub fn present_peer_up(peer: u64) -> Input {
+    peer_up_with(peer, Feature::ALL)
+}
+
+pub fn options(id: u64, count: u64) -> DriverOptions {
+    let members = (1..=count).map(|id| MemberAddress {
+        name: format!("n{id}"),
+        id,
+        address: format!("n{id}:1"),
+    });
+    DriverOptions {
+        boot_counter: 1,
+        cluster: CLUSTER,
+        cluster_name: "test".into(),
+        name: format!("n{id}"),
+        members: members.collect(),
+        election_timeout_ticks: ET,
+        waiting_bytes: 1 << 20,
+        waiting_count: 1000,
+        limits: CommandLimits::default(),
+        snapshot_every_bytes: u64::MAX,
+        hash_every: HASH_EVERY,
+    }
+}
+
+/// A driver of a cluster that the first `count` nodes founded. It need not be one of them.
+pub fn driver(id: u64, count: u64, options: DriverOptions, disk: &Disk) -> Driver {
+    driver_with_log(id, count, options, disk, None)
+}
+
+/// As [`driver`], with a stored log up to this entry. None of it is known to be committed.
+pub fn driver_with_log(
+    id: u64,
+    count: u64,
+    options: DriverOptions,
+    disk: &Disk,
+    last: Option<EntryId>,
+) -> Driver {
+    let mut initial = founded_by(count);
+    initial.hard_state.term = last.unwrap_or_default().term;
+    let mut log = LogCache::new(initial, EntryId::default(), None, 1 << 20);
+    if let Some(last) = last {
+        log.note_stored(last.index, last.term);
+    }
+    start(id, options, log, disk)
+}
+
+/// As [`driver`], after a restart. The entries of the disk are committed, and change no voter.
+pub fn restarted_driver(id: u64, count: u64, disk: &mut Disk) -> Driver {
+    let mut initial = founded_by(count);
+    (initial.hard_state, initial.commit) = (disk.restart(), disk.synced());
+    let mut log = LogCache::new(initial, EntryId::default(), None, u64::MAX);
+    log.append(&Vec::from_iter(disk.entries.values().cloned()));
+    start(id, options(id, count), log, disk)
+}
+
+fn founded_by(count: u64) -> InitialState {
+    InitialState {
+        configuration: Configuration::new((1..=count).map(NodeId)),
+        ..InitialState::default()
+    }
+}
+
+fn start(id: u64, options: DriverOptions, log: LogCache, disk: &Disk) -> Driver {
+    let mut config = raft_core::Config::new(NodeId(id), 0x5EED + id);
+    config.election_timeout_ticks = u32::try_from(ET).unwrap();
+    config.max_apply_bytes = TURN_APPLY_BYTES;
+    let node = Node::new(config, log).unwrap();
+    Driver::start(
+        options,
+        node,
+        Store::new(StoreLimits::default()),
+        &disk.report(),
+        None,
+    )
+}

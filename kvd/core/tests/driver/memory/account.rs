@@ -1,0 +1,243 @@
+//! What a node does when its memory is short, and what always has room.
+
+use kvd_api::cause::Limit;
+use kvd_api::nested::{Action, NestedTxn};
+use kvd_core::driver::Input;
+use raft_core::{NodeId, Term};
+
+use super::*;
+use crate::history::cluster_of;
+
+#[test]
+fn large_answer_waits_for_room_and_a_small_one_passes_it() {
+    let mut world = cluster();
+    set(&mut world, "large", &"v".repeat(100_000));
+    set(&mut world, "small", "v");
+    world.handle(1, Note::AnswerRoom(0).into());
+    let [first, second, small] =
+        ["large", "large", "small"].map(|key| world.read(1, key, Consistency::Local));
+    world.run(2);
+    assert_eq!(world.found(small).0.len(), 1);
+    assert!(world.is_unanswered(first) && !world.node(1).driver.has_more());
+    world.handle(1, Note::AnswerRoom(1).into());
+    world.run(2);
+    assert_eq!(world.found(first).0.len(), 1);
+    assert!(world.is_unanswered(second));
+}
+
+#[test]
+fn held_write_is_refused_as_passing_trouble() {
+    let mut world = with_small_n3();
+    tell(&mut world, 3, SMALL, true);
+    let patient = Write {
+        ticks: 10_000 / TICK_MS,
+        ..Write::bare(large_put(0))
+    };
+    let held = world.write(2, patient);
+    world.run(2);
+    assert!(world.is_unanswered(held));
+    world.handle(1, Note::Clock(3_100_000).into());
+    world.run(2);
+    assert_eq!(
+        world.refusal(held),
+        &Limit::RequestMemory.overloaded(SMALL / 8)
+    );
+}
+
+#[test]
+fn full_store_takes_a_slightly_longer_value_and_a_lease_but_not_for_ever() {
+    let mut world = with_small_n3();
+    put_all(&mut world, 1, 0..40);
+    let mut is_written = |command: Command| {
+        let write = run_as_admin(&mut world, command);
+        matches!(world.answer(write), Some(Response::Written { .. }))
+    };
+    let keys = (0..1_000).position(|key| !is_written(put(&format!("pod{key}"), "").into()));
+    let grant = |id| Command::Lease(LeaseChange::Grant { id, ttl_ms: 60_000 });
+    let leases = (1..1_000).position(|id| !is_written(grant(id)));
+    let longer = (0..keys.unwrap())
+        .position(|key| !is_written(put(&format!("pod{key}"), &"v".repeat(500)).into()));
+    assert!(
+        leases > Some(5) && longer > Some(2),
+        "{leases:?} {longer:?}"
+    );
+}
+
+#[test]
+fn sessions_and_small_results_keep_their_share_and_idle_sessions_make_room() {
+    let mut world = with_small_n3();
+    set(&mut world, "doc", &"v".repeat(550));
+    let read_in = |world: &mut World, name| {
+        let write = Write::named(name, 1, Op::Range(RangeQuery::key("doc")));
+        let user = Principal::new(Role::Client, format!("user{name}"));
+        let write = world.ask_as(1, user, write.request());
+        world.run(1);
+        write
+    };
+    for name in 1..=128 {
+        let write = read_in(&mut world, name);
+        world.written(write);
+    }
+    let beyond = read_in(&mut world, 129);
+    assert!(world.refusal(beyond).is_sessions_full());
+    assert!(world.node(3).driver.store().sessions().kept_bytes() <= SMALL / 32);
+    world.run(61_000 / TICK_MS);
+    let later = read_in(&mut world, 129);
+    world.written(later);
+}
+
+#[test]
+fn one_user_leaves_sessions_to_others() {
+    let mut world = with_small_n3();
+    let mut opens = |user: &str, name| {
+        let request = Write::named(name, 1, put("k", "v")).request();
+        let write = world.ask_as(1, Principal::new(Role::Client, user), request);
+        world.run(1);
+        matches!(world.answer(write), Some(Response::Written { .. }))
+    };
+    assert_eq!((1..=128).filter(|name| opens("shop", *name)).count(), 112);
+    assert!(opens("billing", 200));
+}
+
+fn meet_older_n3(world: &mut World) {
+    let older = Input::PeerUp {
+        peer: NodeId(3),
+        boot_counter: 1,
+        protocol: 5,
+    };
+    world.handle(1, older);
+}
+
+#[test]
+fn larger_share_needs_every_member() {
+    let mut world = cluster();
+    let limit_mib = |world: &mut World| {
+        world.run(1);
+        world.node(1).driver.memory_status().data_limit_bytes >> 20
+    };
+    meet_older_n3(&mut world);
+    tell(&mut world, 1, 512 << 20, false);
+    assert_eq!(limit_mib(&mut world), 140);
+    world.handle(1, present_peer_up(3));
+    assert_eq!(limit_mib(&mut world), 280);
+}
+
+#[test]
+fn node_that_has_shed_history_writes_no_snapshot_until_all_have_dropped_it() {
+    let mut world = cluster();
+    (0..80).for_each(|_| assert_eq!(put_all(&mut world, 1, 0..1), 1));
+    world.isolate(3);
+    tell(&mut world, 3, SMALL, false);
+    // The leader never learns of the small budget.
+    tell(&mut world, 3, LARGE, false);
+    world.ask_as(3, Principal::new(Role::Admin, "root"), Request::DiscardLog);
+    world.turn(3);
+    assert!(world.node(3).driver.store().has_shed_history());
+    assert!(world.node(3).orders.is_empty());
+    world.rejoin(3);
+    for other in [1, 2] {
+        world.handle(3, present_peer_up(other));
+        world.handle(other, present_peer_up(3));
+    }
+    world.run(1_100 / TICK_MS);
+    let [first, third] = [1, 3].map(|id| world.node(id).driver.store().state_hash());
+    assert_eq!(first, third);
+    assert_eq!(world.node(3).orders.len(), 1);
+}
+
+#[test]
+fn vacant_node_answers_and_applies_nothing_and_takes_even_a_declined_snapshot() {
+    let mut world = cluster();
+    set(&mut world, "k", "old");
+    world.ask_for_snapshot(1);
+    let (ticket, index) = (1, world.node(1).orders[0].meta.id.index);
+    world.handle(3, Input::Vacate { ticket, index });
+    let read = world.read(3, "k", Consistency::Local);
+    set(&mut world, "later", "new");
+    assert!(
+        world
+            .refusal(read)
+            .to_string()
+            .contains("loading a snapshot")
+    );
+    assert_eq!(world.node(3).driver.store().key_count(), 0);
+
+    let staged = World::stage(&world.node(1).orders[0], ticket, 1, 3, Term(0));
+    world.handle(3, staged);
+    world.run(1);
+    world.handle(3, Input::Vacate { ticket, index });
+    let [first, third] = [1, 3].map(|id| world.node(id).driver.store().state_hash());
+    assert_eq!(first, third, "and an old snapshot takes no state away");
+}
+
+fn put_again(key: String, lease: Option<u64>) -> Action {
+    Action::Put {
+        key: key.into(),
+        value: None,
+        lease,
+        want_previous: false,
+    }
+}
+
+fn with_eight_large_puts(budget: u64) -> World {
+    let mut world = cluster_of(World::with(3, |options| options.waiting_bytes = 64 << 20));
+    tell(&mut world, 3, budget, false);
+    let value = "v".repeat(1_000_000);
+    for key in 0..8 {
+        world.write(1, Write::bare(put(&key.to_string(), &value)));
+    }
+    world
+}
+
+fn again(count: usize) -> Write {
+    let puts = (0..count).map(|key| put_again(key.to_string(), None));
+    Write::bare(NestedTxn::of(puts.collect()))
+}
+
+#[test]
+fn history_makes_room_for_repeated_values() {
+    let mut world = with_eight_large_puts(96 << 20);
+    for count in [8, 8, 4, 8] {
+        let write = world.write(1, again(count));
+        world.run(3);
+        world.written(write);
+    }
+}
+
+#[test]
+fn short_write_cannot_repeat_more_values_than_fit_even_if_they_are_not_applied_yet() {
+    let mut world = with_eight_large_puts(32 << 20);
+    let [all, one] = [8, 1].map(|count| world.write(1, again(count)));
+    world.run(2);
+    assert_eq!(world.refusal(all), &Refusal::out_of_memory(32 << 20));
+    world.written(one);
+}
+
+#[test]
+fn attaching_keys_to_a_lease_counts_as_growth() {
+    let mut world = with_small_n3();
+    let mut is_written = |command: Command| {
+        let write = run_as_admin(&mut world, command);
+        matches!(world.answer(write), Some(Response::Written { .. }))
+    };
+    assert!(is_written(Command::Lease(LeaseChange::Grant {
+        id: 1,
+        ttl_ms: 60_000
+    })));
+    let keys = (0..).position(|key| !is_written(put(&key.to_string(), "").into()));
+    let attach = |key: usize| NestedTxn::of(vec![put_again(key.to_string(), Some(1))]).into();
+    assert!((0..keys.unwrap()).any(|key| !is_written(attach(key))));
+    assert!(is_written(attach(0)));
+}
+
+#[test]
+fn sessions_are_not_limited_beside_a_member_that_cannot_end_them() {
+    let mut world = cluster();
+    meet_older_n3(&mut world);
+    tell(&mut world, 1, SMALL, false);
+    for name in 1..=129 {
+        let write = world.write(1, Write::named(name, 1, put("k", "v")));
+        world.run(1);
+        world.written(write);
+    }
+}

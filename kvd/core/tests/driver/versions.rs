@@ -1,0 +1,122 @@
+//! What a cluster writes beside a member of a release. `tests/testdata/next-command.patch`
+//! runs these tests in a program that knows one more version.
+
+use kvd_api::feature::Feature;
+use kvd_api::nested::NestedTxn;
+use kvd_api::protocol::Refusal;
+use kvd_core::driver::Note;
+use kvd_store::{SnapshotContext, SnapshotWriter};
+
+use crate::history::{cluster, cluster_with_older_n3, set};
+use crate::make::{peer_up_with, present_peer_up};
+use crate::members::{add, ids, promote};
+use crate::world::{ET, World, Write};
+
+/// The state has parts of command version 6, and n3 knows no later one.
+fn beside_released_member() -> World {
+    let mut world = cluster_with_older_n3(Feature::ETCD);
+    let request = world.write(2, Write::bare(NestedTxn::default()));
+    world.settle();
+    assert!(world.written(request).succeeded);
+    world
+}
+
+fn snapshot_version(world: &World) -> u8 {
+    let context = SnapshotContext {
+        term: 1,
+        configuration: bytes::Bytes::new(),
+        configuration_index: 0,
+        members: Vec::new(),
+        cluster: 1,
+        cluster_version: 1,
+    };
+    let mut blocks = SnapshotWriter::new(world.node(1).driver.store().clone(), context);
+    blocks.next().expect("a prelude")[8]
+}
+
+#[test]
+fn snapshot_has_the_version_of_its_parts_and_not_that_of_the_program() {
+    assert_eq!(snapshot_version(&beside_released_member()), 5);
+}
+
+#[test]
+fn guard_begins_when_the_last_member_knows_it() {
+    let mut world = beside_released_member();
+    let guards = |world: &mut World| {
+        world.handle(1, Note::TimeOfDay(1_800_000_000_000).into());
+        set(world, "a", "1");
+        [1, 2, 3].map(|id| {
+            world
+                .node(id)
+                .driver
+                .store()
+                .rights()
+                .table()
+                .guard
+                .is_some()
+        })
+    };
+    assert_eq!(guards(&mut world), [false; 3]);
+    world.handle(1, present_peer_up(3));
+    assert_eq!(guards(&mut world), [true; 3]);
+}
+
+#[test]
+fn clocks_are_compared_only_with_members_that_know_the_message() {
+    let mut world = beside_released_member();
+    for (id, minutes) in [(1, 0), (2, 60), (3, 120)] {
+        world.handle(id, Note::TimeOfDay(minutes * 60_000).into());
+    }
+    world.run(11_000 / kvd_core::driver::TICK_MS);
+    let warns = |id| {
+        world
+            .node(id)
+            .driver
+            .report()
+            .notes
+            .iter()
+            .any(|it| it.text.contains("minutes ahead"))
+    };
+    assert_eq!([1, 2, 3].map(warns), [false, true, false]);
+}
+
+#[test]
+fn version_8_begins_once_and_before_the_first_write_after_the_last_upgrade() {
+    let mut world = cluster_with_older_n3(Feature::GUARD);
+    let have_begun =
+        |world: &World| [1, 2, 3].map(|id| world.node(id).driver.store().has_begun_version_8());
+    set(&mut world, "a", "1");
+    assert_eq!(have_begun(&world), [false; 3]);
+
+    world.handle(1, present_peer_up(3));
+    world.run(100);
+    assert_eq!(have_begun(&world), [false; 3]);
+
+    let last = world.node(1).driver.last_index();
+    set(&mut world, "a", "2");
+    set(&mut world, "a", "3");
+    assert_eq!(have_begun(&world), [true; 3]);
+    assert_eq!(world.node(1).driver.last_index().0, last.0 + 3);
+    assert_eq!(snapshot_version(&world), 7);
+}
+
+#[test]
+fn learner_is_promoted_only_if_it_knows_every_feature_in_use() {
+    let mut world = cluster();
+    set(&mut world, "version", "has begun");
+    world.change(1, vec![add(4)]);
+    world.settle();
+    world.start_later(4, 3);
+    world.handle(1, peer_up_with(4, Feature::GUARD));
+    world.run(2 * ET);
+    assert_eq!(world.voters(1), ids([1, 2, 3]));
+    let older = "n4 may be older".into();
+    assert_eq!(
+        world.refused(1, vec![promote(4)]),
+        Refusal::OlderMembers { older }
+    );
+
+    world.handle(1, present_peer_up(4));
+    world.run(2 * ET);
+    assert_eq!(world.voters(1), ids([1, 2, 3, 4]));
+}
