@@ -69,7 +69,7 @@ fn build_command() -> Command {
     if cfg!(debug_assertions) {
         // With any test target, cargo gives the libraries the features that they have in
         // `cargo test --workspace`. So it finds the programs of that command current.
-        command.args(["--workspace", "--test=tidy"]);
+        command.args(["--workspace", "--test=quick"]);
     } else {
         command.arg("--release");
     }

@@ -562,6 +562,13 @@ impl Cluster {
         });
     }
 
+    /// Saves a backup, and returns what `kvctl` says about it.
+    pub fn save(&self, file: &Path) -> serde_json::Value {
+        let file = file.display().to_string();
+        self.kvctl(&["snapshot", "save", &file, "-o", "json"])
+            .json()
+    }
+
     /// All keys of one node, by a local read.
     #[must_use]
     pub fn local_export(&self, node: usize) -> Vec<u8> {

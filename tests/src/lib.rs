@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod etcd_calls;
 pub mod mutants;
 pub mod older_disk;
 pub mod small_log;
@@ -66,7 +67,7 @@ pub use self_start::SelfStarted;
 pub use slow_start::hold_up_start;
 pub use status::{ClusterStatus, NodeView};
 pub use stress::stress;
-pub use terminal::Terminal;
+pub use terminal::{Terminal, pseudoterminal};
 pub use tls::{Https, Presented, tls_client};
 pub use wait::{PATIENCE, eventually, wait_for};
 

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! # the bug, in one line
-//! # suite: test -p raft-core --test consensus scripts::
+//! # suite: test -p raft-core --test quick scripts::
 //! # suite: run -p kvd-sim -- --seeds 0..200
 //! --- a/raft-core/src/...
 //! +++ b/raft-core/src/...

@@ -1,5 +1,6 @@
 //! Runs a program in a terminal, as a user sees it.
 
+use std::fs::File;
 use std::io::{Read as _, Write};
 use std::num::NonZero;
 use std::process::Command;
@@ -7,6 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
+use rustix::fs::{Mode, OFlags, open};
+use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
 use super::wait::{PATIENCE, wait_for};
 
@@ -17,6 +20,25 @@ pub struct Terminal {
     program: Box<dyn Child + Send + Sync>,
     parser: Arc<Mutex<vt100::Parser>>,
     reader: Option<JoinHandle<()>>,
+}
+
+/// A pseudoterminal: the side for the program, and the side of the terminal window, which keeps it
+/// open.
+///
+/// # Panics
+/// The system has none left.
+#[must_use]
+pub fn pseudoterminal() -> (File, File) {
+    // A child that inherited the window would keep the terminal open.
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let window = openpt(flags).expect("a terminal");
+    grantpt(&window).expect("it is ours");
+    unlockpt(&window).expect("it is ours");
+    let name = ptsname(&window, Vec::new()).expect("it has a name");
+    // Without NOCTTY, a test program that leads a session gets SIGHUP when the window is closed.
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let terminal = open(name, flags, Mode::empty()).expect("it is unlocked");
+    (terminal.into(), window.into())
 }
 
 fn size(columns: u16, rows: u16) -> PtySize {

@@ -1,11 +1,8 @@
 //! Tests what the etcd API needs a real node for. The tests of the translation are in `kvd-etcd`.
 
 mod auth;
-mod calls;
 mod door;
-mod habits;
 mod import;
-mod keys;
 mod lagging;
 mod neighbours;
 mod operation;
@@ -15,4 +12,3 @@ mod shared;
 mod slow_clients;
 mod stops;
 mod surroundings;
-mod watches;

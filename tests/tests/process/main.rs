@@ -14,5 +14,4 @@ mod monitoring;
 mod releases;
 mod resources;
 mod security;
-mod shared;
 mod storage;

@@ -5,28 +5,11 @@ use std::io::{BufRead as _, BufReader, pipe};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use kvd_tests::{Cluster, PATIENCE, binaries, eventually};
-use rustix::fs::{Mode, OFlags, open};
-use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+use kvd_tests::{Cluster, PATIENCE, binaries, eventually, pseudoterminal};
 
 fn full() -> File {
     let full = OpenOptions::new().write(true).open("/dev/full");
     full.expect("Linux has a file that is always full")
-}
-
-/// A pseudoterminal: the side for the program, and the side of the terminal window, which keeps it
-/// open.
-pub(crate) fn terminal() -> (File, File) {
-    // A child that inherited the window would keep the terminal open.
-    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-    let window = openpt(flags).expect("a terminal");
-    grantpt(&window).expect("it is ours");
-    unlockpt(&window).expect("it is ours");
-    let name = ptsname(&window, Vec::new()).expect("it has a name");
-    // Without NOCTTY, a test program that leads a session gets SIGHUP when the window is closed.
-    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let terminal = open(name, flags, Mode::empty()).expect("it is unlocked");
-    (terminal.into(), window.into())
 }
 
 /// The log output of n1 goes to a pipe that is not read, that of n2 to a full disk, and that of n3
@@ -36,7 +19,7 @@ pub(crate) fn terminal() -> (File, File) {
 fn logs_that_cannot_be_written_hold_up_nobody() {
     let mut cluster = Cluster::builder().not_started().build();
     let (_unread, stalled) = pipe().expect("a pipe");
-    let (terminal, window) = terminal();
+    let (terminal, window) = pseudoterminal();
     let everything = ["--log", "trace"];
     cluster.nodes[0].start_logging_to(stalled, &everything);
     cluster.nodes[1].start_logging_to(full(), &everything);

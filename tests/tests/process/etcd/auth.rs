@@ -12,9 +12,8 @@ use kvd_etcd_proto::{
     AuthUserChangePasswordRequest, AuthUserGrantRoleRequest, AuthenticateRequest,
     AuthenticateResponse, Empty, Method, Permission, PermissionType, RangeRequest, RangeResponse,
 };
+use kvd_tests::etcd_calls::prefixed;
 use kvd_tests::{Cluster, etcd_client};
-
-use super::calls::prefixed;
 
 const PASSWORD: &str = "correct horse battery";
 

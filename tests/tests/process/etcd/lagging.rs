@@ -5,8 +5,7 @@ use kvd_etcd_proto::{
     CompactionRequest, HeaderResponse, Method, RangeRequest, RangeResponse, RequestOp, TxnRequest,
     TxnResponse, WatchCreateRequest,
 };
-
-use super::calls::*;
+use kvd_tests::etcd_calls::*;
 
 #[test]
 fn restarted_node_without_a_quorum_serves_its_last_state_and_no_earlier_one() {

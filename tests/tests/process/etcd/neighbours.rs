@@ -10,10 +10,9 @@ use kvd_etcd_proto::{
     LeaseId, LeaseKeepAliveResponse, Method, RangeRequest, RangeResponse, RangeStreamResponse,
     SortOrder, WatchCreateRequest, WatchRequest,
 };
+use kvd_tests::etcd_calls::*;
 use kvd_tests::{Cluster, EtcdAccess, RawClient, open_runtime};
 use tokio::time::timeout;
-
-use super::calls::*;
 
 /// Less than the 30 s after which release `349aa18` ends a stalled call.
 const DEADLINE: Duration = Duration::from_secs(20);

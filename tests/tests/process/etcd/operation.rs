@@ -6,9 +6,8 @@ use kvd_etcd_proto::{
     HashKvResponse, MemberAddRequest, MemberAddResponse, MemberId, MemberListRequest,
     MembersResponse, Method, MoveLeaderRequest, SnapshotResponse, StatusResponse,
 };
+use kvd_tests::etcd_calls::*;
 use kvd_tests::{Cluster, EtcdAccess, http_request, open_runtime};
-
-use super::calls::*;
 
 async fn members(client: &Client) -> MembersResponse {
     let request = MemberListRequest { linearizable: true };

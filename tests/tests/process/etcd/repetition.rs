@@ -2,9 +2,8 @@
 
 use kvd_etcd_proto::client::tonic::Code;
 use kvd_etcd_proto::{AuthenticateRequest, AuthenticateResponse, Error, Method};
+use kvd_tests::etcd_calls::{put, put_of, try_put};
 use kvd_tests::{Cluster, EtcdAccess, open_runtime};
-
-use super::calls::{put, put_of, try_put};
 
 #[test]
 #[ignore = "slow"]

@@ -10,10 +10,9 @@ use kvd_etcd_proto::{
     AuthUserAddRequest, Empty, Error, HeaderResponse, LockRequest, LockResponse, Method,
     UnlockRequest,
 };
+use kvd_tests::etcd_calls::*;
 use kvd_tests::{Cluster, EtcdAccess, open_runtime};
 use tokio::task::JoinHandle;
-
-use super::calls::*;
 
 /// A cluster that is dropped with the last test that uses it, because Rust does not drop statics.
 pub(super) struct SharedCluster(Mutex<Weak<Cluster>>);

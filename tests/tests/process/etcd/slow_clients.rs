@@ -5,8 +5,7 @@ use std::net::TcpStream;
 
 use kvd_etcd_proto::{Method, RangeRequest, RangeResponse, json};
 use kvd_tests::Cluster;
-
-use super::calls::*;
+use kvd_tests::etcd_calls::*;
 
 /// What a node may take for all clients of one test.
 const GROWTH_BYTES_MAX: u64 = 48 << 20;

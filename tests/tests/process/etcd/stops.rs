@@ -6,9 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kvd_etcd_proto::{LockRequest, LockResponse, Method, WatchCreateRequest};
+use kvd_tests::etcd_calls::{Watching, prefixed, put, range, soon, with_cluster};
 use kvd_tests::{Cluster, EtcdAccess, HttpConnection, PATIENCE, open_runtime, wait_for};
-
-use super::calls::{Watching, prefixed, put, range, soon, with_cluster};
 
 /// Writes until an answer closes the connection.
 fn write_to_the_end(to: SocketAddr, path: &str, begun: &Barrier) {

@@ -2,6 +2,5 @@
 
 mod ends;
 mod http;
-mod kvctl;
 mod model;
 mod revocation;

@@ -3,7 +3,6 @@
 mod bad;
 mod hooks;
 mod page;
-mod restore;
 mod scheduled;
 
 use std::path::{Path, PathBuf};
@@ -58,13 +57,6 @@ fn scratch() -> TempDir {
     tempfile::tempdir_in(scratch_root()).expect("a directory for a test")
 }
 
-fn save(cluster: &Cluster, file: &Path) -> serde_json::Value {
-    let file = file.display().to_string();
-    cluster
-        .kvctl(&["snapshot", "save", &file, "-o", "json"])
-        .json()
-}
-
 /// Takes backups through all nodes while clients write.
 fn back_up_under_load(dir: &Path) -> Vec<PathBuf> {
     let cluster = Cluster::start();
@@ -114,7 +106,7 @@ fn three_nodes_go_on_from_a_backup() {
         let cluster = Cluster::builder().nodes(1).build();
         cluster.kvctl(&["set", "color", "red"]).ok();
         cluster.kvctl(&["set", "color", "blue"]).ok();
-        (cluster.id, save(&cluster, &file))
+        (cluster.id, cluster.save(&file))
     };
     assert_eq!(saved["keys"], 1);
     assert_eq!(saved["sessions"], 2);

@@ -5,11 +5,12 @@ mod picture;
 use std::io::Read as _;
 use std::process::Command;
 
-use kvd_tests::{PATIENCE, Terminal, binaries, http_request, run_command, wait_for};
+use kvd_tests::{
+    PATIENCE, Terminal, binaries, http_request, pseudoterminal, run_command, wait_for,
+};
 use tempfile::TempDir;
 
 use super::{Running, assert_nothing_left, command, home};
-use crate::daemon::service::terminal;
 
 /// So large that no line is broken and nothing scrolls away.
 const SIZE: (u16, u16) = (250, 1_000);
@@ -321,7 +322,7 @@ fn ctrl_c_leaves_nothing_behind() {
 #[test]
 fn a_closed_terminal_leaves_nothing_behind() {
     let home = home();
-    let (terminal, mut window) = terminal();
+    let (terminal, mut window) = pseudoterminal();
     let stream = || terminal.try_clone().expect("an own terminal");
     let demo = command(&home, &["--nodes", "1"]);
     let mut session = Command::new("setsid");

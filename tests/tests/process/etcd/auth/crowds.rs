@@ -3,12 +3,12 @@
 use kvd_etcd_proto::{
     Error, MemberListRequest, MembersResponse, Method, WatchCreateRequest, WatchRequest,
 };
+use kvd_tests::etcd_calls::{Watching, assert_refused, with_cluster};
 use kvd_tests::{Cluster, EtcdAccess, Https, Presented, open_runtime};
 use tokio::task::JoinSet;
 
 use super::tokens::without_certificate;
 use super::{PASSWORD, admin, bearing, enable, log_in, read};
-use crate::etcd::calls::{Watching, assert_refused, with_cluster};
 
 fn is_open(connection: &mut Https) -> bool {
     connection

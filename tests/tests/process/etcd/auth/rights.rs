@@ -7,12 +7,12 @@ use kvd_etcd_proto::{
     LeaseTimeToLiveRequest, LockRequest, LockResponse, Method, PermissionType, PutRequest,
     RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
+use kvd_tests::etcd_calls::{
+    Watching, assert_refused, grant, prefixed, put, put_of, soon, try_put, with_cluster,
+};
 use kvd_tests::{Cluster, PATIENCE};
 
 use super::{PASSWORD, admin, bearing, change_password, enable, forbid, log_in, permit, read};
-use crate::etcd::calls::{
-    Watching, assert_refused, grant, prefixed, put, put_of, soon, try_put, with_cluster,
-};
 
 /// An administrator, and the user `app`.
 async fn clients(cluster: &Cluster) -> (Client, Client) {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use kvd_etcd_proto::{Empty, Error, Method, WatchCreateRequest, WatchRequest};
+use kvd_tests::etcd_calls::{Watching, assert_refused, put, put_of, soon, try_put, with_cluster};
 use kvd_tests::{
     Cluster, EtcdAccess, EtcdFiles, PATIENCE, etcd_client, http_request, open_runtime,
 };
 
 use super::{PASSWORD, admin, bearing, change_password, done, enable, log_in, read};
-use crate::etcd::calls::{Watching, assert_refused, put, put_of, soon, try_put, with_cluster};
 
 /// A client with TLS and no certificate, on a connection of its own.
 pub(super) fn without_certificate(cluster: &Cluster) -> Client {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use kvd_tests::{Cluster, Ran, eventually};
 
-use super::{run_with_small_files, save, scratch};
+use super::{run_with_small_files, scratch};
 
 /// Names of the files in a directory, except those of the test itself.
 fn names(dir: &Path) -> Vec<String> {
@@ -35,7 +35,7 @@ fn damaged_backups_are_named_and_nothing_is_made_of_them() {
     cluster.kvctl_with(&import, lines.as_bytes()).ok();
     let dir = scratch();
     let file = dir.path().join("good");
-    save(&cluster, &file);
+    cluster.save(&file);
     let good = fs::read(&file).expect("it was written");
     let changed = |at: usize| {
         let mut bytes = good.clone();

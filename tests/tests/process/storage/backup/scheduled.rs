@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use kvd_tests::{Cluster, eventually};
 
-use super::{save, scratch};
+use super::scratch;
 
 pub(super) fn backups(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten();
@@ -89,7 +89,7 @@ fn take_backups(cluster: &Cluster, dir: &Path, keep: i64, count: usize) {
 /// Saves a backup under the name that earlier releases gave it.
 fn save_as_released(cluster: &Cluster, dir: &Path, node: &str, day: &str) -> PathBuf {
     let file = dir.join(format!("test-{node}-{day}T00-00-00Z.kvdbackup"));
-    save(cluster, &file);
+    cluster.save(&file);
     file
 }
 

@@ -10,8 +10,6 @@ use kvd::bootstrap::HTTP_PORT;
 use kvd::config::Config;
 use kvd_tests::{Background, Cluster, free_port};
 
-use super::save;
-
 /// Restores the file `backup` of the cluster's home as one node at this address.
 fn restore_line(dir: &str, address: &str) -> String {
     format!("restore backup --dir {dir} --member n1={address}")
@@ -24,7 +22,7 @@ fn kvd(cluster: &Cluster, line: &str) -> kvd_tests::Ran {
 fn with_backup() -> Cluster {
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("set color red").ok();
-    save(&cluster, &cluster.home().join("backup"));
+    cluster.save(&cluster.home().join("backup"));
     cluster
 }
 
@@ -111,7 +109,7 @@ fn restored_cluster_reads_and_writes_what_is_beyond_the_default_limits() {
         cluster.kvctl_with(&["set", name, "-"], &value).ok();
     }
     let file = cluster.home().join("backup");
-    save(&cluster, &file);
+    cluster.save(&file);
 
     let restored = Cluster::builder().nodes(1).restored_from(&file).build();
     assert_eq!(

@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::{KeyValue, LeaseId, LeaseKeepAliveResponse, Method, PutRequest, RangeRequest};
-
-use super::calls::*;
+use kvd_tests::etcd_calls::*;
 
 #[test]
 fn both_apis_see_the_same_keys_revisions_and_leases() {

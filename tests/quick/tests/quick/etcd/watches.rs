@@ -2,8 +2,7 @@
 
 use kvd_etcd_proto::{Error, FilterType, WatchCreateRequest};
 use kvd_tests::PATIENCE;
-
-use super::calls::*;
+use kvd_tests::etcd_calls::*;
 
 #[test]
 fn stream_that_needs_a_leader_ends_without_one_and_the_others_go_on() {

@@ -9,12 +9,11 @@ use kvd_etcd_proto::{
     LeaseId, LeaseKeepAliveResponse, Method, RangeRequest, WatchCancelRequest, WatchCreateRequest,
     WatchRequest, WatchResponse,
 };
+use kvd_tests::etcd_calls::*;
 use kvd_tests::{Cluster, PATIENCE};
 use prost::Message;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-
-use super::calls::*;
 
 /// More short frames than the HTTP/2 library leaves unread.
 const BURST: i64 = 25_000;

@@ -1,4 +1,4 @@
-//! Short forms of the calls that many tests make.
+//! Short forms of the calls of the etcd API that many tests make. They panic if a call fails.
 
 use std::time::{Duration, Instant};
 
@@ -10,11 +10,12 @@ use kvd_etcd_proto::{
     PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest,
     TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use kvd_tests::{Cluster, EtcdAccess, PATIENCE, http_request, open_runtime};
 use tokio::sync::mpsc;
 
+use crate::{Cluster, EtcdAccess, PATIENCE, http_request, open_runtime};
+
 /// Runs a test on a cluster whose plain callers are administrators.
-pub(super) fn with_cluster(nodes: usize, test: impl AsyncFnOnce(&mut Cluster)) {
+pub fn with_cluster(nodes: usize, test: impl AsyncFnOnce(&mut Cluster)) {
     let mut cluster = Cluster::builder()
         .nodes(nodes)
         .etcd(EtcdAccess::Plain)
@@ -22,8 +23,8 @@ pub(super) fn with_cluster(nodes: usize, test: impl AsyncFnOnce(&mut Cluster)) {
     open_runtime().block_on(test(&mut cluster));
 }
 
-/// As `kvd_tests::eventually`, while other tasks go on.
-pub(super) async fn soon(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+/// As [`eventually`](crate::eventually), while other tasks go on.
+pub async fn soon(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds().await {
         assert!(Instant::now() < deadline, "waited in vain for {what}");
@@ -31,8 +32,9 @@ pub(super) async fn soon(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
+/// Checks the code and the text of a refusal.
 #[track_caller]
-pub(super) fn assert_refused<T>(answer: Result<T, Status>, expected: Error) {
+pub fn assert_refused<T>(answer: Result<T, Status>, expected: Error) {
     let status = answer.err().expect("a refusal");
     assert_eq!(
         (status.code(), status.message()),
@@ -40,11 +42,13 @@ pub(super) fn assert_refused<T>(answer: Result<T, Status>, expected: Error) {
     );
 }
 
-pub(super) fn revision(header: Option<ResponseHeader>) -> i64 {
+/// The revision in the header of an answer.
+pub fn revision(header: Option<ResponseHeader>) -> i64 {
     header.expect("a header").revision
 }
 
-pub(super) fn put_of(key: &str, value: impl Into<Bytes>) -> PutRequest {
+/// A put without options.
+pub fn put_of(key: &str, value: impl Into<Bytes>) -> PutRequest {
     PutRequest {
         key: key.to_owned().into(),
         value: value.into(),
@@ -52,18 +56,19 @@ pub(super) fn put_of(key: &str, value: impl Into<Bytes>) -> PutRequest {
     }
 }
 
-pub(super) async fn try_put(client: &Client, request: PutRequest) -> Result<i64, Status> {
+/// Returns the revision, or the refusal.
+pub async fn try_put(client: &Client, request: PutRequest) -> Result<i64, Status> {
     let answer: PutResponse = client.call(Method::Put, request).await?;
     Ok(revision(answer.header))
 }
 
 /// Returns the revision.
-pub(super) async fn put(client: &Client, key: &str, value: impl Into<Bytes>) -> i64 {
+pub async fn put(client: &Client, key: &str, value: impl Into<Bytes>) -> i64 {
     try_put(client, put_of(key, value)).await.expect("a put")
 }
 
 /// Puts the keys `PREFIX0000000`, `PREFIX0000001` and so on.
-pub(super) async fn fill(client: &Client, prefix: &str, count: usize, value: Bytes) {
+pub async fn fill(client: &Client, prefix: &str, count: usize, value: Bytes) {
     let step = |number| RequestOp {
         request_put: Some(put_of(&format!("{prefix}{number:07}"), value.clone()).into()),
         ..RequestOp::default()
@@ -79,7 +84,7 @@ pub(super) async fn fill(client: &Client, prefix: &str, count: usize, value: Byt
 }
 
 /// The keys that start with a prefix, which is made of letters and slashes.
-pub(super) fn prefixed(prefix: &str) -> RangeRequest {
+pub fn prefixed(prefix: &str) -> RangeRequest {
     let mut end = prefix.as_bytes().to_vec();
     *end.last_mut().expect("a prefix") += 1;
     RangeRequest {
@@ -89,11 +94,13 @@ pub(super) fn prefixed(prefix: &str) -> RangeRequest {
     }
 }
 
-pub(super) async fn range(client: &Client, request: RangeRequest) -> RangeResponse {
+/// Reads keys.
+pub async fn range(client: &Client, request: RangeRequest) -> RangeResponse {
     client.call(Method::Range, request).await.expect("a range")
 }
 
-pub(super) async fn delete(client: &Client, prefix: &str) -> DeleteRangeResponse {
+/// Deletes the keys that start with a prefix.
+pub async fn delete(client: &Client, prefix: &str) -> DeleteRangeResponse {
     let RangeRequest { key, range_end, .. } = prefixed(prefix);
     let request = DeleteRangeRequest {
         key,
@@ -106,7 +113,8 @@ pub(super) async fn delete(client: &Client, prefix: &str) -> DeleteRangeResponse
         .expect("a deletion")
 }
 
-pub(super) async fn grant(client: &Client) -> i64 {
+/// Grants a lease of ten minutes, and returns its id.
+pub async fn grant(client: &Client) -> i64 {
     let request = LeaseGrantRequest { ttl: 600, id: 0 };
     let granted: LeaseGrantResponse = client
         .call(Method::LeaseGrant, request)
@@ -116,7 +124,7 @@ pub(super) async fn grant(client: &Client) -> i64 {
 }
 
 /// A metric of the first node, without labels.
-pub(super) fn metric(cluster: &Cluster, name: &str) -> u64 {
+pub fn metric(cluster: &Cluster, name: &str) -> u64 {
     let text = http_request(cluster.nodes[0].etcd(), "GET", "/metrics", &[], b"")
         .expect("metrics")
         .text();
@@ -125,25 +133,28 @@ pub(super) fn metric(cluster: &Cluster, name: &str) -> u64 {
 }
 
 /// A stream of the service `Watch`.
-pub(super) struct Watching {
+pub struct Watching {
     requests: mpsc::UnboundedSender<WatchRequest>,
-    pub(super) answers: Streaming<WatchResponse>,
+    /// What the server sends.
+    pub answers: Streaming<WatchResponse>,
 }
 
 impl Watching {
-    pub(super) async fn open(client: &Client) -> Watching {
+    /// Opens a stream without watchers.
+    pub async fn open(client: &Client) -> Watching {
         let (requests, mut sent) = mpsc::unbounded_channel();
         let sent = futures_util::stream::poll_fn(move |context| sent.poll_recv(context));
         let answers = client.stream(Method::Watch, sent).await.expect("a stream");
         Watching { requests, answers }
     }
 
-    pub(super) fn send(&self, request: WatchRequest) {
+    /// Sends a request without waiting for its answer.
+    pub fn send(&self, request: WatchRequest) {
         self.requests.send(request).expect("the stream is open");
     }
 
     /// Creates a watcher of a prefix, and waits for the answer to that.
-    pub(super) async fn create(&mut self, prefix: &str, options: WatchCreateRequest) {
+    pub async fn create(&mut self, prefix: &str, options: WatchCreateRequest) {
         let RangeRequest { key, range_end, .. } = prefixed(prefix);
         self.send(WatchRequest {
             create_request: Some(WatchCreateRequest {
@@ -157,7 +168,8 @@ impl Watching {
         assert!(answer.created && !answer.canceled, "{answer:?}");
     }
 
-    pub(super) async fn next(&mut self) -> WatchResponse {
+    /// Waits for the next answer.
+    pub async fn next(&mut self) -> WatchResponse {
         let next = tokio::time::timeout(PATIENCE, self.answers.message()).await;
         next.expect("in time").expect("no error").expect("no end")
     }

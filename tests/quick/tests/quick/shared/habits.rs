@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
 use super::cluster;
-use crate::daemon::service::terminal;
+use kvd_tests::pseudoterminal;
 
 /// `del` accepts options after the keys, and prints from which cluster it deletes.
 #[test]
@@ -64,7 +64,7 @@ fn del_with_a_prefix_asks_on_a_terminal_and_names_the_cluster() {
     let cluster = cluster();
     cluster.kvctl(&["set", "habit-ask/1", "v"]).ok();
     for (typed, code) in [("n", 1), ("y", 0)] {
-        let (terminal, mut window) = terminal();
+        let (terminal, mut window) = pseudoterminal();
         writeln!(window, "{typed}").expect("the terminal takes it");
         let mut command = cluster.kvctl_command(&["del", "--prefix", "habit-ask/"]);
         let ended = command.stdin(terminal).output().expect("kvctl runs");
