@@ -95,10 +95,5 @@ pub fn scratch_root() -> PathBuf {
 /// `KVD_TEST_SEED` is not a number.
 #[must_use]
 pub fn seeded_rng() -> StdRng {
-    let seed = match std::env::var("KVD_TEST_SEED") {
-        Ok(text) => text.parse().expect("KVD_TEST_SEED is a number"),
-        Err(_) => rand::random(),
-    };
-    println!("KVD_TEST_SEED={seed}");
-    StdRng::seed_from_u64(seed)
+    StdRng::seed_from_u64(test_tier::seed("KVD_TEST_SEED"))
 }

@@ -31,8 +31,7 @@ const CHECK_SALT: u64 = u64::MAX;
 
 /// Proves that a cut loses what it must, and then cuts.
 pub fn run_rounds() {
-    let seed = number("RAFT_LOG_POWER_CUT_SEED").unwrap_or_else(|| OsFs.random_u64() >> 32);
-    println!("\npower cuts on ext4: RAFT_LOG_POWER_CUT_SEED={seed}");
+    let seed = test_tier::seed("RAFT_LOG_POWER_CUT_SEED");
     let mut rig = Rig {
         work: tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap(),
         random: Random(seed),

@@ -52,15 +52,11 @@ fn budget() -> Duration {
 
 /// `RAFT_LOG_FUZZ_SEED` repeats a run; input number n depends on nothing but seed and n.
 fn seed() -> u64 {
-    match std::env::var("RAFT_LOG_FUZZ_SEED") {
-        Ok(text) => text.parse().expect("a number"),
-        Err(_) => rand::random(),
-    }
+    test_tier::seed("RAFT_LOG_FUZZ_SEED")
 }
 
 fn run_random(target: &Target) {
     let (begin, seed, mut number) = (Instant::now(), seed(), 0);
-    println!("{}: RAFT_LOG_FUZZ_SEED={seed}", target.name);
     while begin.elapsed() < budget() || number < 20 {
         let mut random = Random(seed ^ Random(number).long());
         let input = (target.random)(&mut random);

@@ -1,5 +1,5 @@
-//! Simulates scenarios with new seeds in each run, for a limited time. `KVD_SIM_SECONDS=n` sets the
-//! duration of each test.
+//! Simulates scenarios for a limited time, with fresh seeds in the long form. `KVD_SIM_SECONDS=n`
+//! sets the duration of each test.
 
 mod campaigns;
 
@@ -7,6 +7,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use kvd_sim::sim::{Scenario, coordinated, etcd, heavy, leased, operators, swarm};
+use test_tier::seed;
 
 use self::campaigns::{assert_repeatable, cut_power, play};
 
@@ -20,10 +21,6 @@ const RUNS_MIN: u64 = 11;
 fn number(name: &str, default: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(default, |text| text.parse().expect("a number"))
-}
-
-fn new_seed() -> u64 {
-    rand::random::<u32>().into()
 }
 
 /// Prints directly to standard error, so that the seeds of a successful test are shown too.
@@ -40,8 +37,8 @@ fn play_from(draw: fn(u64) -> Scenario, first: u64, limit: Duration) {
 /// Runs scenarios without operators first, then with operators, then with watchers and locks, then
 /// with heavy entries. `KVD_SIM_FIRST=n` sets the first seed.
 #[test]
-fn fresh_seeds_keep_every_promise() {
-    let first = number("KVD_SIM_FIRST", new_seed());
+fn further_seeds_keep_every_promise() {
+    let first = seed("KVD_SIM_FIRST");
     let quarter = Duration::from_secs(number("KVD_SIM_SECONDS", SEEDS_SECONDS)) / 4;
     show(&format!("KVD_SIM_FIRST={first}"));
     play_from(swarm, first, quarter);
@@ -52,28 +49,28 @@ fn fresh_seeds_keep_every_promise() {
 
 /// Runs scenarios with idle times and programs that meddle with locks.
 #[test]
-fn fresh_seeds_keep_the_promises_of_leases_and_locks() {
-    let first = number("KVD_SIM_FIRST", new_seed());
+fn further_seeds_keep_the_promises_of_leases_and_locks() {
+    let first = seed("KVD_SIM_FIRST");
     let limit = Duration::from_secs(number("KVD_SIM_SECONDS", LEASED_SECONDS));
     show(&format!("KVD_SIM_FIRST={first}"));
     play_from(leased, first, limit);
 }
 
 #[test]
-fn fresh_seeds_keep_the_promises_to_clients_of_etcd() {
-    let first = number("KVD_SIM_FIRST", new_seed());
+fn further_seeds_keep_the_promises_to_clients_of_etcd() {
+    let first = seed("KVD_SIM_FIRST");
     let limit = Duration::from_secs(number("KVD_SIM_SECONDS", ETCD_SECONDS));
     show(&format!("KVD_SIM_FIRST={first}"));
     play_from(etcd::scenario, first, limit);
 }
 
 #[test]
-fn fresh_seed_gives_the_same_run_twice() {
-    assert_repeatable(number("KVD_SIM_SEED", new_seed()));
+fn further_seed_gives_the_same_run_twice() {
+    assert_repeatable(seed("KVD_SIM_SEED"));
 }
 
 #[test]
 fn a_power_cut_at_any_storage_call_loses_nothing_acknowledged() {
     let budget = Duration::from_secs(number("KVD_SIM_SECONDS", POWER_CUTS_SECONDS));
-    cut_power(number("KVD_SIM_SEED", new_seed()), usize::MAX, budget);
+    cut_power(seed("KVD_SIM_SEED"), usize::MAX, budget);
 }

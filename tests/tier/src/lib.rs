@@ -1,12 +1,16 @@
-//! What the tests of all packages share: skipping a test, the long forms, and running a test again
-//! in namespaces. `docs/dev/testing.md` describes the tiers.
+//! What the tests of all packages share: skipping a test, the long forms, seeds, and running a test
+//! again in namespaces. `docs/dev/testing.md` describes the tiers.
 
 #![forbid(unsafe_code)]
 
 mod again;
+mod chance;
 mod skip;
 
+use std::io::Write as _;
+
 pub use again::{run_again, test_name};
+pub use chance::{report_repetition, seed};
 pub use skip::{Missing, need_programs, need_root, need_success, skip};
 
 /// Whether tests run in their long form, with `KVD_TEST_LONG=1`.
@@ -24,6 +28,12 @@ pub fn need_long() -> Result<(), Missing> {
     long()
         .then_some(())
         .ok_or_else(|| Missing::Capability(why.to_owned()))
+}
+
+/// The test harness captures `eprintln!`. A single write keeps the line in one piece.
+fn announce(line: &str) {
+    let written = std::io::stderr().write_all(line.as_bytes());
+    written.expect("standard error can be written");
 }
 
 fn is_set(variable: &str) -> bool {

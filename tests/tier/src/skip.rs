@@ -1,9 +1,8 @@
 //! The one way to skip a test, and the checks of what a test needs.
 
-use std::io::Write as _;
 use std::process::Command;
 
-use crate::{is_set, search_path, test_name};
+use crate::{announce, is_set, search_path, test_name};
 
 /// Set by `.ci/run`, which installs the programs that tests need.
 const STRICT: &str = "KVD_TEST_STRICT";
@@ -25,9 +24,7 @@ pub enum Missing {
 /// A program is missing, and `KVD_TEST_STRICT=1` is set.
 pub fn skip(missing: &Missing) {
     let line = notice(&test_name(), missing, is_set(STRICT)).unwrap_or_else(|why| panic!("{why}"));
-    // The test harness captures `eprintln!`. A single write keeps the line in one piece.
-    let written = std::io::stderr().write_all(line.as_bytes());
-    written.expect("standard error can be written");
+    announce(&line);
 }
 
 /// The line that reports a skipped test, or the reason why it must not be skipped.
