@@ -1,12 +1,15 @@
 //! Runs a program in the background, and reads its output line by line.
 
-use std::io::{BufRead as _, BufReader, Read};
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Read, Write, sink};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Mutex, PoisonError};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::logs::keep_log;
 use super::signals::stop_passing_on_ignored;
 use super::wait::{PATIENCE, wait_for};
 
@@ -37,7 +40,21 @@ impl Background {
     /// # Panics
     /// It cannot be started.
     #[must_use]
-    pub fn with_output(mut command: Command, output: impl Into<Stdio>) -> Background {
+    pub fn with_output(command: Command, output: impl Into<Stdio>) -> Background {
+        Background::spawn(command, output.into(), sink())
+    }
+
+    /// Like [`start`](Background::start), and appends its standard error to a file.
+    pub(crate) fn logging_to(command: Command, file: &Path) -> Background {
+        let log = File::options().create(true).append(true).open(file);
+        Background::spawn(
+            command,
+            Stdio::piped(),
+            log.expect("the test owns the directory"),
+        )
+    }
+
+    fn spawn(mut command: Command, output: Stdio, log: impl Write + Send + 'static) -> Background {
         stop_passing_on_ignored();
         command
             .stdin(Stdio::null())
@@ -45,8 +62,8 @@ impl Background {
             .stderr(Stdio::piped());
         let mut child = command.spawn().expect("the program starts");
         Background {
-            lines: lines_of(child.stdout.take()),
-            notes: lines_of(child.stderr.take()),
+            lines: lines_of(child.stdout.take(), sink()),
+            notes: lines_of(child.stderr.take(), log),
             read_notes: Mutex::default(),
             child,
         }
@@ -128,6 +145,7 @@ impl Drop for Background {
             notes.extend(self.notes.try_iter());
             let last = &notes[notes.len().saturating_sub(SHOWN_NOTES)..];
             println!("--- {status:?}\n{}", last.join("\n"));
+            keep_log(&format!("process-{}", self.child.id()), &notes.join("\n"));
         }
     }
 }
@@ -142,11 +160,19 @@ pub fn is_running(id: &str) -> bool {
     std::fs::read_to_string(format!("/proc/{id}/stat")).is_ok_and(|it| !it.contains(") Z "))
 }
 
-fn lines_of(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
+fn lines_of(
+    pipe: Option<impl Read + Send + 'static>,
+    mut copy: impl Write + Send + 'static,
+) -> Receiver<String> {
     let (tell, lines) = channel();
     if let Some(pipe) = pipe {
         let mut read = BufReader::new(pipe).lines().map_while(Result::ok);
-        std::thread::spawn(move || read.try_for_each(|line| tell.send(line)));
+        std::thread::spawn(move || {
+            read.try_for_each(|line| {
+                writeln!(copy, "{line}").expect("the log can be written");
+                tell.send(line)
+            })
+        });
     }
     lines
 }

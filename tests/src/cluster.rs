@@ -7,15 +7,15 @@ use std::process::Command;
 use kvd::durable_file;
 use raft_net::ClusterId;
 use raft_net::pki::{Authority, Validity, read_certificate};
-use tempfile::TempDir;
 
 use super::binaries::{Binaries, binaries};
 use super::etcd::EtcdAccess;
 use super::kvctl::{Ran, run};
+use super::logs::Home;
 use super::node::NodeProcess;
+use super::ports::free_port;
 use super::status::{ClusterStatus, NodeView};
 use super::wait::{PATIENCE, eventually, wait_for};
-use super::{free_port, scratch_root};
 
 /// Options for a new cluster.
 #[derive(Clone, Debug)]
@@ -120,17 +120,13 @@ impl ClusterBuilder {
     /// A step fails.
     #[must_use]
     pub fn build(self) -> Cluster {
-        let home = tempfile::Builder::new()
-            .prefix("kvd-")
-            .tempdir_in(scratch_root())
-            .expect("a directory for a test");
         let mut cluster = Cluster {
             nodes: Vec::new(),
             id: ClusterId(0),
             programs: self.programs.unwrap_or_else(|| binaries().clone()),
             etcd: self.etcd,
             settings: self.settings,
-            home,
+            home: Home::new(),
         };
         cluster.init(self.nodes, self.backup.as_deref(), &self.places);
         for node in &cluster.nodes {
@@ -158,7 +154,7 @@ pub struct Cluster {
     pub programs: Binaries,
     pub(super) etcd: Option<EtcdAccess>,
     settings: Vec<(&'static str, &'static str, toml::Value)>,
-    home: TempDir,
+    home: Home,
 }
 
 impl Cluster {

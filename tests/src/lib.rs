@@ -2,7 +2,7 @@
 //!
 //! A [`Cluster`] is created with the same commands as a user's cluster: `kvctl cluster init`,
 //! `kvd join --dir`, `kvd run`. Its nodes can be killed, paused and stopped cleanly. If a test
-//! fails, their logs are printed. All files are removed at the end.
+//! fails, their logs are printed and kept. All other files are removed at the end.
 //!
 //! Functions panic with a description if something does not happen in time. This crate is
 //! not published, and its callers are tests and benchmarks.
@@ -23,6 +23,7 @@ mod flood;
 mod http;
 mod kvctl;
 mod load;
+mod logs;
 mod node;
 mod page;
 mod ports;
@@ -51,6 +52,7 @@ pub use flood::Flood;
 pub use http::{HttpAnswer, HttpConnection, HttpEvent, http_events, http_request};
 pub use kvctl::{Ran, run as run_command};
 pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
+pub use logs::{keep_log, keep_logs};
 pub use node::NodeProcess;
 pub use page::{
     Typed, assert_page_is_current, code_blocks, commands_of_chapter, commands_of_examples,

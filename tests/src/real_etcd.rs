@@ -5,12 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use tempfile::TempDir;
-
+use super::logs::Home;
 use super::node::anonymous_bytes;
-use super::{
-    EtcdFiles, Ran, eventually, free_port, http_request, run_command, scratch_root, target_dir,
-};
+use super::{EtcdFiles, Ran, eventually, free_port, http_request, run_command, target_dir};
 
 /// One etcd on loopback. It is killed when this is dropped.
 ///
@@ -24,7 +21,7 @@ pub struct RealEtcd {
     tls: Option<EtcdFiles>,
     flags: Vec<String>,
     child: Option<Child>,
-    dir: TempDir,
+    dir: Home,
 }
 
 impl RealEtcd {
@@ -144,7 +141,7 @@ impl RealEtcd {
             tls: tls.cloned(),
             flags: Vec::new(),
             child: None,
-            dir: tempfile::tempdir_in(scratch_root()).expect("a temporary directory"),
+            dir: Home::new(),
         }
     }
 
@@ -198,7 +195,7 @@ impl RealEtcd {
     }
 
     fn log_file(&self) -> PathBuf {
-        self.dir.path().join("log")
+        self.dir.path().join("etcd.log")
     }
 }
 

@@ -6,11 +6,9 @@ use std::process::Command;
 
 use kvd::client::ClientOptions;
 use raft_net::Credentials;
-use tempfile::TempDir;
 
-use crate::{
-    Background, Binaries, PATIENCE, Ran, binaries, eventually, free_port, run_command, scratch_root,
-};
+use crate::logs::Home;
+use crate::{Background, Binaries, PATIENCE, Ran, binaries, eventually, free_port, run_command};
 
 /// Five places for nodes, numbered from 1. The first three are listed.
 pub struct SelfStarted {
@@ -21,7 +19,7 @@ pub struct SelfStarted {
     /// The programs that all later commands run.
     pub programs: Binaries,
     ports: [u16; 5],
-    dir: TempDir,
+    dir: Home,
 }
 
 #[expect(clippy::missing_panics_doc, reason = "each step fails its test")]
@@ -40,7 +38,7 @@ impl SelfStarted {
             .into(),
             programs: binaries().clone(),
             ports: [(); 5].map(|()| free_port()),
-            dir: tempfile::tempdir_in(scratch_root()).expect("the build directory is writable"),
+            dir: Home::new(),
         };
         let members = [1, 2, 3].map(|it| format!("n{it}={}", all.address(it)));
         all.settings
@@ -75,7 +73,7 @@ impl SelfStarted {
         let programs = self.programs.kvd.with_file_name("");
         command
             .args(["-ec", &format!("umask 077; {line}")])
-            .current_dir(&self.dir)
+            .current_dir(self.dir.path())
             .env_clear()
             .env(
                 "PATH",
@@ -101,7 +99,7 @@ impl SelfStarted {
     /// As [`SelfStarted::run`], without waiting for its end.
     #[must_use]
     pub fn spawn(&self, node: usize, line: &str) -> Background {
-        Background::start(self.shell(node, line))
+        Background::logging_to(self.shell(node, line), &self.file(&format!("n{node}.log")))
     }
 
     /// Starts nodes.

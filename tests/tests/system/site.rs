@@ -7,7 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use kvd_tests::{Binaries, PATIENCE, Ran, Typed, eventually, run_command, scratch_root, wait_for};
+use kvd_tests::{
+    Binaries, PATIENCE, Ran, Typed, eventually, keep_log, run_command, scratch_root, wait_for,
+};
 use tempfile::TempDir;
 use test_tier::{Missing, need_programs, need_success};
 
@@ -216,6 +218,8 @@ impl Drop for Machine {
         if std::thread::panicking() {
             let log = enter(&self.init, "tail -n 30 /var/log/kvd.log").text();
             eprintln!("---- {}\n{log}", self.cgroup.display());
+            let whole = enter(&self.init, "cat /var/log/kvd.log").text();
+            keep_log(&format!("machine-{}", self.init), &whole);
         }
         // This also ends systemd, and with it all processes in its namespace.
         let _ = self.child.kill();
