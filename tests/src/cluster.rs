@@ -10,7 +10,7 @@ use raft_net::pki::{Authority, Validity, read_certificate};
 
 use super::binaries::{Binaries, binaries};
 use super::etcd::EtcdAccess;
-use super::kvctl::{Ran, run};
+use super::kvctl::{Ran, reaching, run};
 use super::logs::Home;
 use super::node::NodeProcess;
 use super::ports::free_port;
@@ -64,6 +64,13 @@ impl ClusterBuilder {
     pub fn as_shipped(mut self) -> ClusterBuilder {
         self.settings.clear();
         self
+    }
+
+    /// For tests in which the leader must change only when they say so. The election timeout is
+    /// longer than the delays of a busy machine, and so each election takes seconds.
+    #[must_use]
+    pub fn steady(self) -> ClusterBuilder {
+        self.set("raft", "election_timeout", "3s")
     }
 
     /// Adds a setting to the configuration of every node.
@@ -168,6 +175,12 @@ impl Cluster {
     #[must_use]
     pub fn start() -> Cluster {
         ClusterBuilder::default().build()
+    }
+
+    /// Starts a cluster of three nodes with a [steady](ClusterBuilder::steady) leader.
+    #[must_use]
+    pub fn steady() -> Cluster {
+        ClusterBuilder::default().steady().build()
     }
 
     /// The directory with all files of the cluster.
@@ -297,11 +310,8 @@ impl Cluster {
         let line: Vec<&str> = line.iter().map(String::as_str).collect();
         // Not with the context, which only has the addresses of the first nodes.
         let ask = || self.kvctl_at(self.nodes.len() - 1, &line);
-        // A crowded node may close the connection. Code 3 says that nothing was changed.
-        wait_for("a connection", PATIENCE, || {
-            Some(ask()).filter(|ran| ran.code != 3)
-        })
-        .ok();
+        // A crowded node may close the connection.
+        reaching(ask).ok();
         for mut node in nodes {
             self.join(&node).ok();
             self.configure(&node);
@@ -467,47 +477,6 @@ impl Cluster {
     pub fn view(&self, node: usize) -> Option<NodeView> {
         let answer = self.nodes[node].get("/status")?;
         (answer.code == 200).then(|| NodeView::parse(&answer.json()))
-    }
-
-    /// Waits for a leader that a majority agrees on, and returns its index in `nodes`.
-    ///
-    /// # Panics
-    /// There is none within a minute.
-    pub fn leader(&mut self) -> usize {
-        let deadline = std::time::Instant::now() + PATIENCE;
-        loop {
-            let leader = self.agreed_leader();
-            if let Some(leader) = leader {
-                return leader;
-            }
-            assert!(
-                std::time::Instant::now() < deadline,
-                "no leader: {:?}",
-                self.status()
-            );
-            std::thread::sleep(std::time::Duration::from_millis(50));
-        }
-    }
-
-    /// The leader that a majority currently agrees on.
-    #[must_use]
-    pub fn agreed_leader(&self) -> Option<usize> {
-        let views: Vec<NodeView> = (0..self.nodes.len())
-            .filter_map(|node| self.view(node))
-            .collect();
-        let leader = views
-            .iter()
-            .filter(|view| view.role == "leader")
-            .max_by_key(|view| view.term)?;
-        let agreed = views
-            .iter()
-            .filter(|view| view.leader.as_deref() == Some(&*leader.name))
-            .count();
-        let position = self
-            .nodes
-            .iter()
-            .position(|node| node.name == leader.name)?;
-        (agreed * 2 > self.nodes.len()).then_some(position)
     }
 
     /// Waits until all nodes have applied their whole logs, and have the same index and state hash.

@@ -6,7 +6,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::signals::stop_passing_on_ignored;
-use super::wait::PATIENCE;
+use super::wait::{PATIENCE, retry_for};
+
+/// Exit code of `kvctl` if it has reached no node, and so has changed nothing.
+const UNREACHABLE: i32 = 3;
 
 /// Exit code and output of a command.
 #[derive(Clone, Debug)]
@@ -47,6 +50,22 @@ impl Ran {
         self
     }
 
+    /// Checks the exit code and the kind of the error of a command with `-o json`.
+    ///
+    /// # Panics
+    /// One of them is another one.
+    #[track_caller]
+    pub fn expect_error(self, code: i32, kind: &str) {
+        let ran = self.expect_code(code);
+        let failure = serde_json::from_slice::<serde_json::Value>(&ran.stdout);
+        assert!(
+            failure.is_ok_and(|it| it["error"] == kind),
+            "`{}` is no {kind}: {}",
+            ran.command,
+            ran.text()
+        );
+    }
+
     /// Checks that the command succeeded, and returns its standard output as text.
     ///
     /// # Panics
@@ -66,6 +85,17 @@ impl Ran {
         let text = self.ok();
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
     }
+}
+
+/// Repeats a command of `kvctl` until it reaches a node. On a busy machine, a short `--timeout` may
+/// end before the handshake does.
+///
+/// # Panics
+/// It reaches none within [`PATIENCE`].
+pub fn reaching(mut command: impl FnMut() -> Ran) -> Ran {
+    retry_for("a command that reaches a node", || {
+        Some(command()).filter(|ran| ran.code != UNREACHABLE)
+    })
 }
 
 /// Runs a command to its end, with this standard input.

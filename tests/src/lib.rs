@@ -22,6 +22,7 @@ mod facts;
 mod flood;
 mod http;
 mod kvctl;
+mod leader;
 mod load;
 mod logs;
 mod node;
@@ -50,7 +51,7 @@ pub use etcd::{EtcdAccess, EtcdFiles, etcd_client};
 pub use facts::{bench_arguments, machine_facts};
 pub use flood::Flood;
 pub use http::{HttpAnswer, HttpConnection, HttpEvent, http_events, http_request};
-pub use kvctl::{Ran, run as run_command};
+pub use kvctl::{Ran, reaching, run as run_command};
 pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
 pub use logs::{keep_log, keep_logs};
 pub use node::NodeProcess;
@@ -71,7 +72,7 @@ pub use status::{ClusterStatus, NodeView};
 pub use stress::stress;
 pub use terminal::{Terminal, pseudoterminal};
 pub use tls::{Https, Presented, tls_client};
-pub use wait::{PATIENCE, eventually, wait_for};
+pub use wait::{PATIENCE, eventually, retry, retry_for, wait_for};
 
 use std::path::PathBuf;
 

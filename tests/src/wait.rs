@@ -35,3 +35,26 @@ pub fn wait_for<T>(what: &str, patience: Duration, mut ask: impl FnMut() -> Opti
 pub fn eventually(what: &str, mut ask: impl FnMut() -> bool) {
     wait_for(what, PATIENCE, || ask().then_some(()));
 }
+
+/// Repeats a step that a busy machine may spoil until it returns a value, and reports each
+/// repetition.
+///
+/// # Panics
+/// It returns none within [`PATIENCE`].
+pub fn retry_for<T>(what: &str, mut step: impl FnMut() -> Option<T>) -> T {
+    wait_for(what, PATIENCE, || {
+        let result = step();
+        if result.is_none() {
+            test_tier::report_repetition(what);
+        }
+        result
+    })
+}
+
+/// As [`retry_for`], until the step returns true.
+///
+/// # Panics
+/// It does not return true in time.
+pub fn retry(what: &str, mut step: impl FnMut() -> bool) {
+    retry_for(what, || step().then_some(()));
+}

@@ -110,6 +110,7 @@ fn check(shell: &Shell) {
             .any(|it| typed.contains(it));
         let deadline = Instant::now() + PATIENCE;
         while asks_node && words != expected && Instant::now() < deadline {
+            test_tier::report_repetition(&format!("the completion of {typed:?}"));
             words = complete(&mut terminal, &cluster, &typed);
         }
         assert_eq!(words, expected, "{}", terminal.text());

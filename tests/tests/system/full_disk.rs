@@ -6,7 +6,7 @@ mod keys;
 
 use std::time::Duration;
 
-use kvd_tests::{Binaries, Cluster, Ran, binaries, eventually, http_request};
+use kvd_tests::{Binaries, Cluster, Ran, binaries, eventually, http_request, retry};
 
 use self::disks::{Disks, with_own_mounts};
 use kvd_tests::small_log::{overwrite, small_segments};
@@ -155,7 +155,7 @@ fn writes_are_refused_at_once_when_no_majority_has_room() {
                 ran.expect_code(7);
             }
         }
-        eventually("a refusal that does not wait for the timeout", || {
+        retry("a refusal that does not wait for the timeout", || {
             let ran = small.write(0);
             ran.code == 7 && ran.took < ATTEMPT
         });

@@ -85,7 +85,7 @@ fn a_fourth_node_joins_and_the_leader_leaves_under_load() {
 /// comes back, it is told that it was removed, and does not disturb the others.
 #[test]
 fn a_dead_member_is_replaced_under_load() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let load = Load::writing(&cluster, 4, "load/");
     load.wait_for_more(50);
     let dead = (cluster.leader() + 1) % 3;
@@ -136,7 +136,7 @@ fn id_of(node: &NodeProcess) -> String {
 /// Impossible changes are refused with a reason and an exit code, and change nothing.
 #[test]
 fn changes_that_cannot_be_are_refused() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let leader = cluster.leader();
     let (down, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let other = cluster.nodes[other].name.clone();
@@ -220,7 +220,7 @@ fn proposed(node: &NodeProcess) -> Vec<String> {
 #[test]
 #[ignore = "slow"]
 fn two_nodes_join_five_at_once_and_two_leave_at_once_under_load() {
-    let mut cluster = Cluster::builder().nodes(5).build();
+    let mut cluster = Cluster::builder().nodes(5).steady().build();
     let load = Load::writing(&cluster, 4, "load/");
     load.wait_for_more(50);
     let leader = cluster.leader();
@@ -297,7 +297,7 @@ fn replace_that_is_repeated_goes_on_with_its_bundle() {
 /// The leader still has its link to the dead node.
 #[test]
 fn removal_directly_after_the_death_of_another_voter_is_refused() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let leader = cluster.leader();
     let (dead, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let name = cluster.nodes[other].name.clone();

@@ -65,7 +65,7 @@ fn without(nodes: &[usize], lost: usize) -> Vec<usize> {
 /// term.
 #[test]
 fn leader_that_is_killed_or_stopped_is_replaced_and_follows_when_it_returns() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let all = [0, 1, 2];
     for kills in [true, false] {
         let (old, before) = agree(&cluster, &all);
@@ -105,10 +105,7 @@ fn leader_that_is_killed_or_stopped_is_replaced_and_follows_when_it_returns() {
 /// leader is paused for 10 ms, several times. There is no election.
 #[test]
 fn follower_that_was_stopped_and_leader_gone_for_ten_milliseconds_change_no_term() {
-    // The election timeout is longer than any delay on a busy machine, so only the pauses matter.
-    let mut cluster = Cluster::builder()
-        .set("raft", "election_timeout", "3s")
-        .build();
+    let mut cluster = Cluster::steady();
     let all = [0, 1, 2];
     let led = agree(&cluster, &all);
     let follower = without(&all, led.0)[0];
@@ -138,7 +135,7 @@ fn follower_that_was_stopped_and_leader_gone_for_ten_milliseconds_change_no_term
 #[test]
 #[ignore = "slow"]
 fn command_given_to_a_leader_whose_followers_are_dead_never_takes_effect() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let all = [0, 1, 2];
     let (old, before) = agree(&cluster, &all);
     let followers = without(&all, old);

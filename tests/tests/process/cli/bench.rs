@@ -41,7 +41,7 @@ fn assert_refused(ran: Ran, code: i32, words: &str) {
 
 #[test]
 fn a_run_goes_to_the_leader_and_removes_only_its_own_keys() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     cluster.kvctl_line("set kvctl-bench/000001 mine").ok();
     let follower = (cluster.leader() + 1) % 3;
     let line = format!("{SHORT} --mix mixed --rounds 2 -o json");

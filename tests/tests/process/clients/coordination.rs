@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvd::client::Client;
 use kvd::kv::command::{Command, KeyRange, Op};
-use kvd_tests::{Cluster, client_options, eventually, open_runtime};
+use kvd_tests::{Cluster, client_options, eventually, open_runtime, reaching};
 use test_tier::long;
 
 /// The key that is watched.
@@ -89,8 +89,7 @@ fn watchers_receive_every_change_once_though_leaders_die() {
     };
     for kill in 1..=kills {
         eventually("the next numbers", || reached(&cluster, kill));
-        let leader = cluster.leader();
-        cluster.nodes[leader].kill();
+        let leader = cluster.kill_leader();
         cluster.nodes[leader].start();
     }
     writer.join().expect("the writer");
@@ -126,7 +125,7 @@ fn lock_passes_on_when_its_holder_dies_or_sleeps() {
     let report = ["sh", "-c", "echo $KVD_LOCK_FENCE; exec sleep 100"];
     let held = [lock.as_slice(), &report].concat();
     let (mut first, first_fence) = begin(&cluster, &held);
-    let busy = cluster.kvctl(&["--timeout", "1s", "lock", "job", "--", "true"]);
+    let busy = reaching(|| cluster.kvctl(&["--timeout", "1s", "lock", "job", "--", "true"]));
     assert_eq!(busy.expect_code(4).text().trim(), "");
     first.kill().expect("it runs");
     first.wait().expect("it ends");
@@ -195,22 +194,12 @@ fn past_revisions_leases_and_transactions_from_the_command_line() {
     assert!(twice.stderr.contains("writes a twice"), "{}", twice.stderr);
 
     ok(&["compact"]);
-    let gone = cluster
-        .kvctl(&["get", "color", "--rev", "1"])
-        .expect_code(7);
-    assert!(
-        gone.stderr.contains("revision 1 is not kept"),
-        "{}",
-        gone.stderr
-    );
-    let future = cluster
-        .kvctl(&["watch", "color", "--rev", "999"])
-        .expect_code(2);
-    assert!(
-        future.stderr.contains("does not exist yet"),
-        "{}",
-        future.stderr
-    );
+    cluster
+        .kvctl_line("get color --rev 1 -o json")
+        .expect_error(7, "no_such_revision");
+    cluster
+        .kvctl_line("watch color --rev 999 -o json")
+        .expect_error(2, "no_such_revision");
 }
 
 /// A node reads at most 4096 unanswered requests of one connection.

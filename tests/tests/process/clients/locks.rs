@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use kvd_tests::{Background, Cluster, PATIENCE, eventually, wait_for};
+use kvd_tests::{Background, Cluster, PATIENCE, eventually, reaching, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// A running `kvctl elect e VALUE`. Dropping it kills the process.
@@ -149,9 +149,7 @@ fn waiting_for_a_lock_that_is_older_than_the_history_costs_few_requests() {
             .sum::<u64>()
     };
     let before = reads();
-    cluster
-        .kvctl_line("lock e --timeout 2s -- true")
-        .expect_code(4);
+    reaching(|| cluster.kvctl_line("lock e --timeout 2s -- true")).expect_code(4);
     let made = reads() - before;
     assert!((1..50).contains(&made), "{made} requests");
 }
@@ -342,5 +340,5 @@ fn single_try_without_a_quorum_does_not_say_that_the_command_has_run() {
     let words = ["lock", "job", "--no-wait", "--timeout=2s", "--", "true"];
     let flags = cluster.endpoint_flags(leader);
     let words: Vec<&str> = flags.iter().map(String::as_str).chain(words).collect();
-    cluster.kvctl(&words).expect_code(4);
+    reaching(|| cluster.kvctl(&words)).expect_code(4);
 }

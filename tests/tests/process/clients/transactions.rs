@@ -1,6 +1,6 @@
 //! Tests transactions that are too large, read too much, or would delete everything.
 
-use kvd_tests::{Cluster, http_request};
+use kvd_tests::{Cluster, http_request, retry_for};
 
 fn puts(count: usize, bytes: usize) -> Vec<u8> {
     let value = "x".repeat(bytes);
@@ -17,10 +17,7 @@ fn transaction_that_no_segment_holds_is_refused() {
     let run = |count| cluster.kvctl_with(&["txn", "--timeout", "30s"], &puts(count, 800_000));
     run(2).ok();
     // On a busy machine an attempt times out, and the outcome is then unknown.
-    let refused = kvd_tests::wait_for("an outcome", kvd_tests::PATIENCE, || {
-        Some(run(3)).filter(|it| it.code != 5)
-    })
-    .expect_code(7);
+    let refused = retry_for("an outcome", || Some(run(3)).filter(|it| it.code != 5)).expect_code(7);
     assert!(refused.stderr.contains("request of 24"), "{refused:?}");
     cluster.wait_converged();
     cluster

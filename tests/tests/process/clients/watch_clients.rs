@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kvd::client::Client;
 use kvd::kv::command::KeyRange;
-use kvd_tests::{Background, Cluster, PATIENCE, client_options, open_runtime};
+use kvd_tests::{Background, Cluster, PATIENCE, client_options, open_runtime, retry};
 use tokio::time::timeout;
 
 #[test]
@@ -36,7 +36,7 @@ fn watcher_leaves_a_dead_node() {
     let mut cluster = Cluster::start();
     for is_killed in [false, true] {
         // A busy machine may hold up a watch, but not every one.
-        kvd_tests::eventually("a watch that leaves in time", || {
+        retry("a watch that leaves in time", || {
             time_to_leave(&mut cluster, is_killed) < Duration::from_secs(7)
         });
     }

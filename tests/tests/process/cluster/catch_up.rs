@@ -17,6 +17,7 @@ fn small_log() -> Cluster {
     let cluster = small_segments()
         .set("log", "max_bytes", "1MiB")
         .set("snapshot", "every_bytes", "256KiB")
+        .steady()
         .build();
     // With all past revisions, each snapshot would be slow on a busy machine.
     cluster

@@ -37,19 +37,18 @@ fn an_import_and_a_counter_survive_the_death_of_the_leader() {
     std::fs::write(&file, &input).expect("the test owns the directory");
     let counter = Load::counting(&cluster, 16, "~counter");
     counter.wait_for_more(200);
-    let leader = cluster.leader();
     // Slow enough for the import to last longer than several elections.
     let rate = (count / 5).to_string();
     let path = file.display().to_string();
     let command = cluster.kvctl_command(&["import", "--timeout", "60s", "--rate", &rate, &path]);
     let import = std::thread::spawn(move || run_command(command, b""));
     let first = format!("/get/{}", input.split('\t').next().unwrap_or_default());
-    eventually("the first line of the import", || {
+    cluster.eventually_at_leader("the first line of the import", |leader| {
         cluster.nodes[leader]
             .get(&first)
             .is_some_and(|answer| answer.code == 200)
     });
-    cluster.nodes[leader].kill();
+    let leader = cluster.kill_leader();
     assert!(!import.is_finished(), "the leader was killed in the middle");
     counter.wait_for_more(200);
     cluster.nodes[leader].start();

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvd_tests::{Cluster, Load, PATIENCE, Ran, dump, eventually};
+use kvd_tests::{Cluster, Load, PATIENCE, Ran, dump, eventually, reaching, retry};
 
 #[track_caller]
 fn assert_three_parts(ran: &Ran) {
@@ -66,8 +66,8 @@ fn without_a_quorum_the_answers_are_honest() {
 fn ask_without_quorum(cluster: &Cluster, left: usize) {
     // The default timeout is 5 s. A busy machine may hold up a command, but not every one.
     for (line, codes) in [("set lost perhaps", &[4, 5][..]), ("get color", &[4])] {
-        eventually("a command that ends at its timeout", || {
-            let ran = cluster.kvctl_line(&format!("{line} --timeout 2s"));
+        retry("a command that ends at its timeout", || {
+            let ran = reaching(|| cluster.kvctl_line(&format!("{line} --timeout 2s")));
             assert!(codes.contains(&ran.code), "{ran:?}");
             assert_three_parts(&ran);
             ran.took < Duration::from_secs(4)
@@ -88,7 +88,7 @@ fn ask_without_quorum(cluster: &Cluster, left: usize) {
             .text(),
         "red"
     );
-    cluster.kvctl(&["health", "--timeout", "2s"]).expect_code(1);
+    reaching(|| cluster.kvctl(&["health", "--timeout", "2s"])).expect_code(1);
 }
 
 /// A leader that gets SIGTERM transfers leadership and exits with 0 within five seconds. No

@@ -11,7 +11,7 @@ const SOON: Duration = Duration::from_secs(20);
 /// names the current leader.
 #[test]
 fn leadership_is_handed_over_or_it_is_said_that_it_was_not() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let names = ["n1", "n2", "n3"];
     let next = (cluster.leader() + 1) % 3;
     let ran = cluster.kvctl(&["leader", "transfer", names[next]]);

@@ -13,7 +13,7 @@ fn waiting_node_is_alive_and_tells_what_it_waits_for() {
     node.wait_for_note("no cluster is founded while a node may have data");
     let code = |path| http_request(http, "GET", path, &[], b"").unwrap().code;
     assert_eq!(["/livez", "/readyz", "/get/k"].map(code), [200, 503, 503]);
-    let health = cluster.run(1, "kvctl health --timeout 2s");
+    let health = cluster.run(1, "kvctl health --timeout 5s");
     let told = health.text() + &health.stderr;
     assert!(health.code != 0 && told.contains("may have data"), "{told}");
 

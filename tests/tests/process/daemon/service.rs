@@ -31,8 +31,7 @@ fn logs_that_cannot_be_written_hold_up_nobody() {
         cluster.kvctl(&["set", &format!("k{number}"), "v"]).ok();
     }
     for _ in 0..2 {
-        let leader = cluster.leader();
-        cluster.nodes[leader].kill();
+        let leader = cluster.kill_leader();
         eventually("another leader", || {
             cluster.kvctl(&["set", "k", "v"]).code == 0
         });
@@ -48,7 +47,7 @@ fn logs_that_cannot_be_written_hold_up_nobody() {
 /// The first signal transfers leadership, the second one ends the process at once.
 #[test]
 fn second_signal_ends_a_node_that_cannot_hand_over() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let leader = cluster.leader();
     for node in (0..3).filter(|node| *node != leader) {
         cluster.nodes[node].pause();

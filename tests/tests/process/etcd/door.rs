@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use kvd_etcd_proto::{Method, PutRequest, PutResponse};
 use kvd_tests::{
     Cluster, EtcdAccess, HttpAnswer, Https, PATIENCE, Presented, eventually, http_request,
-    open_runtime, wait_for,
+    open_runtime, retry_for, wait_for,
 };
 use raft_net::Identity;
 use raft_net::pki::{Authority, IssuedCertificate, Validity, read_certificate};
@@ -196,7 +196,7 @@ fn an_open_connection_ends_when_its_certificate_is_revoked() {
     let cluster = shared_on_loopback();
     let authority = cluster.authority();
     let [denied, good] = ["mallory", "good"].map(|it| Client::named(&cluster, &authority, it));
-    let open = wait_for("a watch", PATIENCE, || denied.watch());
+    let open = retry_for("a watch", || denied.watch());
     let mut stays = good.watch().expect("a watch");
     cluster.kvctl_line("cert revoke mallory --yes").ok();
     assert_closed(open);

@@ -31,7 +31,8 @@ fn probe(cluster: &Cluster, path: &str) -> (u16, String) {
 
 #[test]
 fn follower_takes_changes_of_members_and_only_the_leader_moves() {
-    with_cluster(3, async |cluster| {
+    let cluster = &mut Cluster::builder().etcd(EtcdAccess::Plain).steady().build();
+    open_runtime().block_on(async {
         let leader = cluster.leader();
         let (client, at_leader) = (
             cluster.etcd_client((leader + 1) % 3),
@@ -94,7 +95,7 @@ fn follower_answers_its_own_removal() {
 
 #[test]
 fn client_without_an_administrators_rights_compacts_but_does_not_operate() {
-    let mut cluster = Cluster::builder().etcd(EtcdAccess::Tls).build();
+    let mut cluster = Cluster::builder().etcd(EtcdAccess::Tls).steady().build();
     let follower = (cluster.leader() + 1) % 3;
     open_runtime().block_on(async {
         let plain = format!("http://{}", cluster.nodes[follower].etcd());

@@ -5,7 +5,10 @@ mod links;
 use std::process::Command;
 use std::time::Duration;
 
-use kvd_tests::{Background, Cluster, PATIENCE, Ran, binaries, eventually, run_command, wait_for};
+use kvd_tests::{
+    Background, Cluster, PATIENCE, Ran, binaries, eventually, retry, retry_for, run_command,
+    wait_for,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -98,8 +101,7 @@ fn last_voter_counts_itself_as_well() {
 fn dead_leader_is_not_said_to_be_behind() {
     let mut cluster = Cluster::start();
     cluster.kvctl_line("set color red --timeout 60s").ok();
-    let dead = cluster.leader();
-    cluster.nodes[dead].kill();
+    let dead = cluster.kill_leader();
     let leader = cluster.leader();
     let uptime = || cluster.nodes[leader].get("/status")?.json()["uptime_s"].as_u64();
     // A leader reports a member that has stood still for ten seconds.
@@ -181,7 +183,7 @@ fn check_net_fails_if_the_nodes_are_far_from_each_other() {
 fn check_net_passes_for_links_that_are_fast() {
     let cluster = Cluster::start();
     // A busy machine can fail a check.
-    eventually("all links to pass", || {
+    retry("all links to pass", || {
         let text = cluster.kvctl_line("check net").text();
         let passes = |line: &&str| line.starts_with("PASS") && line.contains("<->");
         text.lines().filter(passes).count() == 3
@@ -192,7 +194,7 @@ fn check_net_passes_for_links_that_are_fast() {
 fn check_net_over_the_admin_socket_needs_no_context() {
     let cluster = Cluster::start();
     // A busy machine can fail a check.
-    let ran = wait_for("the check to pass", PATIENCE, || {
+    let ran = retry_for("the check to pass", || {
         Some(on_server(&cluster, 0, &["check", "net"])).filter(|ran| ran.code == 0)
     });
     let text = ran.text();

@@ -33,7 +33,7 @@ fn check_restored(terminal: Terminal) {
 
 #[test]
 fn top_shows_the_cluster_live_and_restores_the_terminal() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let old = cluster.leader();
     let mut terminal = Terminal::start(&kvctl_in_shell(&cluster, "top --interval 200ms"), 80, 24);
     let leads = |node: usize| format!("3 of 3 voters, leader n{}", node + 1);

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 #[test]
 fn node_reports_members_and_events_as_they_are() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     cluster.kvctl(&["set", "color", "red"]).ok();
     let leader = cluster.leader();
     let dead = (leader + 1) % 3;
@@ -58,7 +58,7 @@ fn list(value: &Value) -> &[Value] {
 
 #[test]
 fn follower_has_the_writes_and_events_of_a_leader_that_hangs_and_dies() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let old = cluster.leader();
     let (asked, name) = ((old + 1) % 3, cluster.nodes[old].name.clone());
     let load = Load::writing(&cluster, 1, "live");

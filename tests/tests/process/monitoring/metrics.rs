@@ -24,7 +24,7 @@ fn names(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn metrics_follow_the_work_and_rules_and_dashboard_use_existing_ones() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     for number in 0..20 {
         cluster
             .kvctl(&["set", &format!("key{number}"), "value"])

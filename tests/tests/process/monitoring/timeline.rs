@@ -34,7 +34,7 @@ fn check_diagram(diagram: &str, old: &str, new: &str) {
 
 #[test]
 fn timeline_shows_the_death_of_a_leader_and_what_followed() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     cluster.kvctl(&["set", "before", "1"]).ok();
     let leader = cluster.leader();
     let old = format!("n{}", leader + 1);

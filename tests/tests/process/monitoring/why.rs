@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_tests::{Cluster, Flood, Load, NodeProcess, dump, eventually};
+use kvd_tests::{Cluster, Flood, Load, NodeProcess, dump, eventually, retry};
 use serde_json::Value;
 
 use crate::cluster::rolling::finish;
@@ -96,7 +96,7 @@ fn failed_transfer_is_not_the_cause_of_a_later_crash() {
     let mut cluster = Cluster::start();
     let mut old = 0;
     // The leader refuses a transfer to a node that it has already missed.
-    eventually("a transfer that fails", || {
+    retry("a transfer that fails", || {
         old = cluster.leader();
         let target = (old + 1) % 3;
         cluster.nodes[target].pause();
@@ -127,7 +127,7 @@ fn failed_transfer_is_not_the_cause_of_a_later_crash() {
 fn slow_disks_that_recovered_are_not_the_cause_of_a_later_crash() {
     let (mut cluster, mut nodes) = three_nodes();
     let mut old = 0;
-    eventually("slow disks that cost the leader nothing", || {
+    retry("slow disks that cost the leader nothing", || {
         old = cluster.leader();
         let slow_down = |ms| {
             nodes
@@ -218,8 +218,7 @@ fn why_slow_names_a_failover() {
     let mut cluster = Cluster::start();
     let load = Load::writing(&cluster, 2, "slow");
     load.wait_for_more(10);
-    let old = cluster.leader();
-    cluster.nodes[old].kill();
+    let old = cluster.kill_leader();
     wait_replaced(&cluster, old);
     load.wait_for_more(10);
     load.finish().check(&dump(&cluster));
@@ -288,11 +287,16 @@ fn why_names_a_slow_disk() {
 #[test]
 #[ignore = "slow"]
 fn why_names_too_many_requests() {
-    let mut cluster = Cluster::start();
-    let leader = cluster.leader();
-    let flood = Flood::begin(&cluster, leader);
-    let busy = format!("too many requests: new writes wait on n{}", leader + 1);
-    eventually(&busy, || {
+    let mut cluster = Cluster::steady();
+    let mut flooded = cluster.leader();
+    let mut flood = Flood::begin(&cluster, flooded);
+    cluster.eventually_at_leader("too many requests", |leader| {
+        if leader != flooded {
+            test_tier::report_repetition("a flood, because the leader has changed");
+            flood = Flood::begin(&cluster, leader);
+            flooded = leader;
+        }
+        let busy = format!("too many requests: new writes wait on n{}", leader + 1);
         // Only the last seconds: clients that still connect are not what is asked about.
         let told = cluster.kvctl(&["why", "slow", "--since", "10s", "--timeout", "30s"]);
         println!("{} writes: {}", flood.answered(), told.text());

@@ -133,7 +133,7 @@ fn client_goes_on_with_its_new_certificate() {
 /// comes back.
 #[test]
 fn denied_node_is_cut_off_and_comes_back_when_it_is_taken_off_the_list() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let leader = cluster.leader();
     let (denied, others): (Vec<usize>, Vec<usize>) = (0..3).partition(|it| *it == (leader + 1) % 3);
     let name = cluster.nodes[denied[0]].name.clone();

@@ -90,7 +90,10 @@ fn cluster_whose_disks_are_all_slow_keeps_its_leader() {
     let load = Load::writing_and_reading(&cluster, 4, "slow");
     load.wait_for_each(20);
     nodes.iter().for_each(|node| node.slow_disk(SLOW));
-    let stays = (0..TRIES).any(|_| {
+    let stays = (0..TRIES).any(|attempt| {
+        if attempt > 0 {
+            test_tier::report_repetition("a span without a change of leader");
+        }
         // Afterwards, all requests from before the change have ended.
         load.wait_for_each(2);
         let before = wait_for("a leader", PATIENCE, || leadership(&cluster));

@@ -33,8 +33,7 @@ pub(super) fn serve(request: &str, cluster: &mut Cluster) {
 }
 
 fn kill_leader(cluster: &mut Cluster) -> usize {
-    let leader = cluster.leader();
-    cluster.nodes[leader].kill();
+    let leader = cluster.kill_leader();
     leader
 }
 

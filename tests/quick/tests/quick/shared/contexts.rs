@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kvd_tests::{Cluster, Ran, eventually, run_command};
+use kvd_tests::{Cluster, Ran, eventually, retry, run_command};
 
 use super::cluster;
 
@@ -83,7 +83,7 @@ fn the_member_that_answers_is_asked_first_the_next_time_and_the_file_keeps_its_c
     };
     for words in [&["ls", "nothing/"][..], &["status"], &["health"]] {
         // On a busy machine, another member may answer first, which changes the file.
-        eventually("a command that learns nothing to write nothing", || {
+        retry("a command that learns nothing to write nothing", || {
             let before = written();
             kvctl(&cluster, &file, words).ok();
             written() == before

@@ -261,8 +261,7 @@ fn a_full_pipe_does_not_hold_up_the_end_of_a_lost_lock() {
 #[ignore = "slow"]
 fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
     let mut script = Script::start(3);
-    let leader = script.cluster.leader();
-    script.cluster.nodes[leader].kill();
+    let leader = script.cluster.kill_leader();
     eventually("a new leader", || script.run("set k v").code == 0);
     for line in [
         "status",
@@ -290,7 +289,7 @@ fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
 
     script.cluster.nodes[(leader + 1) % 3].kill();
     assert_eq!(script.answers("health", 1)["state"], "unavailable");
-    let failure = script.fails("get k --timeout 3s", 4, "no_quorum", json!({}));
+    let failure = script.fails("get k --timeout 5s", 4, "no_quorum", json!({}));
     assert!(
         elements(&failure["asked"]["nodes"]).count() > 0,
         "{failure}"

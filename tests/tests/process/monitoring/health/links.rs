@@ -3,7 +3,9 @@
 use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
 
-use kvd_tests::{PATIENCE, Ran, binaries, eventually, http_request, run_command, wait_for};
+use kvd_tests::{
+    PATIENCE, Ran, binaries, eventually, http_request, retry_for, run_command, wait_for,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -95,7 +97,7 @@ fn nodes_wait_for_the_report_of_a_member_that_is_far_away() {
 fn check_net_measures_a_link_between_followers_at_the_time_of_the_check() {
     let demo = Demo::with("delay n2 n3 100ms");
     // A busy machine can lose a link for a moment. The first number counts.
-    let ms: f64 = wait_for("a round trip", PATIENCE, || {
+    let ms: f64 = retry_for("a round trip", || {
         let line = demo.check("n2<->n3");
         line.split(['\t', ' ']).nth(2)?.parse().ok()
     });

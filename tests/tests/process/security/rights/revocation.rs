@@ -8,7 +8,7 @@ mod survival;
 
 use kvd::client::Client;
 use kvd_api::rights::RightsChange;
-use kvd_tests::{Cluster, PATIENCE, client_options, eventually, open_runtime};
+use kvd_tests::{Cluster, PATIENCE, client_options, eventually, open_runtime, retry_for};
 use raft_net::pki::IssuedCertificate;
 use raft_net::{
     ClientConnection, ClientOptions, ConnectError, Credentials, Refusal, connect_client, serial_of,
@@ -63,7 +63,7 @@ impl Holder {
             }
             Err(_) => None,
         };
-        kvd_tests::wait_for("an answer to the handshake", PATIENCE, attempt)
+        retry_for("an answer to the handshake", attempt)
     }
 
     fn wait_refused(&self, cluster: &Cluster, node: usize) {

@@ -291,9 +291,7 @@ fn steps(steps: Vec<Step>) -> Command {
 
 /// A leader and a follower. An election would let requests fail for other reasons than rights.
 fn two_nodes() -> (Cluster, SocketAddr) {
-    let builder = Cluster::builder()
-        .nodes(2)
-        .set("raft", "election_timeout", "3s");
+    let builder = Cluster::builder().nodes(2).steady();
     let (mut cluster, port) = (builder.not_started().build(), free_port());
     for node in &cluster.nodes {
         node.configure(&[("etcd", "listen", node.etcd().to_string().into())]);

@@ -1,6 +1,6 @@
 //! Tests `kvctl cert revoke`, `cert allow` and `cert list`.
 
-use kvd_tests::{Cluster, eventually, open_runtime};
+use kvd_tests::{Cluster, eventually, open_runtime, reaching};
 use serde_json::{Value, json};
 
 use super::{Holder, deny_file, write_deny_file};
@@ -16,14 +16,12 @@ fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let ann = Holder::new(&cluster, "ann");
     cluster.nodes[1].stop();
-    let alone = cluster.kvctl_line("cert revoke ann --timeout 3s --quiet");
+    let alone = reaching(|| cluster.kvctl_line("cert revoke ann --timeout 3s --quiet"));
     let alone = alone.expect_code(1);
     assert!(alone.stderr.contains("is not replicated"), "{alone:?}");
-    cluster
-        .kvctl_line("cert allow ann --timeout 3s")
-        .expect_code(1);
+    reaching(|| cluster.kvctl_line("cert allow ann --timeout 3s")).expect_code(1);
     assert!(ann.is_refused(&cluster, 0));
-    let listed = cluster.kvctl_line("cert list --timeout 3s").ok();
+    let listed = reaching(|| cluster.kvctl_line("cert list --timeout 3s")).ok();
     assert!(
         listed.contains("ann\trevoked\t-\t-\tonly the deny file on n1"),
         "{listed}"
@@ -57,9 +55,7 @@ fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     assert!(again.stderr.contains("ann is not revoked"), "{again:?}");
 
     cluster.nodes[1].stop();
-    let alone = cluster
-        .kvctl_line("cert allow bob --timeout 3s")
-        .expect_code(1);
+    let alone = reaching(|| cluster.kvctl_line("cert allow bob --timeout 3s")).expect_code(1);
     assert!(
         alone.stderr.contains("revocation of bob stays"),
         "{alone:?}"

@@ -3,7 +3,7 @@
 use kvd_api::command::{Command, Op, RangeQuery, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::{Consistency, Request, RequestFrame, Response, ResponseFrame};
-use kvd_tests::{Cluster, eventually, open_runtime};
+use kvd_tests::{Cluster, eventually, open_runtime, retry};
 use raft_net::ClientConnection;
 
 use super::{Holder, deny_in_table, write_deny_file};
@@ -114,7 +114,7 @@ fn local_backup_waits_until_a_node_with_a_leader_has_caught_up() {
     let mut cluster = Cluster::start();
     let mut attempts = 0..;
     // On a busy machine the node may lose its leader during the pause, and rightly serve the backup.
-    eventually("a refused backup", || {
+    retry("a refused backup", || {
         let leader = cluster.leader();
         cluster.wait_converged();
         let (lagging, name) = ((leader + 1) % 3, format!("ann{}", attempts.next().unwrap()));
