@@ -10,7 +10,6 @@
 #![forbid(unsafe_code)]
 
 pub mod etcd_calls;
-pub mod mutants;
 pub mod older_disk;
 pub mod small_log;
 

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use kvd_tests::mutants::Mutant;
+use kvd_mutate::Mutant;
 use kvd_tests::{build_tool, run_build, scratch_root};
 use test_tier::{need_long, need_success, skip};
 

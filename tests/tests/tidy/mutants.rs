@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use kvd_tests::mutants::Mutant;
+use kvd_mutate::Mutant;
 
 fn mutants() -> Vec<Mutant> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("mutants");

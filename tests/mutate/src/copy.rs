@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kvd_tests::mutants::Mutant;
+use kvd_mutate::Mutant;
 
 /// A copy of all files that git tracks.
 pub(super) struct Copy(PathBuf);

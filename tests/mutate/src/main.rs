@@ -1,5 +1,5 @@
 //! Runs the mutants of `tests/mutants` against their suites:
-//! `cargo run -p kvd-tests --bin mutants [-- NAME...]`
+//! `cargo run -p kvd-mutate [-- NAME...]`
 //!
 //! The program works on a copy of the source tree. First the unchanged copy must pass every suite.
 //! Then each mutant is applied and built, and one of its suites must fail. Prints a line for each
@@ -21,15 +21,17 @@ use clap::Parser;
 
 use self::cargo::{Cargo, Ended};
 use self::copy::Copy;
-use kvd_tests::mutants::Mutant;
+use kvd_mutate::{Mutant, Part};
 
 /// Adds deliberate bugs to a copy of the source tree, one at a time, and checks that the tests find
 /// them.
 #[derive(Parser)]
-#[command(name = "mutants")]
 struct Arguments {
     /// Runs only mutants whose name contains one of these texts.
     names: Vec<String>,
+    /// Runs only a share of the mutants whose first suite is in a package, such as kvd-core:2/5.
+    #[arg(long)]
+    part: Option<Part>,
     /// Prints the table of the mutants and their suites, and runs nothing.
     #[arg(long)]
     list: bool,
@@ -74,12 +76,15 @@ fn main() -> ExitCode {
 
 /// Runs the mutants. Returns whether all were killed.
 fn work(arguments: &Arguments) -> Result<bool, String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut mutants = Mutant::read_all(&root.join("tests/mutants"))?;
+    if let Some(part) = &arguments.part {
+        mutants = part.select(mutants);
+    }
     let names = &arguments.names;
     mutants.retain(|it| names.is_empty() || names.iter().any(|name| it.name.contains(name)));
     if mutants.is_empty() {
-        return Err(format!("no mutant has {} in its name", names.join(" or ")));
+        return Err("no mutant matches; --list alone shows all".to_owned());
     }
     if arguments.list {
         print_list(&mutants).map_err(|error| error.to_string())?;

@@ -13,11 +13,17 @@
 //! ```
 //!
 //! The suites are arguments of `cargo`. The first one that fails kills the mutant. The program
-//! `mutants` applies and runs them.
+//! `kvd-mutate` applies and runs them.
 //!
 //! A hunk is found by its text, not by its line numbers: the lines that it removes or keeps must
 //! occur exactly once in the file, in this order. So edits elsewhere in the file do not matter, and
 //! an edit of these lines is noticed.
+
+#![forbid(unsafe_code)]
+
+mod part;
+
+pub use part::Part;
 
 use std::path::{Path, PathBuf};
 
@@ -103,6 +109,13 @@ impl Mutant {
             suites,
             edits,
         })
+    }
+
+    /// The package of its first suite, or `workspace`. It decides how much a run compiles.
+    #[must_use]
+    pub fn package(&self) -> &str {
+        let mut words = self.suites[0].split(' ').skip_while(|word| *word != "-p");
+        words.nth(1).unwrap_or("workspace")
     }
 
     /// All mutants of a directory, in the order of their names.
