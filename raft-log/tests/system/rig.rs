@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use raft_log::{Fs, OpenError, OsFs, Tail, Wal};
+use raft_log::{OpenError, OsFs, Tail, Wal};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use test_tier::{Missing, skip, test_name};

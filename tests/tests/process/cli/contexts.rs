@@ -40,12 +40,9 @@ fn a_context_in_use_outlives_the_members_that_it_was_made_with() {
     let well = ["health", "--require-all", "--wait", "30s"];
     cluster.kvctl(&well).ok();
 
-    let lost = kvctl_of(
-        &cluster,
-        &unused,
-        &["get", "newest", "--timeout", "1s", "-o", "json"],
-    );
-    lost.expect_error(3, "unreachable");
+    let lost = kvctl_of(&cluster, &unused, &["get", "newest", "--timeout", "1s"]);
+    let message = lost.expect_code(3).stderr;
+    assert!(message.contains("nobody could be reached"), "{message}");
     let advice = "kvctl --context test -e HOST:PORT status";
     assert!(message.contains(advice), "{message}");
     let advised = ["--context", "test", "-e", &addresses[1], "status"];

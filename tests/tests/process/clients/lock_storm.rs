@@ -109,7 +109,7 @@ impl Storm {
             }
             Trouble::Cut => self.loops[at].1.set_cut(true),
             Trouble::KilledLeader => {
-                let leader = self.cluster.kill_leader();
+                self.cluster.kill_leader();
                 self.loops[at].0.send(Signal::TERM);
             }
         }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use kvd::kv::command::KeyValue;
-use kvd_tests::{Cluster, Load, dump, eventually, run_command};
+use kvd_tests::{Cluster, Load, dump, run_command};
 use test_tier::long;
 
 /// A sorted list of different words, each with a value.

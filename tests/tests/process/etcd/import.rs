@@ -165,7 +165,7 @@ fn following_outlasts_a_hanging_member_and_the_leader_of_the_target() {
     source.leader();
     let import = follow(&source, &target, "--timeout 15s -ojson");
     fill(&source, "a", 0..200, "1");
-    let leader = target.kill_leader();
+    target.kill_leader();
     source.nodes[0].pause();
     import.wait_for_note(&format!("etcd at {}: ", source.etcd_url(0)));
     fill(&source, "b", 0..200, "1");

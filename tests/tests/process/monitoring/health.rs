@@ -101,7 +101,7 @@ fn last_voter_counts_itself_as_well() {
 fn dead_leader_is_not_said_to_be_behind() {
     let mut cluster = Cluster::start();
     cluster.kvctl_line("set color red --timeout 60s").ok();
-    let dead = cluster.kill_leader();
+    cluster.kill_leader();
     let leader = cluster.leader();
     let uptime = || cluster.nodes[leader].get("/status")?.json()["uptime_s"].as_u64();
     // A leader reports a member that has stood still for ten seconds.

@@ -19,6 +19,9 @@ fn put_costs_the_leader_at_most_five_allocations_and_a_follower_three() {
     let mut cluster = counting_cluster();
     let mut rounds = Vec::new();
     let is_within = (0..ROUNDS_MAX).any(|round| {
+        if round > 0 {
+            test_tier::report_repetition("a count of allocations");
+        }
         let (leader, followers) = per_put(&mut cluster, &format!("round{round}"));
         rounds.push(format!("leader {leader:.2}, followers {followers:.2?}"));
         // The value must be copied into the store.

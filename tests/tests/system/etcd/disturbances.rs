@@ -10,10 +10,10 @@ pub(super) fn serve(request: &str, cluster: &mut Cluster) {
     let index = |word: &str| word.parse::<usize>().expect("the index of a node");
     match request.split_once(' ') {
         Some(("kill", "the leader")) => {
-            kill_leader(cluster);
+            cluster.kill_leader();
         }
         Some(("kill", "the leader and a follower")) => {
-            let follower = (kill_leader(cluster) + 1) % cluster.nodes.len();
+            let follower = (cluster.kill_leader() + 1) % cluster.nodes.len();
             cluster.nodes[follower].kill();
         }
         Some(("throttle", "the leader")) => {
@@ -30,11 +30,6 @@ pub(super) fn serve(request: &str, cluster: &mut Cluster) {
         }
         _ => panic!("unknown request: {request}"),
     }
-}
-
-fn kill_leader(cluster: &mut Cluster) -> usize {
-    let leader = cluster.kill_leader();
-    leader
 }
 
 /// For four seconds the node runs a fifth of the time, as under the limit of a container.

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kvd_tests::{Cluster, Ran, eventually, retry, run_command};
+use kvd_tests::{Cluster, Ran, retry, run_command};
 
 use super::cluster;
 

@@ -43,7 +43,7 @@ fn quiet_mirror_goes_on_after_a_compaction_and_after_the_loss_of_each_leader() {
                 kv.increment("elsewhere", 1).await?;
             }
             cluster.kvctl_line("compact").ok();
-            let leader = cluster.kill_leader();
+            cluster.kill_leader();
             let written = kv.put("c/round", round).await?;
             while mirror.next().await?.revision() < written {}
             assert_eq!(mirror.get("c/round").unwrap().text()?, round);
