@@ -13,8 +13,12 @@ env:
 
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, lints, default, slow, system]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
@@ -29,4 +33,10 @@ jobs:
           cache: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       # Without root, .ci/run installs no packages and skips much of the system tier.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ matrix.part }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs-${{ matrix.part }}
+          path: target/failed-tests
+          if-no-files-found: ignore

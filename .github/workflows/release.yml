@@ -17,7 +17,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
+          fetch-depth: 0 # the commits that the long tier has tested
           persist-credentials: false
+      - name: Every part of the long tier has passed
+        run: .ci/long check
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: The tag names the version
         run: test "v$(cargo pkgid -p kvd | sed 's/.*[#@]//')" = "$GITHUB_REF_NAME"

@@ -3,6 +3,7 @@
 mod imports;
 mod layers;
 mod links;
+mod long_tier;
 mod manual;
 mod mutants;
 mod operating;
@@ -149,16 +150,18 @@ fn only_slow_tests_are_ignored() {
 fn files_of_test_programs_are_compiled() {
     let sources = sources(&["rs"]);
     let mut found = Vec::new();
-    for (parent, text) in sources.iter().filter(|(file, _)| file.contains("tests/")) {
-        let dir = match parent.strip_suffix("main.rs") {
-            Some(dir) if !parent.contains("src/") => dir.to_owned(),
-            None if parent.starts_with("tests/tests/") => parent.replace(".rs", "/"),
-            _ => continue,
+    for (parent, text) in &sources {
+        let (folder, name) = parent.rsplit_once('/').expect("a package has a folder");
+        let dir = match name {
+            // The library beside it has the modules.
+            "main.rs" if root().join(folder).join("lib.rs").exists() => continue,
+            "main.rs" | "mod.rs" => format!("{folder}/"),
+            _ => parent.replace(".rs", "/"),
         };
         let names = sources
             .iter()
             .filter_map(|(file, _)| file.strip_prefix(&dir)?.strip_suffix(".rs"));
-        for name in names.filter(|name| *name != "main" && !name.contains('/')) {
+        for name in names.filter(|name| !["main", "mod"].contains(name) && !name.contains('/')) {
             if !text.contains(&format!("mod {name};")) {
                 found.push(format!("{parent} lacks mod {name}"));
             }

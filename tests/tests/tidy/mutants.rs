@@ -6,7 +6,7 @@ use std::path::Path;
 
 use kvd_mutate::Mutant;
 
-fn mutants() -> Vec<Mutant> {
+pub(crate) fn mutants() -> Vec<Mutant> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("mutants");
     Mutant::read_all(&dir).unwrap_or_else(|error| panic!("{error}"))
 }

@@ -1,6 +1,7 @@
 //! Keeps chance out of tests, and shows it where it remains.
 
 use std::hash::{BuildHasher as _, RandomState};
+use std::ops::Range;
 
 use crate::{announce, long};
 
@@ -24,6 +25,21 @@ pub fn seed(variable: &str) -> u64 {
     };
     println!("{variable}={seed}");
     seed
+}
+
+/// The range of seeds in this variable, if it is set.
+///
+/// # Panics
+/// It is not a range such as `7..8`, or an empty one.
+#[must_use]
+pub fn seeds(variable: &str) -> Option<Range<u64>> {
+    let text = std::env::var(variable).ok()?;
+    let range = text
+        .split_once("..")
+        .and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
+    let range = range.filter(|range| !range.is_empty());
+    assert!(range.is_some(), "{variable} is not a range such as 7..8");
+    range
 }
 
 /// Prints `repeated: TEST: WHAT`, also if the test passes. A test calls this before it repeats a

@@ -10,7 +10,7 @@ mod skip;
 use std::io::Write as _;
 
 pub use again::{run_again, test_name};
-pub use chance::{report_repetition, seed};
+pub use chance::{report_repetition, seed, seeds};
 pub use skip::{Missing, need_programs, need_root, need_success, skip};
 
 /// Whether tests run in their long form, with `KVD_TEST_LONG=1`.

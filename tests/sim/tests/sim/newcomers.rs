@@ -11,12 +11,17 @@ mod world;
 
 use self::world::World;
 
+fn seeds() -> std::ops::Range<u64> {
+    if let Ok(seed) = std::env::var("KVD_SIM_SEED") {
+        let seed = seed.parse().expect("KVD_SIM_SEED is a number");
+        return seed..seed + 1;
+    }
+    test_tier::seeds("KVD_SIM_SEEDS").unwrap_or(0..if test_tier::long() { 2_000 } else { 12 })
+}
+
 #[test]
 fn there_is_one_cluster_and_it_keeps_every_write() {
-    let seeds = match std::env::var("KVD_SIM_SEED") {
-        Ok(seed) => vec![seed.parse().unwrap()],
-        Err(_) => Vec::from_iter(0..if test_tier::long() { 2_000 } else { 12 }),
-    };
+    let seeds = Vec::from_iter(seeds());
     let mut counts = std::collections::BTreeMap::<_, usize>::new();
     for &seed in &seeds {
         let run = std::panic::catch_unwind(|| World::new(seed).run());

@@ -42,14 +42,7 @@ fn no_client_gets_a_node_killed() {
 }
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = env::var("KVD_STORM_SEEDS") else {
-        return 0..if test_tier::long() { 60 } else { 2 };
-    };
-    let parse = |(first, end): (&str, &str)| Some(first.parse().ok()?..end.parse().ok()?);
-    let seeds = text.split_once("..").and_then(parse);
-    seeds
-        .filter(|it| !it.is_empty())
-        .expect("KVD_STORM_SEEDS is a range such as 7..8")
+    test_tier::seeds("KVD_STORM_SEEDS").unwrap_or(0..if test_tier::long() { 60 } else { 2 })
 }
 
 fn is_selected(crowd: &Crowd) -> bool {

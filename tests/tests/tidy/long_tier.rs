@@ -1,0 +1,108 @@
+//! Checks the parts of the long tier, and what `.ci/long` records.
+
+use std::fs;
+use std::process::Command;
+
+use kvd_mutate::Part;
+use kvd_tests::{Ran, build_tool, run_build, run_command, scratch_root};
+use tempfile::TempDir;
+use test_tier::{need_programs, skip};
+
+use crate::mutants::mutants;
+use crate::root;
+
+fn list() -> String {
+    run_build(build_tool(root().join(".ci/long")).arg("list"))
+}
+
+#[test]
+fn every_mutant_is_in_one_part() {
+    let (list, all) = (list(), mutants());
+    let mut found = Vec::new();
+    for (_, part) in list.lines().filter_map(|it| it.split_once("--part ")) {
+        let selected = part.parse::<Part>().unwrap().select(all.clone());
+        assert!(!selected.is_empty(), "{part} is empty");
+        found.extend(selected.into_iter().map(|mutant| mutant.name));
+    }
+    found.sort();
+    assert_eq!(found, Vec::from_iter(all.into_iter().map(|it| it.name)));
+}
+
+/// A repository with the real script, and with parts that end at once.
+struct Repository(TempDir);
+
+impl Repository {
+    fn with_parts(parts: &str) -> Option<Repository> {
+        need_programs(&["git", "flock", "pkill", "setsid"])
+            .inspect_err(skip)
+            .ok()?;
+        let made = Repository(TempDir::new_in(scratch_root()).expect("a directory for a test"));
+        fs::write(made.0.path().join("parts"), parts).expect("the test owns the directory");
+        // The real `pgrep` would find the cargo that runs this test.
+        made.run(
+            r#"git init -q; mkdir .ci bin kvd; mv parts .ci/long-parts; cp "$ROOT/.ci/long" .ci
+            touch .ci/long-results.md kvd/code; echo /target >.gitignore; ln -s /bin/false bin/pgrep
+            git config user.name test; git config user.email test@localhost
+            git add .; git commit -qm first"#,
+        )
+        .ok();
+        Some(made)
+    }
+
+    fn run(&self, script: &str) -> Ran {
+        let mut shell = Command::new("sh");
+        let path = std::env::var("PATH").expect("a path");
+        shell.args(["-ec", script]).current_dir(&self.0).env_clear();
+        shell.env("PATH", format!("bin:{path}")).env("ROOT", root());
+        run_command(shell, b"")
+    }
+
+    fn objections(&self) -> String {
+        self.run(".ci/long check").expect_code(1).text()
+    }
+}
+
+#[test]
+fn next_takes_each_part_in_turn_and_only_a_proof_passes() {
+    let parts = "part a true; part b false; part c echo skipped: x; part d echo cargo test";
+    let Some(repository) = Repository::with_parts(parts) else {
+        return;
+    };
+    for code in [0, 1, 1, 1, 0] {
+        repository.run(".ci/long next").expect_code(code);
+    }
+    assert_eq!(
+        repository.objections(),
+        "b: failed\nc: skipped\nd: no tests\n"
+    );
+}
+
+#[test]
+fn result_holds_for_the_committed_product() {
+    let Some(repository) = Repository::with_parts("part a test ! -s kvd/code") else {
+        return;
+    };
+    assert_eq!(repository.objections(), "a: never run\n");
+    repository
+        .run(".ci/long a; git commit -qam result; .ci/long check")
+        .ok();
+    repository
+        .run("echo bug >kvd/code; .ci/long a; git commit -qam bug")
+        .ok();
+    assert!(repository.objections().contains("has changed"));
+    repository.run(".ci/long a").expect_code(1);
+}
+
+#[test]
+fn part_runs_beside_no_build() {
+    let Some(repository) = Repository::with_parts("part a true") else {
+        return;
+    };
+    repository
+        .run("mkdir target; flock target/ci.lock .ci/long a")
+        .expect_code(1);
+    repository
+        .run("ln -sf /bin/echo bin/pgrep; .ci/long a")
+        .expect_code(1);
+    assert_eq!(repository.objections(), "a: never run\n");
+}
