@@ -17,7 +17,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the commits that the long tier has tested
           persist-credentials: false
       - name: Every part of the long tier has passed
         run: .ci/long check

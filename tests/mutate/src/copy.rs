@@ -13,7 +13,7 @@ pub(super) struct Undo(Vec<(PathBuf, String)>);
 
 impl Copy {
     /// Copies the tree at `root` to `to`. Equal files are not written again, so that cargo does not
-    /// recompile them; other files in `to` stay.
+    /// recompile them. Files of an earlier copy that the tree has lost are removed.
     pub(super) fn make(root: &Path, to: &Path) -> Result<Copy, String> {
         let listed = Command::new("git")
             .args([
@@ -30,9 +30,21 @@ impl Copy {
             return Err(format!("git ls-files: {}", listed.status));
         }
         let names = String::from_utf8(listed.stdout).map_err(|error| error.to_string())?;
+        let list = to.with_extension("files");
+        let earlier = if list.exists() {
+            read(&list)?
+        } else {
+            String::new()
+        };
+        for name in earlier.split_terminator('\0') {
+            if !root.join(name).is_file() && to.join(name).is_file() {
+                std::fs::remove_file(to.join(name)).map_err(|error| format!("{name}: {error}"))?;
+            }
+        }
         for name in names.split_terminator('\0') {
             copy_file(&root.join(name), &to.join(name))?;
         }
+        write(&list, &names)?;
         Ok(Copy(to.to_owned()))
     }
 

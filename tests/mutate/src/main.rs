@@ -95,6 +95,8 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
     let copy = Copy::make(&root, &dir.join("tree"))?;
     let target_dir = arguments.target_dir.as_deref();
     let target_dir = target_dir.map_or_else(|| dir.join("target"), Path::to_owned);
+    // Cargo runs in the copy.
+    let target_dir = std::path::absolute(target_dir).map_err(|error| error.to_string())?;
     let limit = Duration::from_secs(arguments.seconds);
     let cargo = Cargo::new(copy.path(), &target_dir, limit);
     if !arguments.no_baseline {

@@ -17,6 +17,9 @@ fn list() -> String {
 
 #[test]
 fn every_mutant_is_in_one_part() {
+    if let Err(missing) = need_programs(&["git"]) {
+        return skip(&missing);
+    }
     let (list, all) = (list(), mutants());
     let mut found = Vec::new();
     for (_, part) in list.lines().filter_map(|it| it.split_once("--part ")) {
@@ -105,4 +108,36 @@ fn part_runs_beside_no_build() {
         .run("ln -sf /bin/echo bin/pgrep; .ci/long a")
         .expect_code(1);
     assert_eq!(repository.objections(), "a: never run\n");
+}
+
+#[test]
+fn result_outlasts_an_amend_but_no_new_mutant_or_command() {
+    let Some(repository) = Repository::with_parts("part mutants-a true") else {
+        return;
+    };
+    for change in [
+        "mkdir -p tests/mutants; touch tests/mutants/1",
+        "echo ' more' >>.ci/long-parts",
+    ] {
+        repository
+            .run(".ci/long next; git commit -qa --amend -m other")
+            .ok();
+        repository
+            .run("rm -rf target; git clone -q --no-local . target; target/.ci/long check")
+            .ok();
+        repository
+            .run(&format!("{change}; git add .; git commit -qm change"))
+            .ok();
+        assert!(repository.objections().contains("has changed"), "{change}");
+    }
+}
+
+#[test]
+fn run_from_a_hook_of_git_leaves_the_branch_alone() {
+    let Some(repository) = Repository::with_parts("part a true") else {
+        return;
+    };
+    let before = repository.run("git branch").ok();
+    repository.run("GIT_DIR=$PWD/.git .ci/long a").ok();
+    assert_eq!(repository.run("git branch").ok(), before);
 }
