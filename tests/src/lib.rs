@@ -35,6 +35,7 @@ mod real_etcd;
 mod record;
 mod relay;
 mod self_start;
+mod shared;
 mod signals;
 mod slow_start;
 mod status;
@@ -52,7 +53,7 @@ pub use flood::Flood;
 pub use http::{HttpAnswer, HttpConnection, HttpEvent, http_events, http_request};
 pub use kvctl::{Ran, reaching, run as run_command};
 pub use load::{Acknowledged, Load, client_options, dump, dump_with, open_runtime};
-pub use logs::{keep_log, keep_logs};
+pub use logs::keep_log;
 pub use node::NodeProcess;
 pub use page::{
     Typed, assert_page_is_current, code_blocks, commands_of_chapter, commands_of_examples,
@@ -66,6 +67,7 @@ pub use real_etcd::{RealEtcd, etcdctl_command};
 pub use record::{RecordPlace, find_records};
 pub use relay::Relay;
 pub use self_start::SelfStarted;
+pub use shared::{ClusterRef, SharedCluster};
 pub use slow_start::hold_up_start;
 pub use status::{ClusterStatus, NodeView};
 pub use stress::stress;

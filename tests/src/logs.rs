@@ -32,7 +32,7 @@ impl Drop for Home {
 }
 
 /// Keeps the files `*.log` of a directory.
-pub fn keep_logs(dir: &Path) {
+pub(crate) fn keep_logs(dir: &Path) {
     keep(
         &kept_dir().join(dir.file_name().unwrap_or_default()),
         |kept| {

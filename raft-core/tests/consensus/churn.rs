@@ -113,6 +113,7 @@ impl Churn {
 /// Case 15: ten minutes, at a tick of 100 ms, of cuts, crashes and restarts every 0.7 election
 /// timeouts. Every value that was reported to a client as committed is in the log in the end, once.
 #[test]
+#[ignore = "slow"]
 fn churn_loses_and_repeats_nothing() {
     const TICKS: u32 = 6_000;
     let mut cluster = Cluster::new(5);

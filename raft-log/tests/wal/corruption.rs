@@ -111,6 +111,7 @@ fn only_fault(fs: &SimFs) -> FaultyEntry {
 /// Case 48: each bit of a small log that was closed cleanly: either all entries or an explicit
 /// corruption that names file and offset, never fewer entries with success.
 #[test]
+#[ignore = "slow"]
 fn every_flipped_bit_is_harmless_or_reported() {
     let (fs, model) = ten_in_two_segments();
     let (mut harmless, mut reported) = (0, 0);

@@ -202,6 +202,7 @@ fn power_cut_while_opening_after_a_power_cut_loses_nothing_acknowledged() {
 /// a call of the next open. Everything that open finds may be in memory only, names as well. It
 /// must be durable before any file refers to it.
 #[test]
+#[ignore = "slow"]
 fn power_cut_while_opening_after_a_process_death_loses_nothing_acknowledged() {
     let fill = [Step::Append(vec![(1, 1500); 5]), Step::Flush];
     let rotate = [Step::Append(vec![(1, 1500); 2]), Step::Truncate(4)];

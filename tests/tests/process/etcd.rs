@@ -2,6 +2,7 @@
 
 mod auth;
 mod door;
+mod habits;
 mod import;
 mod lagging;
 mod neighbours;

@@ -1,5 +1,4 @@
 //! Tests the everyday calls of the etcd API.
 
-mod habits;
 mod keys;
 mod watches;

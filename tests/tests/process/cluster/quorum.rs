@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 use kvd_tests::{Cluster, Load, PATIENCE, Ran, dump, eventually, reaching, retry};
 
+const STOP_MAX: Duration = Duration::from_secs(5);
+
 #[track_caller]
 fn assert_three_parts(ran: &Ran) {
     let lines: Vec<&str> = ran.stderr.lines().collect();
@@ -111,14 +113,18 @@ fn a_leader_that_is_stopped_hands_over() {
             "{}",
             cluster.nodes[leader].log_tail()
         );
-        fastest = fastest.min(start.elapsed());
+        let took = start.elapsed();
+        if took >= STOP_MAX {
+            test_tier::report_repetition("a stop in time");
+        }
+        fastest = fastest.min(took);
         let next = cluster.leader();
         assert_ne!(next, leader);
         load.wait_for_more(100);
         cluster.nodes[leader].start();
         cluster.nodes[leader].wait_listening();
     }
-    assert!(fastest < Duration::from_secs(5), "it took {fastest:?}");
+    assert!(fastest < STOP_MAX, "it took {fastest:?}");
     let outcomes = load.finish();
     outcomes.check(&dump(&cluster));
     assert_eq!(

@@ -9,13 +9,11 @@ use std::time::{Duration, SystemTime};
 
 use kvd_etcd_proto::{Method, PutRequest, PutResponse};
 use kvd_tests::{
-    Cluster, EtcdAccess, HttpAnswer, Https, PATIENCE, Presented, eventually, http_request,
-    open_runtime, retry_for, wait_for,
+    Cluster, ClusterRef, EtcdAccess, HttpAnswer, Https, PATIENCE, Presented, SharedCluster,
+    eventually, http_request, open_runtime, retry_for, wait_for,
 };
 use raft_net::Identity;
 use raft_net::pki::{Authority, IssuedCertificate, Validity, read_certificate};
-
-use super::shared::SharedCluster;
 
 const PUT: (&str, &str) = ("/v3/kv/put", r#"{"key":"YQ==","value":"Yg=="}"#);
 const WATCH: (&str, &str) = ("/v3/watch", r#"{"create_request":{"key":"cXVpZXQ="}}"#);
@@ -28,7 +26,7 @@ fn on_loopback() -> Cluster {
 }
 
 /// As [`on_loopback`], for tests that leave the node as it is, and use names of their own.
-fn shared_on_loopback() -> Arc<Cluster> {
+fn shared_on_loopback() -> ClusterRef {
     static SHARED: SharedCluster = SharedCluster::new();
     SHARED.get(on_loopback)
 }
@@ -196,7 +194,7 @@ fn an_open_connection_ends_when_its_certificate_is_revoked() {
     let cluster = shared_on_loopback();
     let authority = cluster.authority();
     let [denied, good] = ["mallory", "good"].map(|it| Client::named(&cluster, &authority, it));
-    let open = retry_for("a watch", || denied.watch());
+    let open = wait_for("a watch", PATIENCE, || denied.watch());
     let mut stays = good.watch().expect("a watch");
     cluster.kvctl_line("cert revoke mallory --yes").ok();
     assert_closed(open);
@@ -220,7 +218,7 @@ fn an_open_connection_ends_when_its_certificate_expires() {
         name,
     };
     // On a busy machine a certificate may end before it was used.
-    let open = wait_for("a watch", PATIENCE, || {
+    let open = retry_for("a watch", || {
         let mut validity = Validity::days(1);
         validity.not_after = SystemTime::now() + Duration::from_secs(3);
         let issued = authority.issue(&identity, validity, &[]);

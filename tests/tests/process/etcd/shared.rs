@@ -1,7 +1,6 @@
 //! Tests that share one node, and change only their own keys.
 
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
 use kvd_etcd_proto::client::Client;
@@ -11,26 +10,8 @@ use kvd_etcd_proto::{
     UnlockRequest,
 };
 use kvd_tests::etcd_calls::*;
-use kvd_tests::{Cluster, EtcdAccess, open_runtime};
+use kvd_tests::{Cluster, EtcdAccess, SharedCluster, open_runtime};
 use tokio::task::JoinHandle;
-
-/// A cluster that is dropped with the last test that uses it, because Rust does not drop statics.
-pub(super) struct SharedCluster(Mutex<Weak<Cluster>>);
-
-impl SharedCluster {
-    pub(super) const fn new() -> SharedCluster {
-        SharedCluster(Mutex::new(Weak::new()))
-    }
-
-    pub(super) fn get(&self, start: impl FnOnce() -> Cluster) -> Arc<Cluster> {
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        shared.upgrade().unwrap_or_else(|| {
-            let made = Arc::new(start());
-            *shared = Arc::downgrade(&made);
-            made
-        })
-    }
-}
 
 fn with_shared_cluster(test: impl AsyncFnOnce(&Cluster)) {
     static SHARED: SharedCluster = SharedCluster::new();

@@ -17,8 +17,8 @@ pub(crate) const ET_MS: u64 = ET_US / 1_000;
 /// Timeout of a request that a test sends, in milliseconds.
 pub(crate) const TIMEOUT_MS: u32 = 2_000;
 
-/// Default number of new seeds in each run, besides the fixed ones. It is 0, because the long
-/// tier uses new seeds, and some of these tests need a minimum of events that a rare seed may not reach.
+/// Default number of new seeds in each run, besides the fixed ones. It is 0, because some of
+/// these tests need a minimum of events that a rare seed may not reach.
 const FRESH_SEEDS: u64 = 0;
 
 /// Result of a simulation, which may end with a violation.

@@ -104,11 +104,10 @@ fn lose_power_installing(world: &mut World, calls: u64) -> Played<bool> {
 /// Case 33: a power cut at any storage call while a follower receives, installs and uses a snapshot
 /// leaves a complete state.
 #[test]
+#[ignore = "slow"]
 fn power_cut_at_any_call_of_an_installation_leaves_a_whole_state() {
-    // All calls in the long form; otherwise every fourth one.
-    let step = if test_tier::long() { 1 } else { 4 };
     let mut cuts = 0;
-    for calls in (1..60).step_by(step) {
+    for calls in 1..60 {
         println!("at call {calls}");
         let (cut, _) = play(&compacting(33), |world| lose_power_installing(world, calls));
         cuts += u32::from(cut);
