@@ -34,6 +34,8 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
     let mut cargo = build_tool(env!("CARGO"));
     cargo
         .args(["package", "--workspace", "--allow-dirty"])
+        // The harness is not published, and depends on a package without a version.
+        .arg("--exclude=kvd-tests")
         .arg("--target-dir")
         .arg(&builds);
     run_build(cargo.args((!long()).then_some("--no-verify")));

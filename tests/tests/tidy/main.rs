@@ -155,13 +155,13 @@ fn files_of_test_programs_are_compiled() {
         let dir = match name {
             // The library beside it has the modules.
             "main.rs" if root().join(folder).join("lib.rs").exists() => continue,
-            "main.rs" | "mod.rs" => format!("{folder}/"),
+            "main.rs" => format!("{folder}/"),
             _ => parent.replace(".rs", "/"),
         };
         let names = sources
             .iter()
             .filter_map(|(file, _)| file.strip_prefix(&dir)?.strip_suffix(".rs"));
-        for name in names.filter(|name| !["main", "mod"].contains(name) && !name.contains('/')) {
+        for name in names.filter(|name| *name != "main" && !name.contains('/')) {
             if !text.contains(&format!("mod {name};")) {
                 found.push(format!("{parent} lacks mod {name}"));
             }

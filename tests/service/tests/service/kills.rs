@@ -76,8 +76,8 @@ async fn write(mut client: Client, writer: u64, acknowledged: mpsc::Sender<(Stri
 /// Waits for enough names to purge the log. Returns the member that acknowledged the last one.
 async fn collect(reports: &mut mpsc::Receiver<(String, u64)>, names: &mut BTreeSet<String>) -> u64 {
     let mut leader = 0;
-    // Each round ends at another distance from a snapshot.
-    for _ in 0..SNAPSHOT_EVERY + 20 + names.len() as u64 % SNAPSHOT_EVERY {
+    // With a prime, the rounds end at every distance from a snapshot in turn.
+    for _ in 0..SNAPSHOT_EVERY + 37 {
         let (name, member) = reports.recv().await.expect("the writers gave up");
         names.insert(name);
         leader = member;
