@@ -14,6 +14,7 @@ mod etcd_upgrade;
 mod event_source;
 mod examples;
 mod expiry;
+mod flood;
 mod from_etcd;
 mod full_disk;
 mod install;

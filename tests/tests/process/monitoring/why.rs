@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvd_tests::{Cluster, Flood, Load, NodeProcess, dump, eventually, retry};
+use kvd_tests::{Cluster, Load, NodeProcess, dump, eventually, retry};
 use serde_json::Value;
 
 use crate::cluster::rolling::finish;
@@ -280,26 +280,4 @@ fn why_names_a_slow_disk() {
     let told = load.finish();
     told.check(&dump(&cluster));
     stop(running.into_iter().map(|(_, node)| node).collect());
-}
-
-/// The leader proposes a bounded number of writes ahead. These clients send several times as many,
-/// so that most of the time passes before the proposal, however fast the machine is.
-#[test]
-#[ignore = "slow"]
-fn why_names_too_many_requests() {
-    let mut cluster = Cluster::steady();
-    let mut flooded = cluster.leader();
-    let mut flood = Flood::begin(&cluster, flooded);
-    cluster.eventually_at_leader("too many requests", |leader| {
-        if leader != flooded {
-            test_tier::report_repetition("a flood, because the leader has changed");
-            flood = Flood::begin(&cluster, leader);
-            flooded = leader;
-        }
-        let busy = format!("too many requests: new writes wait on n{}", leader + 1);
-        // Only the last seconds: clients that still connect are not what is asked about.
-        let told = cluster.kvctl(&["why", "slow", "--since", "10s", "--timeout", "30s"]);
-        println!("{} writes: {}", flood.answered(), told.text());
-        told.text().contains(&busy)
-    });
 }

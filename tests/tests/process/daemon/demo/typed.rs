@@ -131,7 +131,7 @@ fn numbers_work_at_a_terminal() {
         ("12 n4", "n4 left for good"),
         ("3 greeting", "hello world"),
         ("2 greeting", "usage: 2 KEY VALUE [@n2]"),
-        ("timeline", ": elected"),
+        ("timeline 1h", ": elected"),
     ] {
         let printed = person.enter(line);
         assert!(printed.contains(answer), "{line}:\n{printed}");
@@ -248,7 +248,8 @@ fn stories_are_played_to_their_end() {
         let is_healthy = last.starts_with("The cluster is healthy: ");
         assert!(is_healthy && printed.contains(told), "{name}:\n{printed}");
     }
-    let drawn = person.enter("timeline");
+    // The stories can take longer than the minute that is drawn by default.
+    let drawn = person.enter("timeline 1h");
     // A term with a split vote has no leader, so the numbers of the terms vary.
     assert!(drawn.matches(": elected").count() >= 2, "{drawn}");
     person.press("quit\r");
