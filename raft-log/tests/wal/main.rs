@@ -20,6 +20,7 @@ mod mirrored;
 mod nonce;
 mod preparer_thread;
 mod random;
+mod recycled;
 mod repair;
 mod replay;
 mod reserve;

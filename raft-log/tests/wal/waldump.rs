@@ -10,7 +10,7 @@ use raft_log::{Depth, EntryRef, Options, OsFs, Wal, inspect};
 use crate::support::{self, BINDING, small};
 
 /// A directory with an open log of entries in three segments; the first two have their index.
-fn with_open_log() -> (tempfile::TempDir, PathBuf, Wal<OsFs>) {
+pub(crate) fn with_open_log() -> (tempfile::TempDir, PathBuf, Wal<OsFs>) {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().join("log");
     Wal::create(&OsFs, &dir, BINDING, &small()).unwrap();

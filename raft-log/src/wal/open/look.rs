@@ -1,5 +1,7 @@
 //! Inspecting a log directory without using it: nothing is written, no lock is taken.
 
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
@@ -8,7 +10,7 @@ use super::recover::{Mode, Opener};
 use super::{FaultyEntry, Tail, check_created, faulty_of};
 use crate::control::Control;
 use crate::dir::{self, Name};
-use crate::error::{IoContext, OpenError};
+use crate::error::{IoContext, IoFault, OpenError};
 use crate::fs::Fs;
 use crate::hard_state::{HardState, StoredVote};
 use crate::mirrored::Report;
@@ -108,13 +110,42 @@ pub fn inspect<F: Fs>(fs: &F, dir: &Path, depth: Depth) -> Result<Inspection<F>,
     loop {
         let before = generation_of(fs, dir);
         let result = attempt(fs, dir, depth);
-        // The owner of the directory may have cut the log or purged a file while it was read.
-        let is_stable = before.ok() == generation_of(fs, dir).ok();
+        let result = check_not_recycled(fs, &damaged_files(&result)).and(result);
+        // The owner of the directory may have cut the log or purged a file while it was read. It
+        // stores the new values first, so a file can also vanish while they stay the same.
+        let has_vanished =
+            matches!(&result, Err(OpenError::Io(it)) if it.source.kind() == ErrorKind::NotFound);
+        let is_stable = !has_vanished && before.ok() == generation_of(fs, dir).ok();
         if is_stable || attempts == ATTEMPTS {
             return result;
         }
         attempts += 1;
     }
+}
+
+fn damaged_files<F: Fs>(result: &Result<Inspection<F>, OpenError>) -> BTreeSet<&Path> {
+    match result {
+        Ok(found) => {
+            let entries = found.faulty.iter().map(|entry| &entry.corruption);
+            let copies = found.reports.iter().map(|report| match report {
+                Report::CopyRewritten(it) | Report::IndexDamaged(it) | Report::CopiesLost(it) => it,
+            });
+            entries.chain(copies).map(|it| it.file.as_path()).collect()
+        }
+        Err(OpenError::Corrupt(corruption)) => BTreeSet::from([corruption.file.as_path()]),
+        Err(_) => BTreeSet::new(),
+    }
+}
+
+/// A segment that becomes a spare loses its name before its bytes are erased. So damage counts only
+/// in a file that still has its name.
+fn check_not_recycled<F: Fs>(fs: &F, damaged: &BTreeSet<&Path>) -> Result<(), OpenError> {
+    for file in damaged {
+        if !fs.exists(file).during("look for", file)? {
+            return Err(IoFault::new(file, "read", ErrorKind::NotFound.into()).into());
+        }
+    }
+    Ok(())
 }
 
 /// The values that change before any file of the directory is removed.
