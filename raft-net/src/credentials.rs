@@ -5,44 +5,22 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
 
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
-use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
+use crate::access::{Access, check_permissions};
 use crate::identity::{Identity, IdentityError};
+use crate::pem;
 
 /// The names of the files that [`Credentials::load`] reads. `deny` is optional.
 pub const CREDENTIAL_FILES: [&str; 4] = ["ca.pem", "node.pem", "node.key", "deny"];
 
-/// Who may have access to a secret file or directory.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Access {
-    /// Only its owner.
-    #[default]
-    Owner,
-    /// Its owner and its group, as on the volumes of a container.
-    Group,
-    /// Anybody, as on a share that has no Unix modes.
-    Any,
-}
-
-impl Access {
-    /// Whether these permission bits give nobody else access.
-    #[must_use]
-    pub fn allows(self, mode: u32) -> bool {
-        let closed = match self {
-            Access::Owner => 0o077,
-            Access::Group => 0o007,
-            Access::Any => 0,
-        };
-        mode & closed == 0
-    }
-}
+pub(crate) const KEY_KINDS: &str =
+    "keys must be P-256, P-384, Ed25519, or RSA with 2048 to 4096 bits";
 
 /// Why credentials cannot be used. Such errors are found when they are loaded, not at the first
 /// connection.
@@ -153,7 +131,7 @@ impl fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// Reads credentials from PEM texts, without a deny list. `ca` may hold several certificates
+    /// Reads credentials from [PEM or DER](pem), without a deny list. `ca` may hold several certificates
     /// while a CA is being replaced, and `key` several keys while the key is being replaced.
     ///
     /// # Errors
@@ -164,8 +142,8 @@ impl Credentials {
         certificate: &[u8],
         key: &[u8],
     ) -> Result<Credentials, CredentialError> {
-        let authorities = parse_certificates("CA", ca)?;
-        let chain = parse_certificates("certificate", certificate)?;
+        let authorities = parse_authorities(ca)?;
+        let chain = parse_chain(certificate)?;
         let key = key_for(&chain, key)?;
         Credentials::of(authorities, chain, key)
     }
@@ -195,7 +173,8 @@ impl Credentials {
         })
     }
 
-    /// Reads credentials from three files. Only the owner may have access to the key file.
+    /// Reads credentials from three files. The key file may have any mode, as mounted secrets do.
+    /// The first [warning](Access::warning) about a mode is logged.
     ///
     /// # Errors
     ///
@@ -205,18 +184,12 @@ impl Credentials {
         certificate: &Path,
         key: &Path,
     ) -> Result<Credentials, CredentialError> {
-        Credentials::read_files(ca, certificate, key, Access::Owner)
-    }
-
-    fn read_files(
-        ca: &Path,
-        certificate: &Path,
-        key: &Path,
-        access: Access,
-    ) -> Result<Credentials, CredentialError> {
-        let (ca, certificate) = (read(ca)?, read(certificate)?);
-        check_permissions(key, access)?;
-        Credentials::from_pem(&ca, &certificate, &read(key)?)
+        // Clients read their files for each connection.
+        static WARNED: Once = Once::new();
+        if let Some(warning) = Access::Owner.warning(key) {
+            WARNED.call_once(|| tracing::warn!("{warning}"));
+        }
+        Credentials::from_pem(&read(ca)?, &read(certificate)?, &read(key)?)
     }
 
     /// Reads the credentials of a node from the [`CREDENTIAL_FILES`] in `dir`, with the deny list
@@ -236,7 +209,9 @@ impl Credentials {
     /// Any [`CredentialError`].
     pub fn load_with(dir: &Path, access: Access) -> Result<Credentials, CredentialError> {
         let [ca, certificate, key, deny] = CREDENTIAL_FILES.map(|name| dir.join(name));
-        Credentials::read_files(&ca, &certificate, &key, access)?.with_deny_file(&deny)
+        let (ca, certificate) = (read(&ca)?, read(&certificate)?);
+        check_permissions(&key, access)?;
+        Credentials::from_pem(&ca, &certificate, &read(&key)?)?.with_deny_file(&deny)
     }
 
     /// The same credentials with the deny list in a file, if that exists.
@@ -246,7 +221,7 @@ impl Credentials {
     /// If the file cannot be read.
     pub fn with_deny_file(self, file: &Path) -> Result<Credentials, CredentialError> {
         match read(file) {
-            Ok(text) => Ok(self.with_deny_list(DenyList::parse(&String::from_utf8_lossy(&text)))),
+            Ok(text) => Ok(self.with_deny_list(DenyList::parse(&pem::text(&text)))),
             Err(CredentialError::Missing { .. }) => Ok(self),
             Err(error) => Err(error),
         }
@@ -277,7 +252,7 @@ impl Credentials {
         &self.inner.identity
     }
 
-    /// The time when the certificate expires.
+    /// The time when the certificate expires, or an intermediate CA that it needs.
     #[must_use]
     pub fn expires(&self) -> SystemTime {
         self.inner.not_after
@@ -343,7 +318,7 @@ pub(crate) fn malformed(what: &'static str, reason: impl ToString) -> Credential
     }
 }
 
-fn file_error(path: &Path, error: &io::Error) -> CredentialError {
+pub(crate) fn file_error(path: &Path, error: &io::Error) -> CredentialError {
     let path = path.to_owned();
     if error.kind() == io::ErrorKind::NotFound {
         return CredentialError::Missing { path };
@@ -358,34 +333,14 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CredentialError> {
     fs::read(path).map_err(|error| file_error(path, &error))
 }
 
-#[cfg(unix)]
-pub(crate) fn check_permissions(key: &Path, access: Access) -> Result<(), CredentialError> {
-    use std::os::unix::fs::PermissionsExt;
-    let metadata = fs::metadata(key).map_err(|error| file_error(key, &error))?;
-    match metadata.permissions().mode() & 0o7777 {
-        mode if !access.allows(mode) => Err(CredentialError::WidePermissions {
-            path: key.to_owned(),
-            mode,
-        }),
-        _ => Ok(()),
-    }
-}
-
-#[cfg(not(unix))]
-pub(crate) fn check_permissions(_: &Path, _: Access) -> Result<(), CredentialError> {
-    Ok(())
-}
-
-pub(crate) fn parse_certificates(
-    what: &'static str,
-    pem: &[u8],
+pub(crate) fn parse_authorities(
+    file: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, CredentialError> {
-    let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let certificates = parsed.map_err(|error| malformed(what, error))?;
-    if certificates.is_empty() {
-        return Err(malformed(what, "no certificate in PEM form"));
-    }
-    Ok(certificates)
+    pem::certificates(file).map_err(|error| malformed("CA", error))
+}
+
+pub(crate) fn parse_chain(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, CredentialError> {
+    pem::chain(file).map_err(|error| malformed("certificate", error))
 }
 
 pub(crate) fn roots_of(
@@ -400,26 +355,28 @@ pub(crate) fn roots_of(
     Ok(roots)
 }
 
-/// The key in a PEM text that belongs to a certificate, or else the first one.
+/// The key in a file that belongs to a certificate, or else the first one.
 pub(crate) fn key_for(
     chain: &[CertificateDer<'static>],
-    pem: &[u8],
+    file: &[u8],
 ) -> Result<PrivateKeyDer<'static>, CredentialError> {
-    let first = PrivateKeyDer::from_pem_slice(pem).map_err(|error| malformed("key", error))?;
-    let mut further = PrivateKeyDer::pem_slice_iter(pem)
-        .map_while(Result::ok)
-        .skip(1);
-    let fitting = further.find(|key| check_key(chain, key).is_ok());
-    Ok(fitting.unwrap_or(first))
+    let mut keys = pem::keys(file).map_err(|error| malformed("key", error))?;
+    let fitting = (1..keys.len()).find(|at| check_key(chain, &keys[*at]).is_ok());
+    Ok(keys.swap_remove(fitting.unwrap_or(0)))
+}
+
+pub(crate) fn signing_key(
+    key: &PrivateKeyDer<'_>,
+) -> Result<Arc<dyn rustls::sign::SigningKey>, CredentialError> {
+    let loaded = provider().key_provider.load_private_key(key.clone_key());
+    loaded.map_err(|_| malformed("key", KEY_KINDS))
 }
 
 pub(crate) fn check_key(
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
 ) -> Result<(), CredentialError> {
-    let signing = provider().key_provider.load_private_key(key.clone_key());
-    let signing = signing.map_err(|error| malformed("key", error))?;
-    let certified = rustls::sign::CertifiedKey::new(chain.to_vec(), signing);
+    let certified = rustls::sign::CertifiedKey::new(chain.to_vec(), signing_key(key)?);
     match certified.keys_match() {
         Ok(()) => Ok(()),
         Err(rustls::Error::InconsistentKeys(_)) => Err(CredentialError::KeyMismatch),
@@ -435,26 +392,21 @@ fn verify(
 ) -> Result<SystemTime, CredentialError> {
     let now = UnixTime::now();
     verify_at(roots, chain, now).map_err(|error| verify_error(error, identity))?;
-    match verify_at(roots, chain, UnixTime::since_unix_epoch(FAR_FUTURE)) {
-        Err(webpki::Error::CertExpired { not_after, .. }) => Ok(system_time(not_after)),
-        // Valid at every time.
-        _ => Ok(SystemTime::UNIX_EPOCH + FAR_FUTURE),
-    }
+    crate::chain::end(chain, Some(roots))
+        .ok_or_else(|| malformed("certificate", "its dates cannot be read"))
 }
 
-/// The year 9999, when every certificate has expired: the verifier then reports its last second.
-const FAR_FUTURE: Duration = Duration::from_secs(253_402_300_799);
-
+/// Returns the intermediate CAs that lead to one of the roots.
 pub(crate) fn verify_at(
     roots: &RootCertStore,
     chain: &[CertificateDer<'static>],
     time: UnixTime,
-) -> Result<(), webpki::Error> {
+) -> Result<Vec<CertificateDer<'static>>, webpki::Error> {
     let (own, intermediates) = chain.split_first().ok_or(webpki::Error::UnknownIssuer)?;
     let parsed = webpki::EndEntityCert::try_from(own)?;
     let algorithms = provider().signature_verification_algorithms.all;
     let usage = webpki::KeyUsage::client_auth();
-    parsed.verify_for_usage(
+    let path = parsed.verify_for_usage(
         algorithms,
         &roots.roots,
         intermediates,
@@ -463,7 +415,38 @@ pub(crate) fn verify_at(
         None,
         None,
     )?;
-    Ok(())
+    Ok(path
+        .intermediate_certificates()
+        .map(|it| it.der().into_owned())
+        .collect())
+}
+
+/// What to do about a chain that OpenSSL may take, and the TLS library does not.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "other errors need no advice"
+)]
+pub(crate) fn advice(error: &webpki::Error) -> Option<&'static str> {
+    use webpki::Error;
+    Some(match error {
+        Error::NameConstraintViolation => {
+            "a name constraint of a CA forbids it, as does every constraint on URIs or directory \
+             names: use a CA without those, and restrict the names in its policy"
+        }
+        Error::UnsupportedCertVersion => {
+            "its certificate has X.509 version 1: sign it again with an extension, as with \
+             openssl x509 -req -extfile"
+        }
+        Error::UnsupportedSignatureAlgorithmContext(_)
+        | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            "its signature is not supported: sign it with SHA-256 or SHA-384, and with a P-256, \
+             P-384 or RSA key"
+        }
+        Error::CaUsedAsEndEntity => {
+            "it is that of a CA: sign it again with basicConstraints=CA:false"
+        }
+        _ => return None,
+    })
 }
 
 fn verify_error(error: webpki::Error, identity: &Identity) -> CredentialError {
@@ -482,7 +465,7 @@ fn verify_error(error: webpki::Error, identity: &Identity) -> CredentialError {
     }
     CredentialError::NotSignedByCa {
         identity,
-        reason: error.to_string(),
+        reason: advice(&error).map_or_else(|| error.to_string(), str::to_owned),
     }
 }
 
@@ -599,7 +582,7 @@ mod tests {
         let authority = Authority::create(ClusterId(1), "test", 9).unwrap();
         let issued = authority.issue_client("ops", 9).unwrap();
         let other = authority.issue_client("ops2", 9).unwrap();
-        let parse = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+        let parse = |pem: &str| crate::pki::read_certificate(pem).unwrap();
         let (certificate, other) = (parse(&issued.cert_pem), parse(&other.cert_pem));
         let identity = Identity::from_certificate(&certificate).unwrap();
         let serial = hex(webpki::EndEntityCert::try_from(&certificate)

@@ -3,22 +3,22 @@
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;
-use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use self::verifier::{Verifier, is_trusted_itself};
+use crate::access::{Access, check_permissions};
 use crate::credentials::{
-    Access, CredentialError, Credentials, check_key, check_permissions, malformed,
-    parse_certificates, provider, read, roots_of, verify_at,
+    CredentialError, Credentials, check_key, key_for, parse_authorities, parse_chain, provider,
+    read, roots_of, verify_at,
 };
 use crate::tls::without_resumption;
 
 pub(crate) mod client;
-#[cfg(feature = "pki")]
-mod revocation_lists;
+pub(crate) mod revocation_lists;
 pub(crate) mod verifier;
 
 /// What [`Endpoint::secure_foreign`](crate::Endpoint::secure_foreign) uses beside the credentials
@@ -28,7 +28,6 @@ pub struct Foreign {
     own: Option<Arc<Own>>,
     roots: Option<Arc<RootCertStore>>,
     authorities: Arc<[CertificateDer<'static>]>,
-    #[cfg(feature = "pki")]
     revoked: Arc<revocation_lists::Revoked>,
 }
 
@@ -36,10 +35,11 @@ pub struct Foreign {
 struct Own {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
+    expires: Option<SystemTime>,
 }
 
 impl Foreign {
-    /// Shows the chain in this PEM file instead of the node's certificate.
+    /// Shows the chain in this file instead of the node's certificate.
     ///
     /// # Errors
     ///
@@ -50,22 +50,26 @@ impl Foreign {
         key: &Path,
         access: Access,
     ) -> Result<Foreign, CredentialError> {
-        let chain = parse_certificates("certificate", &read(certificate)?)?;
+        let chain = parse_chain(&read(certificate)?)?;
         check_permissions(key, access)?;
-        let key = PrivateKeyDer::from_pem_slice(&read(key)?);
-        let key = key.map_err(|error| malformed("key", error))?;
+        let key = key_for(&chain, &read(key)?)?;
         check_key(&chain, &key)?;
-        let own = Some(Arc::new(Own { chain, key }));
+        let expires = crate::chain::end(&chain, None);
+        let own = Some(Arc::new(Own {
+            chain,
+            key,
+            expires,
+        }));
         Ok(Foreign { own, ..self })
     }
 
-    /// Accepts the clients of the authorities in this PEM file, beside those of the cluster.
+    /// Accepts the clients of the authorities in this file, beside those of the cluster.
     ///
     /// # Errors
     ///
     /// If the file cannot be read, or has no certificate.
     pub fn with_authorities(self, file: &Path) -> Result<Foreign, CredentialError> {
-        let authorities = parse_certificates("CA", &read(file)?)?;
+        let authorities = parse_authorities(&read(file)?)?;
         Ok(Foreign {
             roots: Some(Arc::new(roots_of(&authorities)?)),
             authorities: authorities.into(),
@@ -84,7 +88,7 @@ impl Foreign {
     pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
         let roots = self.roots.as_ref();
         roots.is_some_and(|roots| match verify_at(roots, chain, UnixTime::now()) {
-            Ok(()) => true,
+            Ok(_) => true,
             Err(fault) => chain
                 .first()
                 .is_some_and(|it| is_trusted_itself(Some(&fault), it, &self.authorities)),
@@ -95,6 +99,12 @@ impl Foreign {
     #[must_use]
     pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
         self.own.as_ref()?.chain.first()
+    }
+
+    /// The time when that certificate expires, or an intermediate CA in its file.
+    #[must_use]
+    pub fn expires(&self) -> Option<SystemTime> {
+        self.own.as_ref()?.expires
     }
 
     /// The configuration of a server with TLS 1.2 and 1.3, whose clients may show no certificate.

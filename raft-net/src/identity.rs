@@ -182,13 +182,19 @@ impl Identity {
     }
 }
 
-/// The only URI name of a certificate that begins with `kvd://`.
-pub(crate) fn uri_of(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
+/// The URI names of a certificate that begin with `kvd://`.
+pub(crate) fn uris_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, IdentityError> {
     let parsed = webpki::EndEntityCert::try_from(certificate)
         .map_err(|_| IdentityError::new("the certificate", "an X.509 end-entity certificate"))?;
-    let mut ours = parsed
+    let ours = parsed
         .valid_uri_names()
         .filter(|uri| uri.starts_with("kvd://"));
+    Ok(ours.map(str::to_owned).collect())
+}
+
+/// The only URI name of a certificate that begins with `kvd://`.
+pub(crate) fn uri_of(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
+    let mut ours = uris_of(certificate)?.into_iter();
     let Some(uri) = ours.next() else {
         return Err(IdentityError::new(
             "the certificate",
@@ -197,11 +203,11 @@ pub(crate) fn uri_of(certificate: &CertificateDer<'_>) -> Result<String, Identit
     };
     if ours.next().is_some() {
         return Err(IdentityError::new(
-            uri,
+            &uri,
             "the only kvd URI name of its certificate",
         ));
     }
-    Ok(uri.to_owned())
+    Ok(uri)
 }
 
 /// The name of the cluster and the rest of a URI, if it has a name in place of an id.

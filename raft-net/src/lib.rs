@@ -71,8 +71,10 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 
 mod accept;
+mod access;
 mod addresses;
 mod backoff;
+mod chain;
 mod client;
 mod credentials;
 mod dial;
@@ -91,6 +93,7 @@ mod lookups;
 mod named;
 mod options;
 mod peer;
+pub mod pem;
 #[cfg(feature = "pki")]
 pub mod pki;
 mod question;
@@ -106,16 +109,15 @@ mod tls;
 mod trust;
 pub mod wire;
 
+pub use access::Access;
 pub use addresses::is_port_closed;
 pub use backoff::Backoff;
 pub use client::{ClientConnection, ClientHandle, ClientStream, connect_client};
-pub use credentials::{
-    Access, CREDENTIAL_FILES, CredentialError, Credentials, DenyList, serial_of,
-};
+pub use credentials::{CREDENTIAL_FILES, CredentialError, Credentials, DenyList, serial_of};
 pub use endpoint::Endpoint;
 pub use error::{BindError, CloseReason, ConnectError, ReloadError, SendError, TransferError};
 pub use event::{Lane, NetEvent};
-pub use foreign::Foreign;
+pub use foreign::{Foreign, revocation_lists::RevocationList};
 #[doc(hidden)]
 pub use foreign::{client::ForeignClient, verifier::explain_handshake};
 pub use handshake::{Admission, AdmitAll, Hello, HelloError, Refusal};
@@ -124,13 +126,14 @@ pub use impair::{Impairment, Path};
 pub use judge::Verdict;
 pub use options::{ClientOptions, EndpointOptions};
 pub use peer::{PeerAddress, PeerStats};
+pub use pem::sections::pem_blocks;
 pub use question::{Answer, Question, ask};
 pub use renewal::RenewalError;
 pub use seen::SeenClient;
 pub use snapshot_stream::{IncomingSnapshot, SnapshotSender};
 pub use tcp::SecureStream;
 pub use tls::{CLIENT_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN};
-pub use trust::{TrustError, pem_blocks};
+pub use trust::TrustError;
 pub use wire::{FrameError, FrameReceiver, FrameSender};
 
 pub use rustls_pki_types::CertificateDer;

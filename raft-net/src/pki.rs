@@ -11,6 +11,7 @@ mod pem;
 mod renew;
 mod replace;
 mod secret;
+mod signer;
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -18,10 +19,10 @@ use std::time::{Duration, SystemTime};
 use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
+    ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType,
 };
 
-use crate::credentials::{CredentialError, Credentials};
+use crate::credentials::{CredentialError, Credentials, parse_authorities};
 use crate::identity::{
     ANY_NODE_NAME, ClusterId, Identity, IdentityError, check_client_name, check_node_name,
     node_dns_name,
@@ -132,7 +133,7 @@ pub struct Authority {
     ca_pem: String,
     key_pem: String,
     chain_pem: String,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: signer::Signer,
 }
 
 impl fmt::Debug for Authority {
@@ -182,7 +183,8 @@ impl Authority {
         let (certificates, keys) = chain::split(key_pem)?;
         let (chain_pem, key_pem) = (chain::without_roots(&certificates), keys.concat());
         let signer_first = [&chain_pem, ca_pem].concat();
-        let issuer = Issuer::from_ca_cert_pem(&signer_first, KeyPair::from_pem(&key_pem)?)?;
+        let own = parse_authorities(signer_first.as_bytes()).map_err(PkiError::Authority)?;
+        let issuer = signer::Signer::new(&own[0], key::read(&key_pem)?)?;
         Ok(Authority {
             cluster,
             ca_pem: ca_pem.to_owned(),
@@ -274,9 +276,9 @@ impl Authority {
         names.extend(own_names(identity)?);
         let params = certificate_params(identity, names, self.limit(validity)?);
         let key = key::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?;
+        let certificate = self.issuer.sign(&params, &key)?;
         let issued = IssuedCertificate {
-            cert_pem: certificate.pem() + &self.chain_pem,
+            cert_pem: certificate + &self.chain_pem,
             key_pem: key.serialize_pem(),
         };
         self.check(&issued)?;

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::credentials::{CredentialError, Credentials, key_for, parse_certificates};
+use crate::credentials::{CredentialError, Credentials, key_for, parse_authorities, parse_chain};
 use crate::identity::{Identity, is_node_dns_name};
 
 /// Why a renewed certificate is refused.
@@ -49,7 +49,7 @@ impl Credentials {
         certificate: &[u8],
         authorities: Option<&[u8]>,
     ) -> Result<Credentials, RenewalError> {
-        let chain = parse_certificates("certificate", certificate)?;
+        let chain = parse_chain(certificate)?;
         self.successor(chain, authorities, self.key())
     }
 
@@ -64,7 +64,7 @@ impl Credentials {
         authorities: Option<&[u8]>,
         key: &[u8],
     ) -> Result<Credentials, RenewalError> {
-        let chain = parse_certificates("certificate", certificate)?;
+        let chain = parse_chain(certificate)?;
         let key = key_for(&chain, key)?;
         self.successor(chain, authorities, key)
     }
@@ -76,7 +76,7 @@ impl Credentials {
         key: PrivateKeyDer<'static>,
     ) -> Result<Credentials, RenewalError> {
         let authorities = match authorities {
-            Some(pem) => parse_certificates("CA", pem)?,
+            Some(pem) => parse_authorities(pem)?,
             None => self.authorities().to_vec(),
         };
         let renewed = Credentials::of(authorities, chain, key)?;

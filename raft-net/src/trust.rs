@@ -3,8 +3,9 @@
 
 use rustls_pki_types::CertificateDer;
 
-use crate::credentials::{CredentialError, Credentials, parse_certificates, provider, roots_of};
+use crate::credentials::{CredentialError, Credentials, parse_authorities, provider, roots_of};
 use crate::identity::ClusterId;
+use crate::pem_blocks;
 
 /// Why the trusted authorities stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,21 +20,6 @@ pub enum TrustError {
     /// The signature is not that of a trusted authority for this change.
     #[error("the change was not signed by a trusted authority")]
     NotSigned,
-}
-
-/// The certificates or keys of a PEM text. Each block has the comments before it, and ends with a
-/// newline.
-#[must_use]
-pub fn pem_blocks(text: &str) -> Vec<String> {
-    let mut blocks = Vec::new();
-    let mut block = String::new();
-    for line in text.lines() {
-        block.extend([line, "\n"]);
-        if line.starts_with("-----END ") {
-            blocks.push(std::mem::take(&mut block));
-        }
-    }
-    blocks
 }
 
 /// The bytes that an authority signs. They cannot be mistaken for a certificate, which is DER.
@@ -59,7 +45,7 @@ impl Credentials {
     ///
     /// See [`TrustError`].
     pub fn trust_only(&self, authority: &str, signature: &[u8]) -> Result<String, TrustError> {
-        let certificates = parse_certificates("CA", authority.as_bytes())?;
+        let certificates = parse_authorities(authority.as_bytes())?;
         let ([certificate], [block]) = (&certificates[..], &pem_blocks(authority)[..]) else {
             return Err(TrustError::NotOne);
         };
@@ -86,7 +72,7 @@ impl Credentials {
         trusted: bool,
         signature: &[u8],
     ) -> Result<String, TrustError> {
-        let certificates = parse_certificates("CA", authority.as_bytes())?;
+        let certificates = parse_authorities(authority.as_bytes())?;
         let ([certificate], [block]) = (&certificates[..], &pem_blocks(authority)[..]) else {
             return Err(TrustError::NotOne);
         };
@@ -94,7 +80,9 @@ impl Credentials {
         let root = roots_of(&certificates)?.roots;
         let (mut others, mut is_present) = (String::new(), false);
         for block in pem_blocks(present) {
-            match roots_of(&parse_certificates("CA", block.as_bytes())?)?.roots == root {
+            // Other kinds of blocks stay. A damaged certificate fails with the new bundle.
+            let found = parse_authorities(block.as_bytes()).unwrap_or_default();
+            match roots_of(&found)?.roots == root {
                 true => is_present = true,
                 false => others.push_str(&block),
             }
@@ -111,7 +99,7 @@ impl Credentials {
             return Err(TrustError::NotSigned);
         }
         let bundle = if trusted { others + block } else { others };
-        let authorities = parse_certificates("CA", bundle.as_bytes())?;
+        let authorities = parse_authorities(bundle.as_bytes())?;
         Credentials::of(authorities, self.chain(), self.key())?;
         Ok(bundle)
     }

@@ -7,13 +7,15 @@ use rustls::ClientConfig;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{PrivateKeyDer, ServerName};
+use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 use super::verifier::{Verifier, explain_handshake};
-use crate::credentials::{CredentialError, malformed, parse_certificates, provider, roots_of};
+use crate::credentials::{
+    CredentialError, key_for, malformed, parse_authorities, parse_chain, provider, roots_of,
+    signing_key,
+};
 
 /// Whom a client trusts, and what it shows.
 #[derive(Clone, Debug)]
@@ -26,7 +28,7 @@ impl ForeignClient {
     ///
     /// If a text cannot be read, or the key is not that of the certificate.
     pub fn new(trusted: &str, own: Option<(&str, &str)>) -> Result<ForeignClient, CredentialError> {
-        let trusted = parse_certificates("CA", trusted.as_bytes())?;
+        let trusted = parse_authorities(trusted.as_bytes())?;
         let strict =
             WebPkiServerVerifier::builder_with_provider(roots_of(&trusted)?.into(), provider());
         let strict: Arc<dyn ServerCertVerifier> =
@@ -68,16 +70,9 @@ impl ForeignClient {
 
 /// The server judges the certificate. It may take one that webpki cannot read, such as version 1.
 fn identity(certificate: &str, key: &str) -> Result<SingleCertAndKey, CredentialError> {
-    let key =
-        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| malformed("key", error))?;
-    let key = provider()
-        .key_provider
-        .load_private_key(key)
-        .map_err(|error| malformed("key", error))?;
-    let certified = CertifiedKey::new(
-        parse_certificates("certificate", certificate.as_bytes())?,
-        key,
-    );
+    let chain = parse_chain(certificate.as_bytes())?;
+    let key = signing_key(&key_for(&chain, key.as_bytes())?)?;
+    let certified = CertifiedKey::new(chain, key);
     match certified.keys_match() {
         Err(rustls::Error::InconsistentKeys(_)) => Err(CredentialError::KeyMismatch),
         _ => Ok(certified.into()),

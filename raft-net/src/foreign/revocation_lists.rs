@@ -1,52 +1,62 @@
 //! The certificates that foreign authorities have revoked.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, CertificateRevocationListDer};
-use x509_parser::x509::X509Name;
+use rustls_pki_types::CertificateDer;
+use x509_parser::prelude::{ParsedExtension, X509Certificate, X509Extension, X509Name};
 
 use super::Foreign;
+use crate::chain::{has_signed, parsed, path, system_time};
 use crate::credentials::{CredentialError, hex, malformed, read};
+use crate::pem;
 
 const WHAT: &str = "revocation list";
 
-/// Serial numbers by the common name of their issuer. Some tools encode its other names differently in
-/// a list.
-pub(super) type Revoked = BTreeMap<Vec<u8>, BTreeSet<String>>;
+/// A revocation list that is in use.
+#[derive(Debug)]
+pub struct RevocationList {
+    /// The name of its CA, for people.
+    pub issuer: String,
+    /// The revoked serial numbers, in hexadecimal digits.
+    pub serials: BTreeSet<String>,
+    /// When its CA has promised the next list.
+    pub next_update: Option<SystemTime>,
+    /// Some tools encode the other parts of the name differently in a list.
+    common_name: Vec<u8>,
+    key_id: Option<Vec<u8>>,
+    /// The trusted CA that has signed it. An intermediate CA need not be among those.
+    signer: Option<CertificateDer<'static>>,
+}
+
+#[derive(Default)]
+pub(super) struct Revoked {
+    lists: Vec<RevocationList>,
+    /// The trusted CAs that are listed, or are below one that is. Their clients need not show them.
+    authorities: Vec<CertificateDer<'static>>,
+}
 
 impl Foreign {
-    /// Takes the revocation lists in a file, in PEM or DER. Their signatures and dates are not checked:
-    /// a list can only take rights away.
+    /// Takes the revocation lists in a file, after [the authorities](Foreign::with_authorities). A
+    /// list counts whatever its signature and dates are: it can only take rights away.
     ///
     /// # Errors
     ///
     /// If the file cannot be read, or has no list.
     pub fn with_revocation_lists(self, file: &Path) -> Result<Foreign, CredentialError> {
-        let bytes = read(file)?;
-        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(text).collect();
-        let lists = lists.map_err(|error| malformed(WHAT, error))?;
-        let der = if lists.is_empty() {
-            bytes
-        } else {
-            lists.iter().flat_map(|it| it.to_vec()).collect()
-        };
-        let (mut rest, mut revoked) = (&der[..], Revoked::new());
-        while revoked.is_empty() || !rest.trim_ascii().is_empty() {
-            let parsed = x509_parser::parse_x509_crl(rest);
-            let (after, list) =
-                parsed.map_err(|_| malformed(WHAT, "expected an X509 CRL in PEM or DER"))?;
-            let serials = list
-                .iter_revoked_certificates()
-                .map(|it| hex(it.raw_serial()));
-            revoked
-                .entry(common_name(list.issuer()))
-                .or_default()
-                .extend(serials);
-            rest = after;
+        let (mut revoked, trusted) = (Revoked::default(), &self.authorities);
+        for der in pem::revocation_lists(&read(file)?).map_err(|error| malformed(WHAT, error))? {
+            revoked.lists.push(RevocationList::of(&der, trusted)?);
+        }
+        for (at, authority) in trusted.iter().enumerate() {
+            let mut path = path(trusted, at)
+                .into_iter()
+                .filter_map(|at| parsed(&trusted[at]));
+            if path.any(|it| revoked.is_listed(&it)) {
+                revoked.authorities.push(authority.clone());
+            }
         }
         Ok(Foreign {
             revoked: Arc::new(revoked),
@@ -54,22 +64,92 @@ impl Foreign {
         })
     }
 
-    /// Whether those lists have a certificate of this chain.
+    /// The lists that are in use.
+    #[must_use]
+    pub fn revocation_lists(&self) -> &[RevocationList] {
+        &self.revoked.lists
+    }
+
+    /// Whether those lists have a certificate of this chain, or a trusted CA above it.
     #[must_use]
     pub fn has_revoked(&self, chain: &[CertificateDer<'static>]) -> bool {
-        let mut parsed = chain
-            .iter()
-            .flat_map(|it| x509_parser::parse_x509_certificate(it));
-        parsed.any(|(_, it)| {
-            let serials = self.revoked.get(&common_name(it.issuer()));
-            serials.is_some_and(|serials| serials.contains(&hex(it.raw_serial())))
+        let is_revoked = |certificate| {
+            let mut authorities = self.revoked.authorities.iter().filter_map(|it| parsed(it));
+            self.revoked.is_listed(&certificate)
+                || authorities.any(|it| has_signed(&it, &certificate))
+        };
+        !self.revoked.lists.is_empty() && chain.iter().filter_map(|it| parsed(it)).any(is_revoked)
+    }
+}
+
+impl Revoked {
+    fn is_listed(&self, certificate: &X509Certificate<'_>) -> bool {
+        let (issuer, serial) = (certificate.issuer(), hex(certificate.raw_serial()));
+        let named = || {
+            self.lists
+                .iter()
+                .filter(|it| it.common_name == common_name(issuer))
+        };
+        // A CA with a new key may go on listing the certificates of its old one.
+        let is_successor = |list: &RevocationList| {
+            list.issuer == issuer.to_string() && named().all(|it| it.has_other_key(certificate))
+        };
+        named().any(|it| {
+            it.serials.contains(&serial) && (!it.has_other_key(certificate) || is_successor(it))
         })
     }
 }
 
-fn common_name(name: &X509Name<'_>) -> Vec<u8> {
+impl RevocationList {
+    fn of(
+        der: &[u8],
+        trusted: &[CertificateDer<'static>],
+    ) -> Result<RevocationList, CredentialError> {
+        let (_, list) = x509_parser::parse_x509_crl(der).map_err(|error| malformed(WHAT, error))?;
+        let name = common_name(list.issuer());
+        let is_signer = |it: X509Certificate<'_>| {
+            common_name(it.subject()) == name && list.verify_signature(it.public_key()).is_ok()
+        };
+        Ok(RevocationList {
+            issuer: list.issuer().to_string(),
+            serials: list
+                .iter_revoked_certificates()
+                .map(|it| hex(it.raw_serial()))
+                .collect(),
+            next_update: list.next_update().map(system_time),
+            common_name: name.to_vec(),
+            key_id: issuer_key_id(list.extensions()),
+            signer: trusted
+                .iter()
+                .find(|it| parsed(it).is_some_and(is_signer))
+                .cloned(),
+        })
+    }
+
+    /// Whether it is known that two different keys have signed the list and a certificate.
+    fn has_other_key(&self, certificate: &X509Certificate<'_>) -> bool {
+        if let Some(signer) = self.signer.as_deref().and_then(parsed) {
+            return !has_signed(&signer, certificate);
+        }
+        let ids = self
+            .key_id
+            .as_ref()
+            .zip(issuer_key_id(certificate.extensions()));
+        ids.is_some_and(|(own, other)| *own != other)
+    }
+}
+
+fn issuer_key_id(extensions: &[X509Extension<'_>]) -> Option<Vec<u8>> {
+    extensions.iter().find_map(|it| {
+        let ParsedExtension::AuthorityKeyIdentifier(id) = it.parsed_extension() else {
+            return None;
+        };
+        Some(id.key_identifier.as_ref()?.0.to_vec())
+    })
+}
+
+fn common_name<'a>(name: &'a X509Name<'_>) -> &'a [u8] {
     name.iter_common_name()
         .next()
-        .map(|it| it.as_slice().to_vec())
-        .unwrap_or_default()
+        .map_or(&[], |it| it.as_slice())
 }

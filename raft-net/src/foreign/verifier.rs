@@ -11,6 +11,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
+use crate::credentials::{KEY_KINDS, advice};
+
 #[derive(Debug)]
 pub(super) struct Verifier<V: ?Sized> {
     pub(super) strict: Arc<V>,
@@ -31,12 +33,21 @@ pub(super) fn is_trusted_itself(
 #[must_use]
 pub fn explain_handshake(error: &io::Error) -> String {
     let tls = error.get_ref().and_then(|it| it.downcast_ref());
-    match tls.and_then(cause) {
-Some(webpki::Error::CaUsedAsEndEntity) => "its certificate is that of a CA: add this very certificate to the trusted ones".to_owned(),
-Some(webpki::Error::UnsupportedCertVersion) => "its certificate has X.509 version 1: sign it again with an extension, as with openssl x509 -req -extfile".to_owned(),
-_ if matches!(tls, Some(Error::AlertReceived(rustls::AlertDescription::HandshakeFailure))) => format!("{error}; keys must be RSA, P-256, P-384 or Ed25519"),
-_ => error.to_string(),
-}
+    let cause = tls.and_then(cause);
+    if matches!(cause, Some(webpki::Error::CaUsedAsEndEntity)) {
+        "its certificate is that of a CA: add this very certificate to the trusted ones".to_owned()
+    } else if matches!(
+        tls,
+        Some(Error::AlertReceived(
+            rustls::AlertDescription::HandshakeFailure
+        ))
+    ) {
+        format!("{error}; {KEY_KINDS}")
+    } else {
+        cause
+            .and_then(advice)
+            .map_or_else(|| error.to_string(), str::to_owned)
+    }
 }
 
 fn cause(error: &Error) -> Option<&webpki::Error> {

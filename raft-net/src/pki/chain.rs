@@ -2,18 +2,22 @@
 
 use std::time::SystemTime;
 
-use rcgen::{KeyPair, PublicKeyData as _};
+use rcgen::PublicKeyData as _;
+use rustls_pki_types::CertificateDer;
 
-use super::renew::parse;
+use super::pem::of_kind;
+use super::renew::{parse, unreadable};
 use super::{Authority, PkiError, Validity, read_certificate};
 use crate::identity::ClusterId;
-use crate::trust::pem_blocks;
+use crate::pem::Kind;
+use crate::pem::sections::checked_sections;
+use crate::pem_blocks;
 
-/// A certificate, with what places it in a chain. Signatures are checked when the chain is used.
+/// A certificate, with what places it in a chain.
 pub(super) struct Certificate {
     pem: String,
-    subject: Vec<u8>,
-    issuer: Vec<u8>,
+    der: CertificateDer<'static>,
+    is_root: bool,
     key: Vec<u8>,
     is_ca: bool,
     not_after: i64,
@@ -24,8 +28,8 @@ impl Certificate {
         let der = read_certificate(&pem)?;
         let parsed = parse(&der)?;
         Ok(Certificate {
-            subject: parsed.subject().as_raw().to_vec(),
-            issuer: parsed.issuer().as_raw().to_vec(),
+            is_root: parsed.subject().as_raw() == parsed.issuer().as_raw(),
+            der: der.clone(),
             key: parsed.public_key().raw.to_vec(),
             is_ca: parsed.is_ca(),
             not_after: parsed.validity().not_after.timestamp(),
@@ -35,14 +39,9 @@ impl Certificate {
 
     /// This certificate, its issuer, and so on, as far as they are among `all`.
     fn path<'a>(&'a self, all: &'a [Certificate]) -> Vec<&'a Certificate> {
-        let issuer = |below: &&Certificate| {
-            all.iter()
-                .find(|it| it.subject == below.issuer && it.subject != below.subject)
-        };
-        // CAs may have signed each other.
-        std::iter::successors(Some(self), issuer)
-            .take(all.len())
-            .collect()
+        let all = Vec::from_iter([self].into_iter().chain(all));
+        let path = crate::chain::path(&Vec::from_iter(all.iter().map(|it| it.der.clone())), 0);
+        path.into_iter().map(|at| all[at]).collect()
     }
 }
 
@@ -133,18 +132,25 @@ impl Authority {
 
 /// The certificates and the keys of a PEM text.
 pub(super) fn split(pem: &str) -> Result<(Vec<Certificate>, Vec<String>), PkiError> {
-    let is_certificate = |block: &String| block.contains("-----BEGIN CERTIFICATE-----");
-    let (certificates, keys): (Vec<_>, _) = pem_blocks(pem).into_iter().partition(is_certificate);
-    let certificates = certificates.into_iter().map(Certificate::of);
-    Ok((certificates.collect::<Result<_, _>>()?, keys))
+    checked_sections(pem).map_err(unreadable)?;
+    let blocks = |kind| {
+        pem_blocks(pem)
+            .into_iter()
+            .filter(move |it| of_kind(it, kind).next().is_some())
+    };
+    let certificates = blocks(Kind::Certificate).map(Certificate::of);
+    Ok((
+        certificates.collect::<Result<_, _>>()?,
+        blocks(Kind::Key).collect(),
+    ))
 }
 
 /// The certificates that another CA has signed, in PEM.
 pub(super) fn without_roots<'a>(all: impl IntoIterator<Item = &'a Certificate>) -> String {
-    let signed = all.into_iter().filter(|it| it.issuer != it.subject);
+    let signed = all.into_iter().filter(|it| !it.is_root);
     signed.map(|it| it.pem.as_str()).collect()
 }
 
 fn public_key(key_pem: &str) -> Result<Vec<u8>, PkiError> {
-    Ok(KeyPair::from_pem(key_pem)?.subject_public_key_info())
+    Ok(super::key::read(key_pem)?.subject_public_key_info())
 }

@@ -6,7 +6,8 @@ use rustls_pki_types::CertificateDer;
 
 use super::renew::parse;
 use super::{AUTHORITY_DAYS, PkiError, Validity, certificate_params, key, own_names};
-use crate::credentials::{check_permissions, key_for, malformed, parse_certificates, read};
+use crate::access::check_permissions;
+use crate::credentials::{key_for, malformed, parse_authorities, parse_chain, read};
 use crate::named::{cluster_name, needs_claim};
 use crate::{Access, CredentialError, Credentials, Identity};
 
@@ -24,8 +25,8 @@ impl Credentials {
         [ca, certificate, key]: [&Path; 3],
         access: Access,
     ) -> Result<Credentials, CredentialError> {
-        let authorities = parse_certificates("CA", &read(ca)?)?;
-        let mut chain = parse_certificates("certificate", &read(certificate)?)?;
+        let authorities = parse_authorities(&read(ca)?)?;
+        let mut chain = parse_chain(&read(certificate)?)?;
         if !needs_claim(&chain[0]) || cluster_name(&chain[0]).as_deref() != Some(cluster) {
             return Err(malformed(
                 "certificate",
@@ -84,15 +85,11 @@ mod tests {
         let key = key::generate().unwrap();
         let params = certificate_params(&node(1, "n1"), names, Validity::days(9));
         let chain = vec![
-            params.signed_by(&key, &ca.issuer).unwrap().into(),
+            crate::pki::read_certificate(&ca.issuer.sign(&params, &key).unwrap()).unwrap(),
             claim(claimed).unwrap(),
         ];
         let key = key_for(&chain, key.serialize_pem().as_bytes())?;
-        Credentials::of(
-            parse_certificates("CA", ca.ca_pem().as_bytes())?,
-            chain,
-            key,
-        )
+        Credentials::of(parse_authorities(ca.ca_pem().as_bytes())?, chain, key)
     }
 
     #[test]

@@ -3,11 +3,10 @@
 use std::fmt;
 
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519, PublicKeyData as _};
-use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::PkiError;
-use crate::credentials::{check_key, key_for};
+use crate::credentials::{KEY_KINDS, check_key, key_for, malformed};
 
 /// The bytes before the secret of an Ed25519 key in PKCS#8 version 1 (RFC 8410, section 7).
 const HEAD: [u8; 16] = [
@@ -66,6 +65,18 @@ pub(super) fn generate() -> Result<KeyPair, PkiError> {
     Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }
 
+/// The first key in a text, for signing certificates.
+pub(super) fn read(pem: &str) -> Result<KeyPair, PkiError> {
+    let keys = crate::pem::keys(pem.as_bytes())
+        .map_err(|error| PkiError::Authority(malformed("key", error)))?;
+    let PrivateKeyDer::Pkcs8(key) = &keys[0] else {
+        return Err(PkiError::Unfit(
+            "its key must be PKCS#8, as openssl pkey writes it",
+        ));
+    };
+    KeyPair::try_from(key).map_err(|_| PkiError::Unfit(KEY_KINDS))
+}
+
 fn key_of(secret: &[u8]) -> Result<KeyPair, PkiError> {
     let der = [&HEAD, secret].concat();
     let der = PrivatePkcs8KeyDer::from(der);
@@ -83,7 +94,7 @@ pub fn is_key_of(key_pem: &str, certificate: &CertificateDer<'_>) -> bool {
 /// or was not made by kvd. Release `ed58980` wrote PKCS#8 version 2, which OpenSSL 3.0 refuses.
 #[must_use]
 pub fn plain_key(pem: &str) -> Option<String> {
-    let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;
+    let key = crate::pem::keys(pem.as_bytes()).ok()?.swap_remove(0);
     let (head, rest) = key.secret_der().split_at_checked(HEAD.len())?;
     let is_ed25519 = head[VERSION.end..] == HEAD[VERSION.end..];
     if !is_ed25519 || head[VERSION] != VERSION_2 {

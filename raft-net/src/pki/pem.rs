@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
-use crate::trust::pem_blocks;
+use crate::chain::is_leaf;
+use crate::pem::Kind;
+use crate::pem::sections::{Section, pem_blocks, sections};
 
-/// The text with `certificate` in the place of its first certificate. `None` if it has none.
+/// The text with `certificate` in the place of that of its owner. `None` if it has none.
 /// Intermediate CAs that follow `certificate` are added unless the text has them.
 #[must_use]
 pub fn replace_certificate(text: &str, certificate: &str) -> Option<String> {
@@ -12,27 +14,29 @@ pub fn replace_certificate(text: &str, certificate: &str) -> Option<String> {
     let mut blocks = pem_blocks(certificate).into_iter();
     let mut new = blocks.next()?;
     new.extend(blocks.filter(|block| !present.contains(block)));
-    replace(text, "CERTIFICATE", &new)
+    let is_authority = |it: &Section<'_>| !it.der().is_some_and(|der| is_leaf(&der));
+    let own = of_kind(text, Kind::Certificate).min_by_key(is_authority)?;
+    Some(replace(text, own.range, &new))
 }
 
-/// The text with `key` in the place of its first key in PKCS#8. `None` if it has none.
+/// The text with `key` in the place of its first key. `None` if it has none.
 #[must_use]
 pub fn replace_key(text: &str, key: &str) -> Option<String> {
-    replace(text, "PRIVATE KEY", key)
+    Some(replace(text, first_key(text)?, key))
 }
 
 /// The text with `key` in a further block, before its first key.
 #[must_use]
 pub fn add_key(text: &str, key: &str) -> String {
-    let at = first_block(text, "PRIVATE KEY").map_or(0, |block| block.start);
+    let at = first_key(text).map_or(0, |block| block.start);
     [&text[..at], key.trim_end(), "\n", &text[at..]].concat()
 }
 
-/// The text without those keys in PKCS#8 for which `goes` is true.
+/// The text without those keys for which `goes` is true.
 #[must_use]
 pub fn remove_key(text: &str, goes: impl Fn(&str) -> bool) -> String {
     let (mut kept, mut rest) = (String::new(), text);
-    while let Some(Range { start, end }) = first_block(rest, "PRIVATE KEY") {
+    while let Some(Range { start, end }) = first_key(rest) {
         if goes(&rest[start..end]) {
             kept.push_str(&rest[..start]);
             rest = rest[end..].trim_start();
@@ -44,24 +48,16 @@ pub fn remove_key(text: &str, goes: impl Fn(&str) -> bool) -> String {
     kept + rest
 }
 
-fn replace(text: &str, label: &str, block: &str) -> Option<String> {
-    let Range { start, end } = first_block(text, label)?;
-    Some([&text[..start], block.trim_end(), &text[end..]].concat())
+fn replace(text: &str, old: Range<usize>, block: &str) -> String {
+    [&text[..old.start], block.trim_end(), &text[old.end..]].concat()
 }
 
-/// The bytes of the first complete block with this label, without the end of its last line.
-fn first_block(text: &str, label: &str) -> Option<Range<usize>> {
-    let (first, last) = (
-        format!("-----BEGIN {label}-----"),
-        format!("-----END {label}-----"),
-    );
-    text.match_indices(&first).find_map(|(start, _)| {
-        let body = start + first.len();
-        // A block that was cut off must not swallow the next one.
-        let dashes = body + text[body..].find("-----")?;
-        let is_complete = text[dashes..].starts_with(&last);
-        is_complete.then(|| start..dashes + last.len())
-    })
+fn first_key(text: &str) -> Option<Range<usize>> {
+    Some(of_kind(text, Kind::Key).next()?.range)
+}
+
+pub(super) fn of_kind(text: &str, kind: Kind) -> impl Iterator<Item = Section<'_>> {
+    sections(text).filter(move |it| it.kind() == kind)
 }
 
 #[cfg(test)]

@@ -2,19 +2,19 @@
 //! private key is sent.
 
 use std::net::IpAddr;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use rcgen::{KeyPair, PublicKeyData as _, SanType, SerialNumber, SubjectPublicKeyInfo};
+use rcgen::{PublicKeyData as _, SanType, SerialNumber, SubjectPublicKeyInfo};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
-use x509_parser::time::ASN1Time;
 
 use super::hosts::{host_entry, host_of};
 use super::{Authority, CLOCK_SKEW, PkiError, Validity, authority_params, ia5};
-use crate::credentials::{parse_certificates, roots_of, verify_at};
+use crate::chain::system_time;
+use crate::credentials::{parse_authorities, roots_of, verify_at};
 use crate::identity::Identity;
-use crate::trust::pem_blocks;
+use crate::pem_blocks;
 
 /// The validity of a renewed certificate begins at most this part of its length before it is made.
 const SKEW_PART: u32 = 10;
@@ -102,9 +102,9 @@ impl Authority {
         params.serial_number = Some(random_serial());
         let key = changes.key.as_deref().unwrap_or(parsed.public_key().raw);
         let key = SubjectPublicKeyInfo::from_der(key)?;
-        let renewed = params.signed_by(&key, &self.issuer)?;
-        self.check_signed(&identity, renewed.der())?;
-        Ok(renewed.pem() + &self.chain_pem)
+        let renewed = self.issuer.sign(&params, &key)?;
+        self.check_signed(&identity, &read_certificate(&renewed)?)?;
+        Ok(renewed + &self.chain_pem)
     }
 
     /// Makes a new certificate for the authority, with the same name and key, valid for `days`.
@@ -120,11 +120,11 @@ impl Authority {
         let name = name.and_then(|name| name.as_str().ok()).unwrap_or_default();
         let mut params = authority_params(name, Validity::days(days));
         params.serial_number = Some(random_serial());
-        let key = KeyPair::from_pem(&self.key_pem)?;
+        let key = self.issuer.key();
         if key.subject_public_key_info() != parsed.public_key().raw {
             return Err(PkiError::Authority(crate::CredentialError::KeyMismatch));
         }
-        let new = params.self_signed(&key)?;
+        let new = params.self_signed(key)?;
         if parse(new.der())?.subject().as_raw() != parsed.issuer().as_raw() {
             return Err(PkiError::OtherAuthority);
         }
@@ -140,7 +140,7 @@ impl Authority {
     /// Its own certificate, and after it those of the CAs above it and of other trusted ones.
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, PkiError> {
         let all = [self.chain_pem(), self.ca_pem()].concat();
-        parse_certificates("CA", all.as_bytes()).map_err(PkiError::Authority)
+        parse_authorities(all.as_bytes()).map_err(PkiError::Authority)
     }
 
     /// Checks that the authority signed this certificate, whether it has expired or not.
@@ -162,17 +162,19 @@ impl Authority {
             .duration_since(SystemTime::UNIX_EPOCH);
         let first_moment = UnixTime::since_unix_epoch(since_epoch.unwrap_or_default());
         let chain = [certificate.clone().into_owned()];
-        verify_at(&roots, &chain, first_moment).map_err(|error| foreign(error.to_string()))
+        verify_at(&roots, &chain, first_moment)
+            .map(drop)
+            .map_err(|error| foreign(error.to_string()))
     }
 }
 
-/// The first certificate of a PEM text, for reading its owner and for [`Authority::renew`].
+/// The first certificate of the [chain](crate::pem::chain) in a text, as for [`Authority::renew`].
 ///
 /// # Errors
 ///
 /// If there is none.
 pub fn read_certificate(pem: &str) -> Result<CertificateDer<'static>, PkiError> {
-    let all = parse_certificates("certificate", pem.as_bytes());
+    let all = crate::pem::chain(pem.as_bytes());
     all.map(|mut all| all.swap_remove(0)).map_err(unreadable)
 }
 
@@ -187,12 +189,6 @@ pub(super) fn unreadable(error: impl std::fmt::Display) -> PkiError {
     PkiError::Unreadable {
         reason: error.to_string(),
     }
-}
-
-/// Before 1970 there were no certificates.
-fn system_time(time: ASN1Time) -> SystemTime {
-    let seconds = u64::try_from(time.timestamp()).unwrap_or_default();
-    SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
 }
 
 /// Copies the subject alternative names of a certificate.

@@ -5,7 +5,8 @@ use rustls_pki_types::CertificateDer;
 
 use super::renew::parse;
 use super::{Authority, PkiError, read_certificate};
-use crate::trust::{pem_blocks, sole_statement, statement};
+use crate::pem_blocks;
+use crate::trust::{sole_statement, statement};
 
 impl Authority {
     /// The certificate by which it is trusted, in PEM: its own, or that of a CA above it.

@@ -5,15 +5,17 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use p256::pkcs8::{EncodePrivateKey as _, LineEnding};
-use rcgen::{KeyPair, PublicKeyData as _};
+use rcgen::PublicKeyData as _;
 use ring::hkdf;
 
 use super::facts::fingerprint;
 use super::{
-    Authority, Changes, DAY, NewKey, PkiError, Validity, authority_params, read_certificate,
+    Authority, Changes, DAY, NewKey, PkiError, Validity, authority_params, is_key_of,
+    read_certificate,
 };
-use crate::credentials::{check_permissions, hex, read};
-use crate::{Access, ClusterId, CredentialError, Credentials, Identity};
+use crate::access::check_permissions;
+use crate::credentials::{hex, read};
+use crate::{Access, CertificateDer, ClusterId, CredentialError, Credentials, Identity};
 
 const CHARACTERS_MIN: usize = 32;
 /// Random hexadecimal digits have fewer different ones with a chance below 2^-40.
@@ -23,7 +25,14 @@ const DAYS_SINCE_1970: u32 = 200 * 365;
 
 /// The authorities of a file with one secret on each line. The first signs, and all are trusted.
 #[derive(Debug)]
-pub struct SharedSecret(Vec<Authority>);
+pub struct SharedSecret(Vec<Line>);
+
+#[derive(Debug)]
+struct Line {
+    authority: Authority,
+    /// Hexadecimal digits are base64 too.
+    is_base64: bool,
+}
 
 impl SharedSecret {
     /// The text of a file with a new secret.
@@ -36,14 +45,18 @@ impl SharedSecret {
     ///
     /// # Errors
     ///
-    /// If the file cannot be read, others have access to it, or a secret could be guessed.
+    /// If the file cannot be read, or a secret could be guessed. Others may read it, as they may
+    /// a mounted secret; only with [`Access::Any`] may they write it.
     pub fn load(
         file: &Path,
         access: Access,
         cluster: ClusterId,
     ) -> Result<SharedSecret, CredentialError> {
         let text = read(file)?;
-        check_permissions(file, access)?;
+        match check_permissions(file, access) {
+            Err(CredentialError::WidePermissions { mode, .. }) if mode & 0o002 == 0 => {}
+            checked => checked?,
+        }
         SharedSecret::parse(&text, cluster).map_err(|why| CredentialError::Unreadable {
             path: file.to_owned(),
             reason: format!("{why}; `openssl rand -hex 32` prints a secret"),
@@ -51,19 +64,23 @@ impl SharedSecret {
     }
 
     fn parse(text: &[u8], cluster: ClusterId) -> Result<SharedSecret, String> {
-        let text = std::str::from_utf8(text).map_err(|_| "the secret is not text")?;
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let text = crate::pem::text(text);
+        let lines = text.lines().map(str::trim);
         let secrets: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
         if !(1..=2).contains(&secrets.len()) {
             return Err("the file must have one line, or two while the secret is replaced".into());
         }
-        let authority = |secret: &str| {
+        let line = |secret: &str| {
             check(secret)?;
-            derive(secret, cluster).map_err(|error| error.to_string())
+            let mut digits = secret.trim_end_matches('=').bytes();
+            Ok(Line {
+                authority: derive(secret, cluster).map_err(|error| error.to_string())?,
+                is_base64: digits.all(|it| it.is_ascii_alphanumeric() || b"+/".contains(&it)),
+            })
         };
         secrets
             .into_iter()
-            .map(authority)
+            .map(line)
             .collect::<Result<_, _>>()
             .map(SharedSecret)
     }
@@ -77,16 +94,37 @@ impl SharedSecret {
         }
     }
 
+    /// Whether a secret has characters outside hex and base64, as a placeholder or one in quotes does.
+    /// The secrets of the `accepted` authorities do not count.
+    #[must_use]
+    pub fn has_placeholder(&self, accepted: &[CertificateDer<'_>]) -> bool {
+        let is_accepted = |line: &Line| {
+            accepted
+                .iter()
+                .any(|it| is_key_of(line.authority.key_pem(), it))
+        };
+        !self
+            .0
+            .iter()
+            .all(|line| line.is_base64 || is_accepted(line))
+    }
+
+    /// The common name of the authority of a secret, from the fingerprint of its key.
+    #[must_use]
+    pub fn authority_name(fingerprint: &str) -> String {
+        format!("kvd secret {fingerprint:.8}")
+    }
+
     /// The authority that signs.
     #[must_use]
     pub fn signer(&self) -> &Authority {
-        &self.0[0]
+        &self.0[0].authority
     }
 
     /// The certificates of all authorities.
     #[must_use]
     pub fn ca_pem(&self) -> String {
-        self.0.iter().map(Authority::ca_pem).collect()
+        self.0.iter().map(|it| it.authority.ca_pem()).collect()
     }
 
     /// Signs a certificate for a key. `hosts` are as for [`Authority::issue_node`].
@@ -148,11 +186,8 @@ fn derive(secret: &str, cluster: ClusterId) -> Result<Authority, PkiError> {
     let key_pem = (0..=u8::MAX)
         .find_map(candidate)
         .expect("only one number in 2^32 is no key");
-    let key = KeyPair::from_pem(&key_pem)?;
-    let name = format!(
-        "kvd secret {:.8}",
-        fingerprint(&key.subject_public_key_info())
-    );
+    let key = super::key::read(&key_pem)?;
+    let name = SharedSecret::authority_name(&fingerprint(&key.subject_public_key_info()));
     let certificate = authority_params(&name, SharedSecret::validity()).self_signed(&key)?;
     Authority::from_pem(cluster, &certificate.pem(), &key_pem)
 }

@@ -8,6 +8,7 @@ mod admission;
 #[path = "../common/mod.rs"]
 mod common;
 mod credentials;
+mod files;
 mod links;
 mod open;
 mod questions;

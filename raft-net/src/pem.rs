@@ -1,0 +1,175 @@
+//! Reads certificates, private keys and revocation lists, in PEM or DER, as people save them.
+//!
+//! A file gives every block of the wanted kind, or an error. Other kinds and text may stand beside
+//! them, and a line that begins with `#` is a comment. Common readers skip what they do not
+//! understand, which would drop a revocation list without a word.
+
+pub(crate) mod der;
+pub(crate) mod sections;
+
+use std::path::Path;
+use std::{fs, io};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
+
+use self::sections::checked_sections;
+
+/// Why a file is refused. No variant has room for a part of the file, which may be a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PemError {
+    /// The file has nothing of the wanted kind.
+    #[error("no {0} in PEM or DER form")]
+    Missing(&'static str),
+    /// A whole block stands on one line.
+    #[error("a PEM block has lost its newlines; save it with real line breaks")]
+    LostNewlines,
+    /// A block lacks its first or its last line.
+    #[error("a PEM block is cut off, or its BEGIN or END line is damaged")]
+    Cut,
+    /// A block is not what its first line says.
+    #[error(
+        "PEM block {0} is damaged, or is not what its BEGIN line says; openssl can write it anew"
+    )]
+    Damaged(usize),
+    /// The file is neither text nor DER.
+    #[error("it has DER that is cut off or stands beside text, or other binary data")]
+    Binary,
+    /// A key needs a password.
+    #[error("the key is encrypted; openssl pkey writes it without a password")]
+    Encrypted,
+    /// The file has a container, which may have blocks of the wanted kind.
+    #[error(
+        "it has PKCS#7 or PKCS#12; unpack it with openssl pkcs7 -print_certs or openssl pkcs12 -noenc"
+    )]
+    Container,
+}
+
+/// What a block has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Certificate,
+    Key,
+    RevocationList,
+    Container,
+    Other,
+}
+
+impl Kind {
+    fn of(label: &str) -> Kind {
+        match label {
+            "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE" => Kind::Certificate,
+            "X509 CRL" | "CRL" => Kind::RevocationList,
+            "PKCS7" | "PKCS12" | "CMS" => Kind::Container,
+            _ if label.ends_with("PRIVATE KEY") => Kind::Key,
+            _ => Kind::Other,
+        }
+    }
+}
+
+/// All certificates, in the order of the file.
+///
+/// # Errors
+///
+/// If there is none, or one might be missed.
+pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    all_of(file, Kind::Certificate, "certificate")
+}
+
+/// All certificates: that of the owner first, then its issuers, then the rest.
+///
+/// # Errors
+///
+/// As for [`certificates`].
+pub fn chain(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    certificates(file).map(crate::chain::in_order)
+}
+
+/// All private keys.
+///
+/// # Errors
+///
+/// If there is none, or one is encrypted or might be missed.
+pub fn keys(file: &[u8]) -> Result<Vec<PrivateKeyDer<'static>>, PemError> {
+    all_of(file, Kind::Key, "private key")
+}
+
+/// All revocation lists.
+///
+/// # Errors
+///
+/// If there is none, or one might be missed.
+pub fn revocation_lists(
+    file: &[u8],
+) -> Result<Vec<CertificateRevocationListDer<'static>>, PemError> {
+    all_of(file, Kind::RevocationList, "X509 CRL")
+}
+
+fn all_of<T: TryFrom<Vec<u8>>>(
+    file: &[u8],
+    wanted: Kind,
+    name: &'static str,
+) -> Result<Vec<T>, PemError> {
+    let (text, mut all) = (text(file), Vec::new());
+    for (number, section) in (1..).zip(checked_sections(&text)?) {
+        let der = section.der().unwrap_or_default();
+        let kinds = [
+            section.kind(),
+            der::label(&der).map_or(Kind::Other, Kind::of),
+        ];
+        if kinds.contains(&Kind::Container) {
+            return Err(PemError::Container);
+        }
+        if !kinds.contains(&wanted) {
+            continue;
+        }
+        if section.is_encrypted() {
+            return Err(PemError::Encrypted);
+        }
+        let block = T::try_from(der).ok().filter(|_| kinds == [wanted; 2]);
+        all.push(block.ok_or(PemError::Damaged(number))?);
+    }
+    if all.is_empty() {
+        return Err(PemError::Missing(name));
+    }
+    Ok(all)
+}
+
+/// A file as text: DER becomes PEM, and BOMs go. Of UTF-16, only the characters of ASCII are sure
+/// to stay.
+#[must_use]
+pub fn text(file: &[u8]) -> String {
+    der::to_pem(file).unwrap_or_else(|| {
+        // A real decoder would turn a block in UTF-8 that was appended to UTF-16 into a comment.
+        let narrow = Vec::from_iter(
+            file.iter()
+                .copied()
+                .filter(|byte| !matches!(byte, 0 | 0xfe | 0xff)),
+        );
+        String::from_utf8_lossy(&narrow).replace('\u{feff}', "")
+    })
+}
+
+/// Reads a file as [`text`].
+///
+/// # Errors
+///
+/// If it cannot be read, or has a part of a block.
+pub fn read_to_string(file: impl AsRef<Path>) -> io::Result<String> {
+    let text = text(&fs::read(file)?);
+    checked_sections(&text).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    Ok(text)
+}
+
+/// One block in PEM.
+pub(crate) fn encode(label: &str, der: &[u8]) -> String {
+    const LINE_BYTES: usize = 48;
+    let lines = der
+        .chunks(LINE_BYTES)
+        .map(|it| BASE64_STANDARD.encode(it) + "\n");
+    format!(
+        "-----BEGIN {label}-----\n{}-----END {label}-----\n",
+        String::from_iter(lines)
+    )
+}
