@@ -72,6 +72,7 @@ pub(crate) struct Global {
         id = "tls_key",
         global = true,
         env = "KVCTL_KEY",
+        hide_env_values = true,
         value_name = "FILE"
     )]
     pub(crate) tls_key: Option<PathBuf>,

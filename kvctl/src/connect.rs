@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use kvd_api::protocol::Consistency as WireConsistency;
 use kvd_client::client::{CertificateFiles, Client, ClientOptions, Routes, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
-use raft_net::{CredentialError, Credentials};
+use raft_net::{Access, CredentialError, Credentials};
 
 use crate::cli::{Consistency, Global};
 use crate::exit::ExitCode;
@@ -58,6 +58,11 @@ impl Session {
             files,
             origin,
         } = target;
+        // A command may have several sessions.
+        static WARNED: std::sync::Once = std::sync::Once::new();
+        if let Some(warning) = files.as_ref().and_then(|it| Access::Owner.warning(&it.key)) {
+            WARNED.call_once(|| printer.note(format_args!("warning: {warning}")));
+        }
         // A local read with `--endpoints` must be answered by one of these nodes.
         options.pinned = consistency == WireConsistency::Local && !global.endpoints.is_empty();
         let addresses = [seeds.addresses(), options.endpoints.clone()].concat();
@@ -338,14 +343,13 @@ pub(crate) fn certificate_files(global: &Global) -> Result<CertificateFiles, Fau
 pub(crate) fn credential_fault(error: CredentialError) -> Fault {
     let fault = |code| Fault::new(code, format!("the certificate cannot be used: {error}"));
     match &error {
-        CredentialError::WidePermissions { path, .. } => {
-            fault(ExitCode::Usage).with_help(format!("chmod 600 {}", path.display()))
-        }
+        CredentialError::Unreadable { .. } => fault(ExitCode::Usage)
+            .with_help("this user must be able to read the file; a pod needs fsGroup for a Secret with mode 0400"),
         CredentialError::Expired { .. } | CredentialError::NotYetValid { .. } => fault(
             ExitCode::NotAuthorised,
         )
         .with_help(
-            "kvctl cert renew makes a new one with the CA's key; also check this machine's clock",
+            "kvctl cert renew, or your own CA, makes a new one; also check this machine's clock",
         ),
         CredentialError::NotSignedByCa { .. } => fault(ExitCode::NotAuthorised)
             .with_help("--ca and --cert must belong to the same cluster"),

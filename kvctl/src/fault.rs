@@ -50,11 +50,23 @@ struct Facts {
     says_nothing_written: bool,
 }
 
+/// Takes the place of a message that would repeat a key.
+pub(crate) const KEY_AS_NAME: &str =
+    "a private key stands where it cannot be used; an option needs the name of its file";
+
+pub(crate) fn has_private_key(message: &str) -> bool {
+    message.contains("PRIVATE KEY-----")
+}
+
 impl Fault {
     pub(crate) fn new(code: ExitCode, what: impl fmt::Display) -> Fault {
+        let mut what = what.to_string();
+        if has_private_key(&what) {
+            KEY_AS_NAME.clone_into(&mut what);
+        }
         Fault {
             code,
-            what: what.to_string(),
+            what,
             known: Vec::new(),
             help: None,
             facts: Box::new(Facts {

@@ -116,8 +116,17 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
         Command::Config(command) => config(&command, logging)?,
         Command::Wal(command) => wal::run(command)?,
         Command::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
-        Command::Restore { args, etcd, host } => {
-            print(&restore::run_with(&args, Extras::new(etcd, host))?)?;
+        Command::Restore {
+            args,
+            etcd,
+            host,
+            close_http,
+        } => {
+            print(&restore::run_with(
+                &args,
+                Extras::new(etcd, host),
+                close_http,
+            )?)?;
         }
         Command::Recover(command) => recover::run(command, print)?,
         Command::Install => print(&install::run()?)?,

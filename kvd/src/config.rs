@@ -29,7 +29,9 @@ pub use show::default_file;
 pub(crate) use check::SOCKET_PATH_BYTES_MAX;
 pub(crate) use kvd_core::budget::{Budget, TooSmall, mebibytes};
 pub(crate) use memory::FoundBudget;
-pub(crate) use self_start::{SelfStart, Trust};
+pub(crate) use self_start::SelfStart;
+#[doc(hidden)]
+pub use self_start::Trust;
 pub(crate) use show::quoted;
 
 use key::Key;

@@ -18,7 +18,7 @@ pub(crate) enum CertVerb {
     List,
     /// Show the certificates in files.
     Inspect {
-        /// The files, PEM.
+        /// The files, PEM or DER.
         #[arg(required = true, value_name = "FILE", value_parser = OsStringValueParser::new().map(PathBuf::from))]
         files: Vec<PathBuf>,
     },
@@ -71,12 +71,19 @@ pub(crate) struct IssueArgs {
 /// `cert revoke`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A name refuses all certificates with this name, a serial number only one of them. The revocation is replicated, so it also holds on nodes that are away or join later. Without a quorum it goes into the deny file of each node that answers."
+    after_help = "A name refuses all certificates with this name, a serial number those for one key. The command ends with code 1 if it knows no key. The revocation is replicated, so it also holds on nodes that are away or join later. Without a quorum it goes into the deny file of each node that answers."
 )]
 pub(crate) struct RevokeArgs {
     /// Name of the person or program, or the serial number of a certificate.
     #[arg(value_name = "NAME|SERIAL")]
     pub(crate) who: String,
+    /// The certificate with the key to revoke, beside those that the cluster knows; by default
+    /// NAME.pem or NAME.crt, here or beside the CA certificate.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+    /// Succeed although no key is known, or a node serves callers without a certificate.
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Change nothing; print which nodes would refuse it.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -91,6 +98,10 @@ pub(crate) struct AllowArgs {
     /// The name or the serial number that was revoked.
     #[arg(value_name = "NAME|SERIAL")]
     pub(crate) who: String,
+    /// A certificate of the name with a new key. It counts even if its CA has dated it before the
+    /// revocation.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
     /// Change nothing; print which nodes would allow it.
     #[arg(long)]
     pub(crate) dry_run: bool,

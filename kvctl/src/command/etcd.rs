@@ -200,12 +200,8 @@ fn password_variable() -> Result<String, Fault> {
 }
 
 fn read_pem(file: &Path) -> Result<String, Fault> {
-    let text = read(file)?;
-    if text.contains("-----BEGIN ") {
-        Ok(text)
-    } else {
-        Err(Fault::usage(format!("{} is not PEM", file.display())))
-    }
+    raft_net::pem::read_to_string(file)
+        .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
 }
 
 fn read(file: &Path) -> Result<String, Fault> {

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvd_api::health::{Contact, Survey, TrustedAuthority};
 use kvd_api::wording::agreeing;
 use kvd_client::authorities::described;
+use kvd_client::client::{Client, NodeReport};
+use raft_net::pki::CertificateFacts;
 
 use super::table::table;
 use crate::connect::Session;
@@ -68,6 +70,13 @@ impl Trust {
     /// The authorities of the cluster that some node trusts.
     pub(crate) fn authorities(&self) -> impl Iterator<Item = &TrustedAuthority> {
         self.cluster.keys()
+    }
+
+    /// The authorities in `etcd.client_ca`, each with the nodes that trust it.
+    pub(crate) fn etcd_authorities(
+        &self,
+    ) -> impl Iterator<Item = (&TrustedAuthority, &Vec<String>)> {
+        self.etcd.iter()
     }
 
     /// Where the nodes differ from each other.
@@ -147,4 +156,26 @@ impl Trust {
             warnings: self.warnings(),
         }
     }
+}
+
+/// The certificate that a node uses. Only the node knows its own name in it, and the end of its chain.
+pub(crate) async fn certificate_of(
+    client: &Client,
+    node: &NodeReport,
+) -> Result<CertificateFacts, String> {
+    let status = node.status.as_ref().map_err(ToString::to_string)?;
+    let der = client
+        .certificate(node)
+        .await
+        .map_err(|why| why.to_string())?;
+    let mut facts = CertificateFacts::of(&der[..].into()).map_err(|why| why.to_string())?;
+    facts.name.clone_from(&status.name);
+    // The status follows a renewal only after a moment. What kvctl signs ends with its chain.
+    if let (Some(_), Ok(end)) = (
+        facts.cluster_name(),
+        humantime::parse_rfc3339(&status.certificate_expires),
+    ) {
+        facts.validity.not_after = end;
+    }
+    Ok(facts)
 }

@@ -57,6 +57,8 @@ pub(crate) struct Certificate {
     pub(crate) role: Option<&'static str>,
     /// The identity in it; null if it has none.
     pub(crate) identity: Option<String>,
+    /// The common name of its CA.
+    pub(crate) issuer: Option<String>,
     /// Its serial number.
     pub(crate) serial: Option<String>,
     /// When it begins to be valid, as RFC 3339 in UTC.

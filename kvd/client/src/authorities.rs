@@ -11,7 +11,7 @@ use raft_net::pki::CertificateFacts;
 #[must_use]
 pub fn described(certificates: &[CertificateDer<'_>]) -> BTreeSet<TrustedAuthority> {
     let describe = |certificate| match CertificateFacts::of(certificate) {
-        Ok(facts) => TrustedAuthority::new(&facts.name, facts.key_fingerprint),
+        Ok(facts) => TrustedAuthority::new(&facts.common_name, facts.key_fingerprint),
         Err(_) => TrustedAuthority::new("unreadable", String::new()),
     };
     certificates.iter().map(describe).collect()

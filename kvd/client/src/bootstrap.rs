@@ -512,7 +512,7 @@ pub fn admin_context(dir: &Path, endpoints: Vec<String>) -> Context {
 pub fn load_authority(dir: &Path, cluster: ClusterId) -> Result<Authority, BootstrapError> {
     let read = |name: &str| {
         let file = dir.join(name);
-        fs::read_to_string(&file).map_err(|source| io_error(&file, source))
+        raft_net::pem::read_to_string(&file).map_err(|source| io_error(&file, source))
     };
     Ok(Authority::from_pem(
         cluster,

@@ -81,7 +81,7 @@ pub fn update(file: &Path, content: &[u8], new_mode: u32) -> io::Result<()> {
     replace(file, content, mode)
 }
 
-/// Checks that no private key in PEM is lost if `content` takes the place of a file.
+/// Checks that no private key is lost if `content` takes the place of a file.
 ///
 /// # Errors
 /// The file holds more private keys than `content`, or cannot be read.
@@ -93,12 +93,14 @@ pub fn check_keys_stay(file: &Path, content: &[u8]) -> io::Result<()> {
     let mut begin = File::open(file)?.take(KEY_FILE_BYTES_MAX);
     begin.read_to_end(&mut present)?;
     let keys = |bytes| {
-        String::from_utf8_lossy(bytes)
+        // A damaged key counts too.
+        raft_net::pem::text(bytes)
             .matches("PRIVATE KEY-----")
             .count()
     };
     // A backup may have keys among its values, but it is not a text.
-    match present.contains(&0) || keys(&present) <= keys(content) {
+    let is_binary = present.contains(&0) && raft_net::pem::keys(&present).is_err();
+    match is_binary || keys(&present) <= keys(content) {
         true => Ok(()),
         false => Err(io::Error::other(
             "it holds a private key, which is never overwritten",

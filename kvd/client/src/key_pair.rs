@@ -27,7 +27,7 @@ pub struct FileError {
     pub source: io::Error,
 }
 
-/// Puts a certificate in the place of the first one in a file. Everything else in the file stays.
+/// Puts a certificate in the place of the owner's in a file. Everything else stays, as PEM in UTF-8.
 ///
 /// # Errors
 /// The file cannot be read or written. It stays as it is.
@@ -36,7 +36,7 @@ pub fn store_certificate(file: &Path, certificate: &str) -> Result<(), FileError
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read.map_err(in_file(file))?,
     };
-    let replaced = replace_certificate(&String::from_utf8_lossy(&present), certificate);
+    let replaced = replace_certificate(&raft_net::pem::text(&present), certificate);
     let text = replaced.as_deref().unwrap_or(certificate);
     durable_file::update(file, text.as_bytes(), 0o644).map_err(in_file(file))
 }
@@ -75,7 +75,9 @@ pub fn store_with_key(
 /// A pipe is refused: it can be read only once.
 fn read(file: &Path) -> Result<String, FileError> {
     let target = durable_file::target_of(file);
-    target.and_then(fs::read_to_string).map_err(in_file(file))
+    target
+        .and_then(raft_net::pem::read_to_string)
+        .map_err(in_file(file))
 }
 
 fn write_keys(file: &Path, text: &str) -> Result<(), FileError> {

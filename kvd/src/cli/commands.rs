@@ -62,6 +62,10 @@ pub(crate) enum Command {
         /// A further DNS name or IP address for the certificate of a node, or of every node.
         #[arg(long, value_name = "[NODE=]HOST")]
         host: Vec<FurtherHost>,
+        /// Serve only probes, status and metrics over plain HTTP without a login; default: as in the
+        /// backup.
+        #[arg(long)]
+        close_http: bool,
     },
     /// Continue after a majority of the nodes was lost for good.
     #[command(subcommand)]

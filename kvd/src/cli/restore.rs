@@ -22,11 +22,15 @@ use crate::offline::restore::{FirstState, Longest, backup};
 /// # Errors
 /// The failure has the exit code and the text of the last log line. Nothing was made then.
 pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
-    run_with(args, Extras::default())
+    run_with(args, Extras::default(), false)
 }
 
 /// As [`run`], with the options that [`RestoreArgs`] lacks.
-pub(crate) fn run_with(args: &RestoreArgs, extras: Extras) -> Result<String, Failure> {
+pub(crate) fn run_with(
+    args: &RestoreArgs,
+    mut extras: Extras,
+    closes_http: bool,
+) -> Result<String, Failure> {
     let mut nodes = plan(&args.members, &args.http)?;
     let is_given = |name: &str| {
         args.http
@@ -39,6 +43,16 @@ pub(crate) fn run_with(args: &RestoreArgs, extras: Extras) -> Result<String, Fai
         false => Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?),
     };
     let (header, old) = backup::read(&args.file)?;
+    if closes_http {
+        // The decision of founders counts only while the state has none.
+        if old.rights().table().closes_http() == Some(false) {
+            return Err(
+                usage("--close-http cannot undo the kvctl auth http open in this backup")
+                    .with_help("restore without it, and run kvctl auth http close"),
+            );
+        }
+        extras = extras.with_http_closed();
+    }
     let name = args.name.as_ref().unwrap_or(&header.cluster_name);
     let cluster = NewCluster::of(name, nodes, args.days)?;
     let cluster = cluster.with_extras(extras)?;

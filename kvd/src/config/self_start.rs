@@ -22,9 +22,9 @@ pub(crate) struct SelfStart {
     pub(crate) hosts: Vec<String>,
 }
 
-/// Why the nodes trust each other.
+/// Why the nodes trust each other. The tests of certificates have a row for each kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Trust {
+pub enum Trust {
     /// The file with a shared secret.
     Secret(PathBuf),
     /// The directory with certificates of the user's CA.

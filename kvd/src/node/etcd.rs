@@ -88,7 +88,7 @@ impl Port {
             service.backend.gate.clone(),
             service.backend.asker.connector.audit.clone(),
         );
-        let files = ForeignFiles::load(config, service.access, gate.foreign.clone())?;
+        let files = ForeignFiles::load(config, service.access, gate.clone())?;
         let what = format!("etcd listener {}", config.listen);
         let account = service.backend.asker.connector.account().clone();
         let entrance = bind(config.listen, BACKLOG)
@@ -100,7 +100,7 @@ impl Port {
         let server = Server::new(Arc::new(service.backend), url);
         let port = Port {
             address,
-            foreign: files.subscribe(),
+            foreign: gate.foreign.subscribe(),
             server: server.clone(),
             config: config.clone(),
         };

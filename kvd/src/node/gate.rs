@@ -68,6 +68,8 @@ pub(super) struct Gate {
     pub(super) endpoint: Arc<Endpoint>,
     /// What the etcd listener has loaded.
     pub(super) foreign: watch::Sender<Foreign>,
+    /// Why it cannot load its present files.
+    pub(super) foreign_failure: Mutex<Option<String>>,
     denied: Mutex<Denied>,
     seen: Mutex<Seen>,
     doors: Callers,
@@ -93,6 +95,7 @@ impl Gate {
         Arc::new(Gate {
             endpoint,
             foreign: watch::Sender::default(),
+            foreign_failure: Mutex::default(),
             denied: denied.into(),
             seen: Mutex::default(),
             doors: doors::of(config),
@@ -103,6 +106,16 @@ impl Gate {
     /// Takes whom the cluster denies, and has all connections checked again.
     pub(super) fn follow(self: &Arc<Gate>, entries: &BTreeSet<String>) {
         self.denied.lock().by_cluster = Denials::of(entries);
+        self.judge_again();
+    }
+
+    /// Takes what the etcd listener has loaded. Its revocation lists hold at every listener.
+    pub(super) fn use_foreign(self: &Arc<Gate>, foreign: Foreign) {
+        self.foreign.send_replace(foreign);
+        self.judge_again();
+    }
+
+    fn judge_again(self: &Arc<Gate>) {
         let gate = Arc::downgrade(self);
         self.endpoint.judge_clients(move |chain| {
             let Some(gate) = gate.upgrade() else {
@@ -147,24 +160,22 @@ impl Gate {
     /// Checks whether a proof still counts.
     pub(super) fn check(&self, visitor: &Visitor) -> Result<(), Invalid> {
         let admitted = self.admit(visitor.principal.borrowed());
-        let Some(Certified {
-            chain,
-            validity,
-            is_foreign,
-            ..
-        }) = &visitor.certificate
+        let Some(
+            certified @ Certified {
+                chain, is_foreign, ..
+            },
+        ) = &visitor.certificate
         else {
             return admitted;
         };
         admitted.map_err(|why| Invalid::Revoked(format!("certificate refused: {why}")))?;
-        // A certificate is still valid during its last second.
-        let why = if validity.not_after + Duration::from_secs(1) <= SystemTime::now() {
-            "it has expired"
+        let why = if certified.has_expired() {
+            "it has expired, or an intermediate CA has"
         } else if !is_foreign && self.endpoint.is_retired(chain) {
             "its authority was retired"
         } else if *is_foreign && !self.foreign.borrow().has_issued(chain) {
             "its authority is not trusted"
-        } else if *is_foreign && self.foreign.borrow().has_revoked(chain) {
+        } else if self.foreign.borrow().has_revoked(chain) {
             "it is on the revocation list of its authority"
         } else {
             return Ok(());

@@ -13,6 +13,7 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::cause::Phrase;
 use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
+use kvd_api::share::{Portion, Shares};
 use kvd_core::driver::ClientId;
 use kvd_core::peers::wire::tunnel::TunnelStep;
 use raft_core::NodeId;
@@ -24,8 +25,8 @@ use super::gate::{Gate, Visitor};
 use super::inbox::Inbox;
 use super::shared::Shared;
 
-/// The most tunnels that begin at one node. Half of them are kept for administrators.
-const TUNNELS_MAX: usize = 128;
+/// The most tunnels of clients that begin at one node. Administrators have as many of their own.
+const TUNNELS_MAX: usize = 64;
 
 /// The tunnels that begin or end at this node.
 pub(super) struct Tunnels {
@@ -34,7 +35,15 @@ pub(super) struct Tunnels {
     /// By the peer and the number of the tunnel.
     inlets: HashMap<(u64, u64), Inlet>,
     /// A client stays here when its tunnel ends: this node must not run what was meant for another.
-    entered: HashMap<ClientId, mpsc::UnboundedSender<RequestFrame>>,
+    entered: HashMap<ClientId, Entered>,
+    shares: Shares,
+}
+
+/// A tunnel that begins at this node.
+struct Entered {
+    requests: mpsc::UnboundedSender<RequestFrame>,
+    is_admin: bool,
+    _portion: Portion,
 }
 
 impl Tunnels {
@@ -44,6 +53,7 @@ impl Tunnels {
             inbox,
             inlets: HashMap::new(),
             entered: HashMap::new(),
+            shares: Shares::default(),
         }
     }
 
@@ -56,7 +66,7 @@ impl Tunnels {
         principal: &Principal,
         frame: RequestFrame,
     ) -> Option<RequestFrame> {
-        if let Some(requests) = self.entered.get(&client) {
+        if let Some(Entered { requests, .. }) = self.entered.get(&client) {
             // This fails if the tunnel has ended, which also ends the stream of the client.
             let _ = requests.send(frame);
             return None;
@@ -65,14 +75,24 @@ impl Tunnels {
             return Some(frame);
         };
         let allowed = shared.driver.authorize(principal, &frame.body);
-        if let Err(refusal) = allowed.and_then(|()| self.check(shared, principal, member)) {
-            clients
-                .reply(client, frame.id)
-                .send(Response::Refused(refusal));
-        } else if let Some(outlet) = clients.detach(client) {
+        let portion = match allowed.and_then(|()| self.take_place(shared, principal, member)) {
+            Ok(portion) => portion,
+            Err(refusal) => {
+                clients
+                    .reply(client, frame.id)
+                    .send(Response::Refused(refusal));
+                return None;
+            }
+        };
+        if let Some(outlet) = clients.detach(client) {
             let pipe = self.pipe(shared, member, rand::random());
             let (requests, queued) = mpsc::unbounded_channel();
-            self.entered.insert(client, requests);
+            let entered = Entered {
+                requests,
+                is_admin: principal.role == Role::Admin,
+                _portion: portion,
+            };
+            self.entered.insert(client, entered);
             tokio::spawn(entry::serve(
                 pipe,
                 principal.clone(),
@@ -84,22 +104,33 @@ impl Tunnels {
         None
     }
 
-    fn check(&self, shared: &Shared, principal: &Principal, member: u64) -> Result<(), Refusal> {
-        let most = if principal.role == Role::Admin {
-            TUNNELS_MAX
-        } else {
-            TUNNELS_MAX / 2
-        };
+    fn take_place(
+        &mut self,
+        shared: &Shared,
+        principal: &Principal,
+        member: u64,
+    ) -> Result<Portion, Refusal> {
+        let is_admin = principal.role == Role::Admin;
+        let free = TUNNELS_MAX
+            - self
+                .entered
+                .values()
+                .filter(|it| it.is_admin == is_admin)
+                .count();
+        // Administrators have a share too: one of them may have to revoke another.
+        let user = Principal::new(Role::Client, principal.user());
         let why = if shared.queued_bytes(NodeId(member)).is_none() {
             "no link to it"
         } else if !shared.admission.is_open(member) {
             "its link is not admitted"
         } else if !shared.driver.peer_knows(NodeId(member), Feature::TUNNELS) {
             Phrase::NoTunnels.text()
-        } else if self.entered.len() >= most {
-            Phrase::TooManyTunnels.text()
+        } else if free > 0
+            && let Ok(portion) = self.shares.take(user.borrowed(), free, TUNNELS_MAX)
+        {
+            return Ok(portion);
         } else {
-            return Ok(());
+            Phrase::TooManyTunnels.text()
         };
         Err(Refusal::BadRequest {
             why: why.to_owned(),

@@ -6,13 +6,25 @@ use kvd_client::bootstrap::node_hosts;
 use kvd_core::storage::identity;
 use raft_log::fs::OsFs;
 use raft_net::pki::{NewKey, SharedSecret};
-use raft_net::{Access, CredentialError, Credentials, Identity};
+use raft_net::{Access, CertificateDer, CredentialError, Credentials, Identity};
 
 use crate::config::{Config, SelfStart, Trust};
 use crate::exit::{ExitCode, Failure};
 
 /// The names that Kubernetes gives to CA, certificate and key.
 const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
+
+const PLACEHOLDER: &str = "a line has characters outside hex and base64, so it may be a \
+    placeholder or be in quotes; `openssl rand -hex 32` prints a secret";
+
+/// Which secrets may have characters outside hex and base64.
+#[derive(Clone, Copy)]
+pub(crate) enum Placeholders<'a> {
+    /// A cluster that exists must go on with the secret that it has.
+    Any,
+    /// Those of these authorities.
+    Only(&'a [CertificateDer<'static>]),
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Issuer {
@@ -88,13 +100,27 @@ impl Issuer {
     /// A certificate from the secret is valid whatever a clock says. Dates would protect nothing:
     /// its key never leaves the process, which has the secret.
     pub(crate) fn issue(&self) -> Result<Credentials, CredentialError> {
+        self.issue_with(Placeholders::Any)
+    }
+
+    pub(crate) fn issue_with(
+        &self,
+        taken: Placeholders<'_>,
+    ) -> Result<Credentials, CredentialError> {
+        let unusable = |reason| CredentialError::Unreadable {
+            path: self.path().to_owned(),
+            reason,
+        };
         let issued = match &self.trust {
-            Trust::Secret(file) => SharedSecret::load(file, self.access, self.node.cluster())?
-                .credentials(&self.node, &self.key, SharedSecret::validity(), &self.hosts)
-                .map_err(|error| CredentialError::Unreadable {
-                    path: file.clone(),
-                    reason: error.to_string(),
-                }),
+            Trust::Secret(file) => {
+                let secret = SharedSecret::load(file, self.access, self.node.cluster())?;
+                if matches!(taken, Placeholders::Only(trusted) if secret.has_placeholder(trusted)) {
+                    return Err(unusable(PLACEHOLDER.to_owned()));
+                }
+                secret
+                    .credentials(&self.node, &self.key, SharedSecret::validity(), &self.hosts)
+                    .map_err(|error| unusable(error.to_string()))
+            }
             Trust::Mounted(dir) => {
                 let [ca, certificate, key] = MOUNTED.map(|name| dir.join(name));
                 Credentials::load_as(
@@ -106,6 +132,19 @@ impl Issuer {
             }
         };
         issued.map(Credentials::with_newcomers)
+    }
+
+    /// Logs what is wrong with a secret that a start takes all the same.
+    pub(crate) fn warn(&self) {
+        let Trust::Secret(file) = &self.trust else {
+            return;
+        };
+        if let Some(warning) = self.access.warning(file) {
+            tracing::warn!("{warning}");
+        }
+        if let Err(error) = self.issue_with(Placeholders::Only(&[])) {
+            tracing::warn!(%error, "replace the secret");
+        }
     }
 
     /// The failure of a start.

@@ -6,5 +6,6 @@ mod deny;
 mod group_access;
 mod hosts;
 mod key_files;
+mod kinds;
 mod renewal;
 mod rights;

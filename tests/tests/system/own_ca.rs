@@ -1,6 +1,6 @@
 //! Nodes run on certificates that OpenSSL makes as the guide says.
 
-use kvd_tests::{Load, SelfStarted, commands_of_chapter, dump_with};
+use kvd_tests::{Load, Ran, SelfStarted, commands_of_chapter, dump_with};
 use test_tier::need_programs;
 
 use crate::namespaces::with_namespaces;
@@ -61,6 +61,16 @@ fn certificates_on_a_read_only_mount_are_renewed_without_a_failed_write() {
             assert_eq!(outcomes.failures(), [""; 0]);
             outcomes.check(&dump_with(options));
 
+            let mounted = kvctl.replace("ops.key", "mounted/ops.key");
+            let told = cluster.run(
+                1,
+                &format!("install -m 644 ops.key certs; {mounted} set k v"),
+            );
+            assert!(!told.expect_code(0).stderr.contains("chmod"));
+            cluster
+                .run(1, "grep -h 'replace the member' n?.log | grep n2")
+                .ok();
+
             cluster.run(1, "kvctl cert revoke ops --yes").ok();
             cluster.run(1, &format!("{kvctl} get k")).expect_code(6);
 
@@ -79,4 +89,70 @@ fn certificates_on_a_read_only_mount_are_renewed_without_a_failed_write() {
             cluster.run(1, "umount mounted").ok();
         },
     );
+}
+
+fn with_openssl(test: impl FnOnce(&dyn Fn(&str) -> Ran)) {
+    if let Err(missing) = need_programs(&["openssl"]) {
+        return test_tier::skip(&missing);
+    }
+    let place = SelfStarted::with_secret();
+    let new = "new() { name=$1; shift; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 \
+        -noenc -keyout $name.key -out $name.crt \"$@\" 2>/dev/null; }";
+    let init = "init() { rm -rf prod; kvctl init prod n1=h:1 --dir prod --no-context \"$@\"; }";
+    test(&|line| {
+        place.run(
+            1,
+            &format!("unset KVD_CLUSTER_SECRET_FILE; {new}; {init}; {line}"),
+        )
+    });
+}
+
+#[test]
+fn init_signs_in_any_name_and_finds_the_right_root() {
+    with_openssl(|run| {
+        run("new root -subj /CN=root; new twin -subj /CN=root").ok();
+        for name in [
+            "/DC=com/DC=example/CN=Issuing",
+            "/OU=a/OU=b/CN=c",
+            "/O=a+CN=b",
+        ] {
+            run(&format!(
+                "new issuer -subj {name} -CA root.crt -CAkey root.key"
+            ))
+            .ok();
+            for roots in ["root.crt", "twin.crt root.crt"] {
+                run(&format!(
+                    "cat {roots} issuer.crt >all; init --ca all --ca-key issuer.key"
+                ))
+                .ok();
+                run("openssl verify -CAfile root.crt -untrusted issuer.crt prod/admin.pem").ok();
+            }
+        }
+    });
+}
+
+#[test]
+fn refusal_of_what_openssl_takes_says_what_to_do() {
+    with_openssl(|run| {
+        run("new ca -subj /CN=ca -addext 'nameConstraints=excluded;URI:other'").ok();
+        run("new app -subj /CN=app -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:false -addext subjectAltName=URI:kvd://prod/client/app").ok();
+        for (key, advice) in [
+            ("pkey -in app.key -outform der", "constraint on URIs"),
+            ("ec -in app.key -aes128 -passout pass:secret", "encrypted"),
+            (
+                "pkcs8 -topk8 -in app.key -passout pass:secret -outform der",
+                "encrypted",
+            ),
+            (
+                "pkcs12 -export -in app.crt -inkey app.key -passout pass:",
+                "PKCS#12",
+            ),
+            ("ecparam -genkey -name secp521r1", "keys must be"),
+        ] {
+            let told = run(&format!(
+                "openssl {key} -out key; kvctl -e h:1 --ca ca.crt --cert app.crt --key key get k"
+            ));
+            assert!(told.stderr.contains(advice), "{told:?}");
+        }
+    });
 }

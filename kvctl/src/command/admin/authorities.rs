@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use kvd_api::health::TrustedAuthority;
 use kvd_client::durable_file;
 use raft_net::pki::{AUTHORITY_DAYS, Authority, CertificateFacts, read_certificate};
-use raft_net::{ClusterId, pem_blocks};
+use raft_net::{ClusterId, pem, pem_blocks};
 
 use crate::command::trust::Trust;
 use crate::exit::ExitCode;
@@ -39,16 +39,17 @@ impl Authorities {
         let wrong = |file: &Path, why: &dyn std::fmt::Display| {
             Fault::usage(format!("{}: {why}", file.display()))
                 .with_known("certificates are signed with the private key of the cluster's CA")
-                .with_help("--ca-key FILE; kvctl init wrote it as ca.key")
+                .with_help("--ca-key FILE; kvctl init wrote it as ca.key. With a shared secret, set KVD_CLUSTER_SECRET_FILE for cert issue and cert renew --file")
         };
-        let read = |file: &Path| fs::read_to_string(file).map_err(|error| wrong(file, &error));
+        let read = |file: &Path| pem::read_to_string(file).map_err(|error| wrong(file, &error));
         let ca_pem = read(ca_file)?;
-        let mut own = pem_blocks(&own_file.map(read).transpose()?.unwrap_or_default());
-        own.retain(|block| block.contains("BEGIN CERTIFICATE"));
-        let issuer = own
-            .get(1)
-            .map(|block| read_certificate(block))
-            .transpose()?;
+        let own = own_file.map(read).transpose()?.unwrap_or_default();
+        // Without the user's file there is no chain.
+        let chain = pem::chain(own.as_bytes()).unwrap_or_default();
+        if let Some(first) = chain.first() {
+            check_signs_itself(&CertificateFacts::of(first)?)?;
+        }
+        let (issuer, own) = (chain.get(1), certificates_in(&own));
         let keys = [pem_blocks(&read(&key_file)?), own].concat().concat();
         let mut all = Authority::all_from_pem(cluster, &ca_pem, &keys)
             .map_err(|error| wrong(&key_file, &error))?;
@@ -63,7 +64,7 @@ impl Authorities {
         }
         if let ([only], Some(issuer), false) = (&all[..], issuer, is_named)
             && !only.chain_pem().is_empty()
-            && !raft_net::pki::is_key_of(only.key_pem(), &issuer)
+            && !raft_net::pki::is_key_of(only.key_pem(), issuer)
         {
             return Err(wrong(&key_file, &"it belongs to a former intermediate CA")
                 .with_help("copy the present key there, or name it with --ca-key"));
@@ -79,10 +80,7 @@ impl Authorities {
 
     /// The certificates in `ca.pem`, without any key that the file has too.
     pub(crate) fn trusted_pem(&self) -> String {
-        pem_blocks(&self.ca_pem)
-            .into_iter()
-            .filter(|block| !block.contains("PRIVATE KEY"))
-            .collect()
+        certificates_in(&self.ca_pem).concat()
     }
 
     /// All of them, the old one first.
@@ -107,7 +105,7 @@ impl Authorities {
     /// The certificates in `ca.pem` of all authorities but the newest, with or without a key.
     pub(crate) fn others(&self) -> Result<BTreeMap<TrustedAuthority, String>, Fault> {
         let mut others = BTreeMap::new();
-        for block in pem_blocks(&self.ca_pem) {
+        for block in certificates_in(&self.ca_pem) {
             others.insert(describe(&block)?, block);
         }
         others.remove(&describe(&self.newest().own_pem())?);
@@ -205,10 +203,34 @@ impl Authorities {
     }
 }
 
+/// Refuses to sign for a cluster on an own CA. Its nodes take no certificate with an id.
+pub(crate) fn check_signs_itself(member: &CertificateFacts) -> Result<(), Fault> {
+    let Some(cluster) = member.cluster_name() else {
+        return Ok(());
+    };
+    Err(Fault::usage(format!("cluster {cluster} runs on your own CA, which issues all its certificates"))
+        .with_known("nothing was changed")
+        .with_help(format!("a client needs the URI name kvd://{cluster}/client/NAME; the nodes trust the CAs in their ca.crt")))
+}
+
+fn certificates_in(text: &str) -> Vec<String> {
+    let mut blocks = pem_blocks(text);
+    blocks.retain(|it| {
+        !matches!(
+            pem::certificates(it.as_bytes()),
+            Err(pem::PemError::Missing(_))
+        )
+    });
+    blocks
+}
+
 /// The authority whose certificate is the first one in a PEM text.
 pub(crate) fn describe(pem: &str) -> Result<TrustedAuthority, Fault> {
     let facts = CertificateFacts::of(&read_certificate(pem)?)?;
-    Ok(TrustedAuthority::new(&facts.name, facts.key_fingerprint))
+    Ok(TrustedAuthority::new(
+        &facts.common_name,
+        facts.key_fingerprint,
+    ))
 }
 
 /// Adds a key to those in a file, unless it is there already.
@@ -221,7 +243,7 @@ fn add_key(file: &Path, key: &str) -> Result<(), Fault> {
 }
 
 fn read_or_empty(file: &Path) -> Result<String, Fault> {
-    match fs::read_to_string(file) {
+    match pem::read_to_string(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
         read => read.map_err(|error| failed(file, &error)),
     }

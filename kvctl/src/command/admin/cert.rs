@@ -3,6 +3,7 @@
 mod allow;
 mod announce;
 mod denials;
+mod files;
 mod grant;
 mod issue;
 mod list;
@@ -10,16 +11,15 @@ mod renew;
 mod replace;
 mod retire;
 mod revoke;
+mod secret;
 mod trusted;
 
-use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
 use kvd_client::client::CertificateFiles;
-use raft_net::Identity;
-use raft_net::pki::read_certificate;
 
+use self::files::read_owner;
 use super::authorities::Authorities;
 use crate::cli::{CertVerb, Global};
 use crate::command::Answer;
@@ -39,12 +39,23 @@ pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
         }
     };
     match verb {
-        CertVerb::Issue(args) if issue::secret_file(&args).is_some() => {
+        CertVerb::Issue(args) if secret::file(args.ca_key.as_deref()).is_some() => {
             issue::run(&args, global, || Session::new(global, memory)).await
         }
         CertVerb::Issue(args) => issue::run(&args, global, session).await,
         CertVerb::List => list::run(&any_session()?).await,
         CertVerb::Inspect { files } => list::inspect(&files),
+        CertVerb::Renew(args) if !args.file.is_empty() => {
+            let has_secret = secret::file(args.ca_key.as_deref()).is_some();
+            let session = || {
+                if has_secret {
+                    Session::new(global, memory)
+                } else {
+                    session()
+                }
+            };
+            renew::files::run(&args, global, session).await
+        }
         CertVerb::Renew(args) => renew::run(&args, global, session).await,
         CertVerb::Retire(args) => retire::run(&args, global, &session()?).await,
         CertVerb::Allow(args) => allow::run(&args, global, &any_session()?).await,
@@ -54,11 +65,13 @@ pub(crate) async fn run(verb: CertVerb, global: &Global, memory: &Memory) -> Res
 
 /// The authorities of the cluster that the user's certificate names; a CA certificate names none.
 fn load_authorities(files: &CertificateFiles, key: Option<&Path>) -> Result<Authorities, Fault> {
-    let wrong =
-        |error: &dyn std::fmt::Display| Fault::usage(format!("{}: {error}", files.cert.display()));
-    let own = fs::read_to_string(&files.cert).map_err(|error| wrong(&error))?;
-    let own = read_certificate(&own).map_err(|error| wrong(&error))?;
-    let owner = Identity::from_certificate(&own).map_err(|error| wrong(&error))?;
+    let owner = read_owner(&files.cert)?.identity;
+    let owner = owner.ok_or_else(|| {
+        Fault::usage(format!(
+            "{} has no URI name kvd://CLUSTER/ROLE/NAME",
+            files.cert.display()
+        ))
+    })?;
     Authorities::load(owner.cluster(), &files.ca, key, Some(&files.cert))
 }
 

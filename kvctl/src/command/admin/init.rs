@@ -3,7 +3,6 @@
 
 mod existing;
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -85,12 +84,16 @@ fn below(founding: NewCluster, key: &Path, global: &Global) -> Result<NewCluster
     let chain = global.ca.as_deref();
     let chain = chain.ok_or_else(|| Fault::usage("--ca-key needs the CA's certificate as --ca"))?;
     let read = |file: &Path| {
-        fs::read_to_string(file)
+        raft_net::pem::read_to_string(file)
             .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
     };
     founding.below(&read(chain)?, &read(key)?).map_err(|error| {
-        Fault::usage(format!("{} with {}: {error}", chain.display(), key.display()))
-            .with_help("--ca needs the certificate of the key; the key must be PKCS#8 without a password, as openssl pkey writes it")
+        Fault::usage(format!(
+            "{} with {}: {error}",
+            chain.display(),
+            key.display()
+        ))
+        .with_help("--ca needs the certificate of the key, and may have those above it")
     })
 }
 

@@ -1,19 +1,25 @@
 //! `kvctl auth admins`: lists everybody who may do everything.
 
 use kvd_api::control::Callers;
+use kvd_api::health::TrustedAuthority;
 use kvd_api::rights::{ROOT, RightsTable};
+use kvd_client::client::{Client, ClusterStatus};
+use raft_net::pki::SharedSecret;
 
-use super::known::{Known, time};
+use super::known::{Known, answering, time};
 use super::table::Editor;
 use super::{Shown, named};
 use crate::command::Answer;
 use crate::command::table::table as columns;
+use crate::command::trust::certificate_of;
 use crate::document::rights::{Administrator, Administrators};
 use crate::output::record;
 
 pub(super) async fn list(editor: &Editor<'_>) -> Answer {
-    let known = editor.known().await;
+    let status = editor.client.cluster_status().await;
+    let known = Known::ask(&editor.table, editor.client, &status).await;
     let mut administrators = of_cluster(&editor.table, &known);
+    administrators.push(signer(editor.client, &status).await);
     for (node, callers) in &known.nodes {
         let own = callers.iter().flat_map(of_node);
         administrators.extend(own.map(|it| Administrator {
@@ -92,11 +98,36 @@ fn of_cluster(table: &RightsTable, known: &Known) -> Vec<Administrator> {
             ),
         },
     );
-    let unknown = "whoever has it or the shared secret, or a certificate that it has signed without the cluster, as at init";
-    certificates
-        .chain(users)
-        .chain([entry("authority", "ca.key", unknown)])
-        .collect()
+    certificates.chain(users).collect()
+}
+
+/// What can make further administrators. The certificates of the nodes tell the kind of the cluster.
+async fn signer(client: &Client, status: &ClusterStatus) -> Administrator {
+    let about = "whoever has it, or a certificate that it has signed without the cluster";
+    let is_secret =
+        |it: &TrustedAuthority| it.name == SharedSecret::authority_name(&it.fingerprint);
+    for node in answering(status) {
+        if let Some(cluster) = certificate_of(client, node)
+            .await
+            .iter()
+            .find_map(|it| it.cluster_name())
+        {
+            let about = format!(
+                "whoever has kvd://{cluster}/admin/NAME from a CA below it; only those CAs know all"
+            );
+            return entry("authority", "ca.crt", &about);
+        }
+        if client
+            .authorities(node)
+            .await
+            .iter()
+            .flatten()
+            .any(is_secret)
+        {
+            return entry("authority", "cluster.secret_file", about);
+        }
+    }
+    entry("authority", "ca.key", &format!("{about}, as at init"))
 }
 
 fn of_node(callers: &Callers) -> impl Iterator<Item = Administrator> {

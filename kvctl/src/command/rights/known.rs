@@ -1,6 +1,6 @@
 //! The certificates of clients that the table has, or that a node has seen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::auth::{CertifiedKey, Credential, Principal, Role};
@@ -33,12 +33,14 @@ pub(in crate::command) struct Certificate {
     pub(crate) authority: Option<String>,
     /// Whether all nodes that have seen it refuse it for its end, its CA or a revocation list.
     pub(crate) is_refused: Option<bool>,
+    /// The user has its file.
+    pub(crate) is_in_file: bool,
 }
 
 /// What the table and the nodes know about clients.
 pub(in crate::command) struct Known {
-    /// By name and serial number.
-    certificates: BTreeMap<(String, String), Certificate>,
+    /// By name and serial number. There are several if CAs repeat a number for another key.
+    certificates: BTreeMap<(String, String), Vec<Certificate>>,
     pub(crate) denials: Denials,
     /// What each node has said, or why it has not.
     pub(crate) nodes: Vec<(String, Result<Callers, NodeError>)>,
@@ -52,6 +54,10 @@ impl Certificate {
             Identity::Client { .. } => false,
             Identity::Node { .. } => return None,
         };
+        Certificate::with_role(facts, is_admin)
+    }
+
+    pub(crate) fn with_role(facts: &CertificateFacts, is_admin: bool) -> Option<Certificate> {
         let end = facts.validity.not_after.duration_since(UNIX_EPOCH).ok()?;
         Some(Certificate {
             name: facts.name.clone(),
@@ -97,6 +103,26 @@ impl Certificate {
         })
     }
 
+    /// Revokes its key for good.
+    pub(crate) fn key_revocation(&self) -> Option<RightsChange> {
+        Some(RightsChange::RevokeKey {
+            id: self.key?.id,
+            expires_ms: self.expires_ms?,
+        })
+    }
+
+    /// Whether the table has its serial number for another certificate. Two CAs may both count from 1.
+    pub(crate) fn collides(&self, table: &RightsTable) -> bool {
+        table
+            .issued
+            .get(&self.serial)
+            .is_some_and(|(it, _)| it.name != self.name)
+            || table
+                .key_of(&self.serial)
+                .zip(self.key)
+                .is_some_and(|(noted, own)| noted.id != own.id)
+    }
+
     pub(crate) fn key_entry(&self) -> Option<String> {
         Some(Denials::key_entry(self.key?.id))
     }
@@ -119,7 +145,7 @@ impl Known {
             });
         Known {
             certificates: issued
-                .map(|it| ((it.name.clone(), it.serial.clone()), it))
+                .map(|it| ((it.name.clone(), it.serial.clone()), vec![it]))
                 .collect(),
             denials: Denials::of(table.denial_entries()),
             nodes: Vec::new(),
@@ -143,12 +169,12 @@ impl Known {
         let callers = client.callers(node, true).await;
         if callers == Err(NodeError::Older) {
             for seen in client.seen_clients(node).await? {
-                self.see(seen);
+                self.see(seen, None);
             }
         }
         let mut callers = callers?;
         for seen in callers.seen.drain(..) {
-            let known = self.see(seen.client);
+            let known = self.see(seen.client, Some(seen.key));
             (known.key, known.expires_ms, known.authority) =
                 (Some(seen.key), Some(seen.expires_ms), seen.authority);
             *known.is_refused.get_or_insert(true) &= seen.is_refused;
@@ -156,11 +182,34 @@ impl Known {
         Ok(callers)
     }
 
-    fn see(&mut self, seen: SeenClient) -> &mut Certificate {
-        let known = self
+    /// Adds the certificate in a file of the user.
+    pub(crate) fn add(&mut self, certificate: Certificate) {
+        let known = self.entry(&certificate.name, &certificate.serial, certificate.key);
+        *known = Certificate {
+            is_in_file: true,
+            ..certificate
+        };
+    }
+
+    fn entry(&mut self, name: &str, serial: &str, key: Option<CertifiedKey>) -> &mut Certificate {
+        let all = self
             .certificates
-            .entry((seen.name.clone(), seen.serial.clone()))
+            .entry((name.to_owned(), serial.to_owned()))
             .or_default();
+        let fits = |it: &Certificate| {
+            it.key
+                .zip(key)
+                .is_none_or(|(known, new)| known.id == new.id)
+        };
+        let at = all.iter().position(fits).unwrap_or_else(|| {
+            all.push(Certificate::default());
+            all.len() - 1
+        });
+        &mut all[at]
+    }
+
+    fn see(&mut self, seen: SeenClient, key: Option<CertifiedKey>) -> &mut Certificate {
+        let known = self.entry(&seen.name, &seen.serial, key);
         (known.name, known.serial, known.is_admin) = (seen.name, seen.serial, seen.is_admin);
         known.last_seen_ms = known.last_seen_ms.max(Some(seen.last_ms));
         known
@@ -168,7 +217,7 @@ impl Known {
 
     /// In the order of their names.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Certificate> {
-        self.certificates.values()
+        self.certificates.values().flatten()
     }
 
     /// Those that some node may serve.
@@ -184,21 +233,28 @@ impl Known {
     pub(crate) fn by_serial(&self, text: &str) -> Option<&Certificate> {
         let found = self
             .all()
-            .find(|it| Credential::of_serial(&it.serial) == Credential::of_serial(text));
+            .filter(|it| Credential::of_serial(&it.serial) == Credential::of_serial(text))
+            .min_by_key(|it| !it.is_in_file);
         found.filter(|_| self.all().all(|it| it.name != text))
     }
 
     /// The changes that tell the table the keys of a name, with room for two more. It revokes the other
     /// certificates by their dates.
     pub(crate) fn notes_of(&self, name: &str, table: &RightsTable) -> Vec<RightsChange> {
-        let new = self.all().filter(|it| {
-            it.name == name
-                && table.key_of(&it.serial).is_none()
-                && name.len().max(it.serial.len()) <= NOTED_BYTES_MAX
+        let mut own = Vec::from_iter(self.all().filter(|it| it.name == name));
+        own.sort_by_key(|it| std::cmp::Reverse((it.is_in_file, it.last_seen_ms)));
+        let mut serials = BTreeSet::new();
+        let changes = own.into_iter().flat_map(|it| {
+            let fits = name.len().max(it.serial.len()) <= NOTED_BYTES_MAX;
+            if !fits || it.collides(table) || !serials.insert(&it.serial) {
+                Vec::from_iter(it.key_revocation())
+            } else if table.key_of(&it.serial).is_none() || !table.issued.contains_key(&it.serial) {
+                it.notes(false).collect()
+            } else {
+                Vec::new()
+            }
         });
-        new.flat_map(|it| it.notes(false))
-            .take(CHANGES_MAX - 2)
-            .collect()
+        changes.take(CHANGES_MAX - 2).collect()
     }
 
     /// Whether a text looks like a serial number or a key, and is no known name. `db1` may be a name.

@@ -3,8 +3,9 @@
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::{RightsChange, RightsTable};
 use kvd_client::client::{Client, ClientError};
+use raft_net::pki::CertificateFacts;
 
-use super::known::Known;
+use super::known::{Certificate, Known};
 use crate::cli::Global;
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
@@ -48,11 +49,38 @@ pub(super) async fn with_table(
             printer: session.printer,
             client: &client,
         };
-        command(&editor).await
+        let answer = command(&editor).await?;
+        introduce_caller(session, &client, &editor.table).await;
+        Ok(answer)
     };
     let answer = run.await;
     client.close().await;
     answer
+}
+
+/// Tells the cluster of the caller's certificate once it has changed the table `before`. Nothing
+/// else announces those of an own CA, and a restart forgets whom a node has seen.
+pub(in crate::command) async fn introduce_caller(
+    session: &Session,
+    client: &Client,
+    before: &RightsTable,
+) {
+    let own = session.options.credentials.as_ref();
+    let own =
+        own.and_then(|it| CertificateFacts::of_chain(&it.issued_chain(), it.authorities()).ok());
+    let own =
+        own.filter(|it| it.cluster_name().is_some() && !before.issued.contains_key(&it.serial));
+    if let Some(own) = own.as_ref().and_then(Certificate::of)
+        && read(client, session.consistency)
+            .await
+            .is_ok_and(|after| after != *before)
+        && let Err(fault) = change_with_keys(client, own.notes(false).collect()).await
+    {
+        session.printer.note(format_args!(
+            "note: kvctl auth admins may not list your certificate: {}",
+            fault.what
+        ));
+    }
 }
 
 pub(in crate::command) async fn read(

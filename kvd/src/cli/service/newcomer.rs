@@ -21,7 +21,7 @@ use crate::config::{Config, SelfStart};
 use crate::exit::Failure;
 use crate::node::{WaitingPort, tell_waiting};
 use crate::offline::draft::{EmptyDir, Interrupted};
-use crate::offline::issuer::Issuer;
+use crate::offline::issuer::{Issuer, Placeholders};
 use crate::offline::restore::backup;
 
 const PAUSE: Duration = Duration::from_millis(250);
@@ -80,6 +80,7 @@ async fn search(
         return Ok(false);
     }
     let credentials = issuer.issue().map_err(|error| issuer.failure(error))?;
+    issuer.warn();
     let Some(dir) = EmptyDir::open(config)? else {
         if start.from_backup.is_some() {
             tracing::warn!("cluster.from_backup is not used, because this node has data");
@@ -175,6 +176,8 @@ impl Search<'_> {
 
     /// Makes the draft on another thread: a backup may take minutes, and probes must be answered.
     async fn found(&self, mut dir: EmptyDir, plan: Plan) -> Result<EmptyDir, Interrupted> {
+        let checked = self.issuer.issue_with(Placeholders::Only(&[]));
+        checked.map_err(|error| self.issuer.failure(error))?;
         tracing::info!(cluster = %ClusterId(plan.cluster), backup = plan.backup, "founding");
         let (id, backup) = (self.newcomer.own().id, self.start.from_backup.clone());
         let _progress = backup.is_some().then(|| {

@@ -2,15 +2,15 @@
 //! they change.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_api::cause::Phrase;
 use raft_net::{Access, CredentialError, Foreign};
-use tokio::sync::watch;
 
 use crate::config::{EtcdCertificate, EtcdConfig};
 use crate::exit::Failure;
-use crate::node::known_problems::KnownProblems;
+use crate::node::gate::Gate;
 use crate::node::tls::source::FileStamp;
 
 /// How often the files are checked. Changed files are loaded once two checks in a row find the same
@@ -23,7 +23,7 @@ type Stamps = Vec<Option<FileStamp>>;
 pub(super) struct ForeignFiles {
     paths: Paths,
     loaded: Stamps,
-    in_use: watch::Sender<Foreign>,
+    gate: Arc<Gate>,
 }
 
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl ForeignFiles {
     pub(super) fn load(
         config: &EtcdConfig,
         access: Access,
-        in_use: watch::Sender<Foreign>,
+        gate: Arc<Gate>,
     ) -> Result<ForeignFiles, Failure> {
         let paths = Paths {
             certificate: config.certificate.clone(),
@@ -52,44 +52,41 @@ impl ForeignFiles {
         let loaded = paths.stamps();
         let foreign = paths.read();
         let foreign = foreign.map_err(|(file, error)| Failure::from(error).in_file(file))?;
-        in_use.send_replace(foreign);
+        put_to_use(foreign, &gate);
         Ok(ForeignFiles {
             paths,
             loaded,
-            in_use,
+            gate,
         })
-    }
-
-    pub(super) fn subscribe(&self) -> watch::Receiver<Foreign> {
-        self.in_use.subscribe()
     }
 
     /// Loads changed files. While they cannot be used, the old ones stay in use.
     pub(super) async fn follow(mut self) {
-        let problems = KnownProblems::default();
         let mut seen = self.loaded.clone();
         while !seen.is_empty() {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let found = self.in_background(Paths::stamps).await;
             if found == seen && found != self.loaded {
-                self.reload(found.clone(), &problems).await;
+                self.reload(found.clone()).await;
             }
             seen = found;
         }
     }
 
-    async fn reload(&mut self, stamps: Stamps, problems: &KnownProblems) {
+    async fn reload(&mut self, stamps: Stamps) {
         match self.in_background(Paths::read).await {
             Ok(foreign) => {
-                self.in_use.send_replace(foreign);
+                put_to_use(foreign, &self.gate);
                 self.loaded = stamps;
-                problems.end("files");
                 tracing::info!("certificates of the etcd listener reloaded");
             }
             Err((file, error)) => {
                 let file = file.display();
                 let reason = error.to_string();
-                if problems.is_new("files", &reason) {
+                // The former files may return unchanged, which must end the warning.
+                self.loaded.clear();
+                let failure = format!("{file}: {reason}");
+                if self.gate.foreign_failure.lock().replace(failure.clone()) != Some(failure) {
                     tracing::error!(%file, reason, "the etcd listener keeps its certificates");
                 }
             }
@@ -128,6 +125,18 @@ impl Paths {
         }
         Ok(foreign)
     }
+}
+
+fn put_to_use(foreign: Foreign, gate: &Arc<Gate>) {
+    for list in foreign.revocation_lists() {
+        tracing::info!(
+            issuer = list.issuer,
+            revoked = list.serials.len(),
+            "revocation list loaded"
+        );
+    }
+    *gate.foreign_failure.lock() = None;
+    gate.use_foreign(foreign);
 }
 
 /// The file that an error refers to.

@@ -158,10 +158,7 @@ impl Reception {
                 is_admin: self.is_admin(&guest),
             },
             true => return self.serve_without_certificate(stream, guest).await,
-            false if self.gate.endpoint.credentials().has_issued(&chain) => {
-                Proof::Certificate(&chain)
-            }
-            false => Proof::ForeignCertificate(&chain),
+            false => self.gate.proof_of(&chain),
         };
         self.serve(stream, guest, proof).await;
     }

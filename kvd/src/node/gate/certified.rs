@@ -1,13 +1,14 @@
 //! The client that a certificate stands for.
 
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use kvd_api::auth::{CertifiedKey, Principal, Role};
 use kvd_api::rights::{NAME_BYTES_MAX, ROOT};
 use raft_net::pki::{CertificateFacts, Validity};
 use raft_net::{CertificateDer, Identity};
 
-use super::{Gate, Invalid, Visitor};
+use super::{Gate, Invalid, Proof, Visitor};
 
 /// The certificate of a client.
 #[derive(Debug)]
@@ -18,13 +19,35 @@ pub(in crate::node) struct Certified {
     pub(super) is_foreign: bool,
 }
 
+impl Certified {
+    /// A certificate is still valid during its last second.
+    pub(super) fn has_expired(&self) -> bool {
+        self.validity.not_after + Duration::from_secs(1) <= SystemTime::now()
+    }
+}
+
 impl Gate {
+    /// What a chain proves at the etcd port. If its CA is that of the cluster and in
+    /// `etcd.client_ca` too, a URI name of kvd goes before the common name.
+    pub(in crate::node) fn proof_of<'a>(&self, chain: &'a [CertificateDer<'static>]) -> Proof<'a> {
+        let has_uri = || CertificateFacts::of(&chain[0]).is_ok_and(|it| it.uri.is_some());
+        if self.endpoint.credentials().has_issued(chain)
+            && (has_uri() || !self.foreign.borrow().has_issued(chain))
+        {
+            Proof::Certificate(chain)
+        } else {
+            Proof::ForeignCertificate(chain)
+        }
+    }
+
     pub(super) fn owner(
         &self,
         chain: &[CertificateDer<'static>],
         is_foreign: bool,
     ) -> Result<Arc<Visitor>, Invalid> {
         let known = self.seen.lock().find(chain, is_foreign);
+        // The trusted CAs decide about the end of a chain, and they may have changed.
+        let known = known.filter(|it| !it.certificate.iter().any(Certified::has_expired));
         let visitor = known
             .map_or_else(|| self.read(chain, is_foreign), Ok)
             .map_err(Invalid::Certificate)?;
@@ -40,11 +63,16 @@ impl Gate {
         chain: &[CertificateDer<'static>],
         is_foreign: bool,
     ) -> Result<Arc<Visitor>, String> {
-        let facts = CertificateFacts::of(chain.first().ok_or("there is none")?)
-            .map_err(|error| error.to_string())?;
+        let credentials = self.endpoint.credentials();
+        let facts = if is_foreign {
+            CertificateFacts::of_chain(chain, self.foreign.borrow().authorities())
+        } else {
+            CertificateFacts::of_chain(chain, credentials.authorities())
+        };
+        let facts = facts.map_err(|error| error.to_string())?;
         // The issuer decides: a foreign authority can write any identity into a certificate.
         let user = if is_foreign {
-            foreign_user(&facts.name)?
+            foreign_user(&facts.common_name)?
         } else {
             self.own_user(&chain[0])?
         };

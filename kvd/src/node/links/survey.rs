@@ -76,9 +76,9 @@ impl Sources<'_> {
             (packets.sent, packets.lost) = (stats.sent_packets, stats.lost_packets);
         }
         let credentials = self.shared.endpoint.credentials();
-        vitals.authorities = reported(credentials.authorities());
+        vitals.authorities = reported(credentials.authorities(), &[]);
         if let Some(foreign) = &self.shared.foreign {
-            vitals.etcd_authorities = reported(foreign.authorities());
+            vitals.etcd_authorities = reported(foreign.authorities(), &vitals.authorities);
         }
         vitals
     }
@@ -177,7 +177,13 @@ impl Survey {
     }
 }
 
-fn reported(authorities: &[CertificateDer<'_>]) -> Vec<TrustedAuthority> {
-    let all = described(authorities).into_iter();
-    all.take(Vitals::AUTHORITIES_MAX).collect()
+/// A list that is cut keeps the CAs of the cluster, because `cert retire` looks for them.
+fn reported(
+    authorities: &[CertificateDer<'_>],
+    of_cluster: &[TrustedAuthority],
+) -> Vec<TrustedAuthority> {
+    let mut all = Vec::from_iter(described(authorities));
+    all.sort_by_key(|it| !of_cluster.contains(it));
+    all.truncate(Vitals::AUTHORITIES_MAX);
+    all
 }

@@ -98,6 +98,7 @@ impl Certificates {
             missed_trust: Vec::new(),
             trust_failure: None,
             endpoint: gate.endpoint.clone(),
+            foreign: gate.foreign.subscribe(),
             seen: loaded.clone(),
             refused: None,
             loaded,
@@ -166,7 +167,11 @@ impl Certificates {
         };
         let mut warnings = find(&self.gate.endpoint.credentials(), SystemTime::now());
         warnings.extend(self.clients.warning.clone());
-        warnings.extend(foreign.and_then(|it| expiry::foreign_warning(it, SystemTime::now())));
+        warnings.extend(
+            foreign
+                .iter()
+                .flat_map(|it| expiry::foreign_warnings(it, SystemTime::now())),
+        );
         if warnings.is_empty() {
             self.warned = None;
         } else if self
@@ -178,9 +183,12 @@ impl Certificates {
                 tracing::warn!("{warning}");
             }
         }
-        let unusable = self.unusable.borrow();
-        warnings.extend(unusable.iter().map(|why| {
-            format!("its certificate files cannot be loaded, so it would not start again: {why}")
+        let unusable = [
+            self.unusable.borrow().clone(),
+            self.gate.foreign_failure.lock().clone(),
+        ];
+        warnings.extend(unusable.iter().flatten().map(|why| {
+            format!("its certificate files cannot be loaded, so it may not start again: {why}")
         }));
         warnings
     }
@@ -198,6 +206,7 @@ struct Keeper {
     /// Why that has failed, as it was logged.
     trust_failure: Option<String>,
     endpoint: Arc<Endpoint>,
+    foreign: watch::Receiver<raft_net::Foreign>,
     /// The files at the last check.
     seen: Stamp,
     /// The files in use.
@@ -238,11 +247,20 @@ impl Keeper {
                 if let Err(reason) = &answer {
                     tracing::warn!(by, reason, "request about certificates refused");
                 }
-                changes::log(&by, &before, &self.endpoint.credentials());
+                self.log_changes(&by, &before);
                 return reply.send_result(answer);
             }
         }
-        changes::log(changes::FILES, &before, &self.endpoint.credentials());
+        self.log_changes(changes::FILES, &before);
+    }
+
+    fn log_changes(&self, by: &str, before: &Credentials) {
+        changes::log(
+            by,
+            before,
+            &self.endpoint.credentials(),
+            &self.foreign.borrow(),
+        );
     }
 
     #[expect(
@@ -337,7 +355,8 @@ impl Keeper {
     }
 
     async fn load(&mut self) -> Result<(), String> {
-        let load = |it: &Source| (it.stamp(), it.load());
+        let present = self.endpoint.credentials();
+        let load = move |it: &Source| (it.stamp(), it.reload(&present));
         let (stamp, loaded) = in_background(&self.source, load).await;
         let loaded = loaded.map_err(|error| (file_of(&error), error.to_string()));
         let used = loaded.and_then(|new| {
@@ -460,7 +479,7 @@ fn seen_clients(endpoint: &Endpoint) -> Response {
 /// Adds a line to the deny list, unless it is there already.
 fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
     let file = dir.join("deny");
-    let mut text = String::from_utf8_lossy(&read_or_empty(&file)?).into_owned();
+    let mut text = raft_net::pem::text(&read_or_empty(&file)?);
     if DenyList::parse(&text).contains(who) {
         return Ok(());
     }
@@ -476,7 +495,7 @@ fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
 /// Removes the lines of a client from the deny list. Other lines and their comments stay.
 fn remove_denied(dir: &Path, who: &str) -> Result<(), String> {
     let file = dir.join("deny");
-    let text = String::from_utf8_lossy(&read_or_empty(&file)?).into_owned();
+    let text = raft_net::pem::text(&read_or_empty(&file)?);
     let stays = |line: &&str| {
         !DenyList::parse(line)
             .entries()

@@ -1,13 +1,13 @@
 //! Logs how the certificate of a node and its authorities have changed, and who has changed them.
 
 use kvd_client::authorities::described;
-use raft_net::Credentials;
 use raft_net::pki::CertificateFacts;
+use raft_net::{Credentials, Foreign};
 
 /// The author of changes that the node finds in its directory.
 pub(super) const FILES: &str = "(changed files)";
 
-pub(super) fn log(by: &str, before: &Credentials, after: &Credentials) {
+pub(super) fn log(by: &str, before: &Credentials, after: &Credentials, foreign: &Foreign) {
     let [old, new] = [before, after].map(|it| described(it.authorities()));
     for added in new.difference(&old) {
         let (name, key) = (&added.name, &added.fingerprint);
@@ -16,6 +16,22 @@ pub(super) fn log(by: &str, before: &Credentials, after: &Credentials) {
     for removed in old.difference(&new) {
         let (name, key) = (&removed.name, &removed.fingerprint);
         tracing::info!(by, name, key, "CA retired");
+        if described(foreign.authorities())
+            .iter()
+            .any(|it| it.fingerprint == *key)
+        {
+            tracing::warn!(
+                name,
+                key,
+                "etcd.client_ca still has the retired CA: remove it there"
+            );
+        }
+    }
+    if old.is_disjoint(&new) {
+        tracing::warn!(
+            by,
+            "none of the trusted CAs was kept: all their clients and nodes are shut out"
+        );
     }
     if before.certificate() != after.certificate() {
         log_certificate(by, before, after);

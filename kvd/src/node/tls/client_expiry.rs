@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::rights::RightsTable;
-use raft_net::pki::Validity;
+use raft_net::pki::{CertificateFacts, Validity};
 
 use super::expiry;
 use crate::node::gate::{Gate, Visitor};
@@ -24,18 +24,25 @@ pub(in crate::node) struct ClientExpiry {
 impl ClientExpiry {
     /// Looks at the latest certificate of each name, and at those in use. Revoked ones do not count.
     pub(in crate::node) fn find(table: &RightsTable, gate: &Gate, now: SystemTime) -> ClientExpiry {
-        let issued = table.issued.iter().map(|(serial, (it, _))| {
-            let not_after = UNIX_EPOCH + Duration::from_millis(it.expires_ms);
-            // Nothing renews these by itself, so a short life shortens no warning.
-            (
-                table.owner_of(serial, it),
-                Validity {
-                    not_before: UNIX_EPOCH,
-                    not_after,
-                },
-                false,
-            )
-        });
+        // An own CA does not tell the cluster of renewals, so the table may be outdated.
+        let own = CertificateFacts::of(gate.endpoint.credentials().certificate());
+        let is_told = own.is_ok_and(|it| it.cluster_name().is_none());
+        let issued = table
+            .issued
+            .iter()
+            .filter(|_| is_told)
+            .map(|(serial, (it, _))| {
+                let not_after = UNIX_EPOCH + Duration::from_millis(it.expires_ms);
+                // Nothing renews these by itself, so a short life shortens no warning.
+                (
+                    table.owner_of(serial, it),
+                    Validity {
+                        not_before: UNIX_EPOCH,
+                        not_after,
+                    },
+                    false,
+                )
+            });
         let visitors = gate.seen();
         let seen = visitors.iter().filter_map(|(visitor, last)| {
             Some((

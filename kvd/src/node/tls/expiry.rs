@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use kvd_api::wording::counted;
 use raft_net::pki::Validity;
-use raft_net::{Credentials, Foreign};
+use raft_net::{CertificateDer, Credentials, Foreign};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -20,26 +20,28 @@ const VALIDITY_PARTS: u32 = 3;
 
 /// One warning for each certificate that has ended or ends soon, with the command that renews it.
 pub(crate) fn warnings(credentials: &Credentials, now: SystemTime) -> Vec<String> {
-    let own = [credentials.certificate()].into_iter();
-    let own = own.map(|it| (it, "the certificate", "kvctl cert renew"));
+    let own = own_end(credentials.certificate(), credentials.expires(), now);
+    let own = own.map(|when| format!("the certificate {when}: kvctl cert renew"));
     let command = match credentials.authorities() {
         [_] => "kvctl cert renew --authority",
         _ => "kvctl cert retire",
     };
-    let authorities = credentials.authorities().iter();
-    let authorities = authorities.map(|it| (it, "the CA certificate", command));
-    let warning = |(certificate, what, command)| {
+    let warning = |certificate| {
         // Credentials hold only certificates that could be parsed.
         let when = end(Validity::of(certificate).ok()?, now)?;
-        Some(format!("{what} {when}: {command}"))
+        Some(format!("the CA certificate {when}: {command}"))
     };
-    own.chain(authorities).filter_map(warning).collect()
+    own.into_iter()
+        .chain(credentials.authorities().iter().filter_map(warning))
+        .collect()
 }
 
 /// The same for certificates that another program renews, usually when a third of their time is
 /// left.
 pub(crate) fn mounted_warnings(credentials: &Credentials, now: SystemTime) -> Vec<String> {
-    let chain = credentials.issued_chain();
+    let mut chain = credentials.issued_chain();
+    // The chain does not need those that end before it.
+    chain.retain(|it| Validity::of(it).is_ok_and(|it| it.not_after >= credentials.expires()));
     let warning = |certificate| {
         let validity = Validity::of(certificate).ok()?;
         let total = validity
@@ -58,12 +60,37 @@ pub(crate) fn mounted_warnings(credentials: &Credentials, now: SystemTime) -> Ve
         .collect()
 }
 
-/// The warning about the certificate of `etcd.cert`, which kvd cannot renew.
-pub(crate) fn foreign_warning(foreign: &Foreign, now: SystemTime) -> Option<String> {
-    let when = end(Validity::of(foreign.certificate()?).ok()?, now)?;
-    Some(format!(
-        "the certificate of etcd.cert {when}: replace its files"
-    ))
+/// The warnings about `etcd.cert` and `etcd.client_crl`, which kvd cannot renew.
+pub(crate) fn foreign_warnings(foreign: &Foreign, now: SystemTime) -> Vec<String> {
+    let own = foreign
+        .certificate()
+        .and_then(|it| own_end(it, foreign.expires()?, now));
+    let own = own.map(|when| format!("the certificate of etcd.cert {when}: replace its files"));
+    let outdated = foreign.revocation_lists().iter().find_map(|list| {
+        let (issuer, late) = (
+            &list.issuer,
+            span(now.duration_since(list.next_update?).ok()?),
+        );
+        Some(format!(
+            "the list of {issuer:?} in etcd.client_crl expired {late} ago, and may lack revocations"
+        ))
+    });
+    own.into_iter().chain(outdated).collect()
+}
+
+/// As [`end`], for a certificate whose chain ends at `not_after`.
+fn own_end(
+    certificate: &CertificateDer<'_>,
+    not_after: SystemTime,
+    now: SystemTime,
+) -> Option<String> {
+    end(
+        Validity {
+            not_after,
+            ..Validity::of(certificate).ok()?
+        },
+        now,
+    )
 }
 
 /// `expires in 12 days`, if the end is near enough for a warning.

@@ -8,7 +8,7 @@ use raft_net::{Access, CREDENTIAL_FILES, CredentialError, Credentials};
 
 use crate::config::Config;
 use crate::exit::Failure;
-use crate::offline::issuer::Issuer;
+use crate::offline::issuer::{Issuer, Placeholders};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
@@ -52,18 +52,26 @@ impl Source {
         }
     }
 
-    pub(super) fn load(&self) -> Result<Credentials, CredentialError> {
+    /// Reads the files again while `present` is in use.
+    pub(super) fn reload(&self, present: &Credentials) -> Result<Credentials, CredentialError> {
+        self.load(Placeholders::Only(present.authorities()))
+    }
+
+    fn load(&self, taken: Placeholders<'_>) -> Result<Credentials, CredentialError> {
         match &self.issuer {
-            Some(issuer) => issuer.issue()?.with_deny_file(&self.dir.join("deny")),
+            Some(issuer) => issuer
+                .issue_with(taken)?
+                .with_deny_file(&self.dir.join("deny")),
             None => Credentials::load_with(&self.dir, self.access),
         }
     }
 
     pub(crate) fn load_at_start(&self) -> Result<Credentials, Failure> {
-        self.load().map_err(|error| match &self.issuer {
-            Some(issuer) => issuer.failure(error),
-            None => Failure::from(error.clone()).in_file(self.path_of(file_of(&error))),
-        })
+        self.load(Placeholders::Any)
+            .map_err(|error| match &self.issuer {
+                Some(issuer) => issuer.failure(error),
+                None => Failure::from(error.clone()).in_file(self.path_of(file_of(&error))),
+            })
     }
 
     /// What to name in a message about one of the [`CREDENTIAL_FILES`].

@@ -67,6 +67,26 @@ fn rights_and_revocations_hold_in_a_tunnel() {
     });
 }
 
+#[test]
+fn no_caller_takes_all_tunnels() {
+    let cluster = led_by_n1(2);
+    cluster.kvctl_line("cert issue app").ok();
+    let status = cluster.kvctl_line("status --node n1 -o json").json();
+    let member = u64::from_str_radix(status["nodes"][0]["id"].as_str().unwrap(), 16).unwrap();
+    let open = |_| {
+        let mut greedy = kvd_tests::RawClient::connect(&cluster.nodes[1]);
+        greedy.send(kvd_api::protocol::Request::Tunnel { member });
+        greedy.refusal().is_none().then_some(greedy)
+    };
+    let held = Vec::from_iter((0..200).map_while(open));
+    assert!((32..64).contains(&held.len()), "{}", held.len());
+    drop(cluster.hide("n1"));
+    for flags in ["", " --cert app.pem --key app.key"] {
+        let line = format!("-e {} status --node n1{flags}", cluster.nodes[1].address);
+        eventually("n1 to answer", || cluster.kvctl_line(&line).code == 0);
+    }
+}
+
 /// A node on IPv4 cannot dial IPv6. That takes the path of an unknown name, and needs no DNS.
 #[test]
 fn founders_that_cannot_be_dialled_are_no_reason_to_recover() {

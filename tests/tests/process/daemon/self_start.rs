@@ -324,7 +324,7 @@ fn wrong_settings_are_named_before_anything_is_written() {
         ("kvd run --cluster-members 'a:1 b:1'", "has a space"),
         ("kvd run --cluster-members n1=0.0.0.0:1", "names no host"),
         ("echo short >secret; kvd run", "32 random characters"),
-        ("chmod 644 secret; kvd run", "mode 0644"),
+        ("chmod 666 secret; kvd run", "mode 0666"),
     ] {
         let ran = cluster.run(1, line);
         assert!(ran.code >= 77 && ran.stderr.contains(cause), "{ran:?}");

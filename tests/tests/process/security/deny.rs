@@ -213,7 +213,11 @@ fn files_nodes_and_authorities_cannot_be_revoked() {
         cluster.kvctl(&["cert", "revoke", who]).expect_code(2);
     }
     let file = cluster.kvctl_line("cert revoke ./app.pem").expect_code(2);
-    assert!(file.stderr.contains("kvctl cert revoke app;"), "{file:?}");
+    assert!(
+        file.stderr
+            .contains("kvctl cert revoke app --file ./app.pem;"),
+        "{file:?}"
+    );
     open_runtime().block_on(async {
         let client = Client::new(client_options(&cluster, PATIENCE));
         for node in &client.cluster_status().await.nodes {
@@ -236,7 +240,7 @@ fn revoking_a_client_that_was_never_seen_warns() {
     });
     cluster.kvctl_line("cert issue unused").ok();
     for (who, warns, code) in [
-        ("ap", true, 0),
+        ("ap", true, 1),
         (&serial(&client(&cluster, "app")), true, 1),
         (&serial(&app), false, 0),
         ("app", false, 0),

@@ -1,6 +1,9 @@
 //! `kvctl cert allow`: takes an entry from the replicated table and from the files of the nodes. The
 //! certificates that a name had at its revocation stay revoked.
 
+use std::path::Path;
+use std::time::Duration;
+
 use kvd_api::names::is_same_client;
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable};
@@ -8,11 +11,13 @@ use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeRepo
 use serde_json::Value;
 
 use super::denials::{NoTable, is_denied, name_of, newest_table, read_files, read_table};
+use super::files::client_in;
 use crate::cli::{AllowArgs, Global};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::check_answered;
 use crate::command::rights::known::{Certificate, Known};
+use crate::command::rights::table::introduce_caller;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::access::{Allowance, NodeAllowance};
@@ -20,6 +25,11 @@ use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record};
+
+const EARLIER_STAY: &str = "note: the certificates that the name had at its revocation stay \
+    revoked; its password counts again";
+const ALL_STAY: &str = "note: all known certificates of the name stay revoked; its password \
+    counts again. kvctl cert issue makes a new one; give one of your own CA with --file";
 
 pub(super) async fn run(
     args: &AllowArgs,
@@ -79,22 +89,31 @@ async fn allow(
         &status,
     )
     .await;
-    let certificate = known.by_serial(&args.who);
+    let certificate = known
+        .by_serial(&args.who)
+        .filter(|_| known.is_number(&args.who));
     let entries = Vec::from_iter(
         [args.who.clone()]
             .into_iter()
             .chain(certificate.and_then(Certificate::key_entry)),
     );
     let table = present_table(client, &status, &mut allowed).await?;
+    let successor = match &args.file {
+        Some(file) => Some(successor_in(file, &args.who, client, table.as_ref()).await?),
+        None => None,
+    };
     let in_files = read_files(client, &status).await.contains_key(&args.who);
     let is_name = table.iter().any(|it| it.users.contains_key(&args.who))
         || certificate.is_none() && !known.is_number(&args.who);
     if is_name && (in_files || table.iter().any(|it| is_denied(&args.who, it))) {
         check_cut_off(table.as_ref(), &known)?;
-        session.printer.note(match table.iter().any(|it| keeps_certificate(&args.who, it, &known)) {
-true => "note: the certificates that the name had at its revocation stay revoked; its password counts again",
-false => "note: all present certificates of the name stay revoked, and kvctl cert issue makes a new one; its password counts again",
-});
+        let has_new = successor.is_some()
+            || table
+                .iter()
+                .any(|it| keeps_certificate(&args.who, it, &known));
+        session
+            .printer
+            .note(if has_new { EARLIER_STAY } else { ALL_STAY });
     }
     if let Some(table) = table {
         let mut changes = match certificate {
@@ -106,10 +125,12 @@ false => "note: all present certificates of the name stay revoked, and kvctl cer
         };
         let denied = entries.iter().filter(|it| is_denied(it, &table));
         changes.extend(denied.map(|who| RightsChange::Allow { who: who.clone() }));
-        allowed.in_table |= is_denied(&args.who, &table);
+        changes.extend(successor.iter().flat_map(|it| it.notes(true)));
+        allowed.in_table |= is_denied(&args.who, &table) || successor.is_some();
         allowed.still_revoked = other_entries(&table, &args.who);
         if !args.dry_run && !changes.is_empty() {
-            change_table(client, changes).await?;
+            change_table(client, changes, successor.is_some()).await?;
+            introduce_caller(session, client, &table).await;
         }
     }
     for node in &status.nodes {
@@ -122,6 +143,30 @@ false => "note: all present certificates of the name stay revoked, and kvctl cer
         });
     }
     Ok(allowed)
+}
+
+/// The new certificate of a name.
+async fn successor_in(
+    file: &Path,
+    name: &str,
+    client: &Client,
+    table: Option<&RightsTable>,
+) -> Result<Certificate, Fault> {
+    let new = client_in(file, name, &client.connect().await?)?;
+    let why = match table {
+        _ if new.name != name => "--file goes with the name, not with the serial number",
+        _ if new.ends_within(Duration::ZERO) => "it has expired",
+        None => "the cluster has no quorum, or a member runs an older release",
+        Some(table) if new.denial(&Denials::of(table.denial_entries())) == Some(Denial::Key) => {
+            "it is revoked; have a certificate issued for a new key"
+        }
+        Some(table) if new.collides(table) => "another certificate has its serial number",
+        Some(_) => return Ok(new),
+    };
+    Err(
+        Fault::no(format!("{} cannot be allowed: {why}", file.display()))
+            .with_known("nothing was changed"),
+    )
 }
 
 /// Without a quorum there is no table, but the files can still be changed.
@@ -196,8 +241,13 @@ fn pass_through(name: &str) -> Vec<RightsChange> {
     ]
 }
 
-async fn change_table(client: &Client, changes: Vec<RightsChange>) -> Result<(), Fault> {
+async fn change_table(
+    client: &Client,
+    changes: Vec<RightsChange>,
+    is_needed: bool,
+) -> Result<(), Fault> {
     match client.change_rights(changes).await? {
+        Err(refusal) if is_needed => Err(Fault::new(ExitCode::Refused, refusal)),
         // Another administrator was quicker, or a file has a line that the table does not take.
         Ok(())
         | Err(

@@ -9,7 +9,7 @@ use kvd_client::client::{Client, ClientOptions};
 use raft_net::pki::CertificateFacts;
 use raft_net::serial_of;
 
-use super::list::read_facts;
+use super::files::{is_of, owner_in};
 use crate::cli::Global;
 use crate::command::rights::known::Certificate;
 use crate::command::rights::table;
@@ -32,7 +32,7 @@ pub(super) struct Renewal {
 impl Renewal {
     /// Compares a file with what it held before. `None` if it has not changed.
     pub(super) fn in_file(file: &Path, old: Option<CertificateFacts>) -> Option<Renewal> {
-        let facts = first_in(file)?;
+        let facts = owner_in(file)?;
         let (old, new) = (Certificate::of(&old?)?, Certificate::of(&facts)?);
         (old.serial != new.serial).then_some(Renewal { old, new, facts })
     }
@@ -47,21 +47,12 @@ impl Renewal {
     fn changes(&self, denials: &Denials, revokes_old_key: bool) -> Vec<RightsChange> {
         let Renewal { old, new, .. } = self;
         let is_new = old.key_entry() != new.key_entry() || old.denial(denials).is_none();
-        let revoked = old.key.zip(old.expires_ms).filter(|_| revokes_old_key);
-        let revocation = revoked.map(|(key, expires_ms)| RightsChange::RevokeKey {
-            id: key.id,
-            expires_ms,
-        });
+        let revocation = old.key_revocation().filter(|_| revokes_old_key);
         old.notes(false)
             .chain(new.notes(is_new))
             .chain(revocation)
             .collect()
     }
-}
-
-/// The first certificate in a file. The renewal itself reports a file that cannot be read.
-pub(super) fn first_in(file: &Path) -> Option<CertificateFacts> {
-    read_facts(file).ok()?.into_iter().next()
 }
 
 /// The changes for a new certificate.
@@ -78,8 +69,7 @@ pub(super) async fn read_table(
     certificates: &[CertificateFacts],
 ) -> Result<RightsTable, Fault> {
     let greeting = client.connect().await?;
-    let mut owners = certificates.iter().filter_map(|it| it.identity.as_ref());
-    if owners.any(|owner| owner.cluster().0 != greeting.cluster) {
+    if !certificates.iter().all(|it| is_of(&greeting, it)) {
         let name = greeting.cluster_name;
         let what = format!("the certificate does not belong to cluster {name}, which answers");
         return Err(Fault::usage(what));
@@ -130,7 +120,7 @@ pub(super) async fn renewals(
 /// Lets the user's certificate, as the session has loaded it, tell the cluster of its successor in the
 /// same file. That is backdated, so a recent revocation of the name would otherwise cover it.
 pub(super) async fn own_successor(before: &Session, global: &Global) {
-    let successor = before.files().and_then(|it| first_in(&it.cert));
+    let successor = before.files().and_then(|it| owner_in(&it.cert));
     if let (Some(old), Some(new)) = (&before.options.credentials, successor)
         && serial_of(old.certificate()).is_some_and(|serial| serial != new.serial)
     {
@@ -171,7 +161,7 @@ pub(super) fn note_untold(fault: &Fault, printer: &Printer) {
         "will"
     };
     printer.note(format_args!(
-        "note: the certificate is valid, but kvctl cert list {may} not know of it: {}\n  The cluster refuses it \
+        "note: the certificate is signed, but kvctl cert list {may} not know of it: {}\n  The cluster refuses it \
          if its name was revoked, or its user removed, within the last hour.",
         fault.what
     ));

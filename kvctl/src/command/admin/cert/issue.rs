@@ -9,12 +9,12 @@ use kvd_api::protocol::Consistency;
 use kvd_api::rights::{OwnRights, RightsTable};
 use kvd_client::client::Client;
 use kvd_client::durable_file;
-use raft_net::pki::{Authority, CertificateFacts, PkiError, SharedSecret, read_certificate};
-use raft_net::{Access, ClusterId, Credentials, Identity};
+use raft_net::pki::{Authority, CertificateFacts, PkiError, read_certificate};
+use raft_net::{Credentials, Identity};
 use serde_json::Value;
 
 use super::grant::{Grant, reserved};
-use super::{announce, load_authorities, shown};
+use super::{announce, load_authorities, secret, shown};
 use crate::cli::{Global, IssueArgs};
 use crate::command::Answer;
 use crate::command::rights::known::Known;
@@ -39,7 +39,7 @@ pub(super) async fn run(
         let why = format!("{} exists", issued.certificate.display());
         return Ok(Answer::unchanged(why, issued, &Printer::new(global)));
     }
-    let mut issued = match secret_file(args) {
+    let mut issued = match secret::file(args.ca_key.as_deref()) {
         Some(file) => sign_with_secret(args, &file, &session()?).await?,
         None => sign_with_key(args, global)?,
     };
@@ -71,12 +71,6 @@ pub(super) async fn run(
     Ok(Answer::done(issued))
 }
 
-/// The shared secret of the node whose environment this process has, unless a key is named.
-pub(super) fn secret_file(args: &IssueArgs) -> Option<PathBuf> {
-    let file = std::env::var_os("KVD_CLUSTER_SECRET_FILE")?;
-    (!file.is_empty() && args.ca_key.is_none()).then(|| file.into())
-}
-
 /// The files for the certificate and for its key.
 fn files_of(args: &IssueArgs) -> [PathBuf; 2] {
     let dir = args.dir.clone().unwrap_or_default();
@@ -89,7 +83,7 @@ fn existing(args: &IssueArgs, global: &Global) -> Result<Option<Issued>, Fault> 
     if !certificate.exists() {
         return Ok(None);
     }
-    let ca = match secret_file(args) {
+    let ca = match secret::file(args.ca_key.as_deref()) {
         Some(_) => certificate.clone(),
         None => certificate_files(global)?.ca,
     };
@@ -100,7 +94,7 @@ fn existing(args: &IssueArgs, global: &Global) -> Result<Option<Issued>, Fault> 
         certificate,
         key,
         ca,
-        facts: CertificateFacts::of(present.certificate())?,
+        facts: CertificateFacts::of_chain(&present.issued_chain(), present.authorities())?,
         certificate_pem: String::new(),
         key_pem: String::new(),
         rights: None,
@@ -114,15 +108,7 @@ async fn sign_with_secret(
     file: &Path,
     session: &Session,
 ) -> Result<Issued, Fault> {
-    let client = session.client();
-    let cluster = ClusterId(client.connect().await?.cluster);
-    client.close().await;
-    // The node has this file too, and its setting says what the volume can do.
-    let access = match std::env::var("KVD_NODE_ACCESS").as_deref() {
-        Ok("any") => Access::Any,
-        _ => Access::Group,
-    };
-    let secret = SharedSecret::load(file, access, cluster).map_err(Fault::usage)?;
+    let secret = secret::load(file, session).await?;
     let [certificate, _] = files_of(args);
     let mut issued = sign(args, secret.signer(), certificate)?;
     issued.certificate_pem += &secret.ca_pem();

@@ -2,25 +2,28 @@
 
 mod clients;
 
-use std::fs;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use kvd_client::client::{Client, ClusterHealth, NodeReport};
-use raft_net::CertificateDer;
+use kvd_client::client::ClusterHealth;
 use raft_net::pki::CertificateFacts;
 use serde_json::Value;
 
 use self::clients::Clients;
+use super::denials::name_of;
+use super::files::read_facts;
 use super::{shown, trusted};
 use crate::command::Answer;
 use crate::command::nodes::check_answered;
 use crate::command::table::table;
+use crate::command::trust::{Trust, certificate_of};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::access::{Certificate, Certificates};
+use crate::escape::printable;
 use crate::fault::Fault;
-use crate::output::{View, record};
+use crate::output::{Printer, View, record};
 
 /// Certificates whose remaining time is shorter are marked.
 const SOON_DAYS: u64 = 30;
@@ -33,9 +36,17 @@ pub(super) async fn run(session: &Session) -> Result<Answer, Fault> {
     }
     let client = session.client();
     let ClusterHealth { status, survey, .. } = client.cluster_health().await;
+    let mut nodes = Vec::new();
     for node in &status.nodes {
-        all.push(of_node(&client, node).await);
+        nodes.push(Found {
+            place: name_of(node),
+            facts: certificate_of(&client, node).await,
+        });
     }
+    if Trust::of(&survey).authorities().count() > 1 {
+        note_signers(&nodes, &session.printer);
+    }
+    all.extend(nodes);
     let clients = Clients::ask(&client, &status, &session.printer).await;
     client.close().await;
     check_answered(&status, session.options.timeout)?;
@@ -56,14 +67,6 @@ pub(super) fn inspect(files: &[PathBuf]) -> Result<Answer, Fault> {
     }))
 }
 
-/// The certificates in a file.
-pub(super) fn read_facts(file: &Path) -> Result<Vec<CertificateFacts>, Fault> {
-    let wrong =
-        |error: &dyn std::fmt::Display| Fault::usage(format!("{}: {error}", file.display()));
-    let text = fs::read(file).map_err(|error| wrong(&error))?;
-    CertificateFacts::of_pem(&text).map_err(|error| wrong(&error))
-}
-
 fn read_file(file: &Path) -> Result<Vec<Found>, Fault> {
     let all = read_facts(file)?;
     let found = |facts| Found {
@@ -73,22 +76,19 @@ fn read_file(file: &Path) -> Result<Vec<Found>, Fault> {
     Ok(all.into_iter().map(found).collect())
 }
 
-async fn of_node(client: &Client, node: &NodeReport) -> Found {
-    let facts = match &node.status {
-        Ok(_) => client
-            .certificate(node)
-            .await
-            .map_err(|why| why.to_string()),
-        Err(why) => Err(why.to_string()),
-    };
-    let read = |der: bytes::Bytes| {
-        let facts = CertificateFacts::of(&CertificateDer::from(&*der));
-        facts.map_err(|error| error.to_string())
-    };
-    let name = node.name.as_ref().unwrap_or(&node.address);
-    Found {
-        place: name.clone(),
-        facts: facts.and_then(read),
+/// While one CA or secret replaces another, says which of them has signed for each node.
+fn note_signers(nodes: &[Found], printer: &Printer) {
+    let mut signers = BTreeMap::<_, Vec<&str>>::new();
+    for node in nodes {
+        if let Ok(facts) = &node.facts {
+            signers.entry(&facts.issuer).or_default().push(&node.place);
+        }
+    }
+    for (issuer, nodes) in signers {
+        printer.note(format_args!(
+            "note: {issuer:?} signs for {}",
+            nodes.join(", ")
+        ));
     }
 }
 
@@ -100,19 +100,11 @@ struct Found {
 }
 
 impl Found {
-    fn role(facts: &CertificateFacts) -> &'static str {
-        match &facts.identity {
-            Some(identity) => identity.role(),
-            None if facts.is_authority => "authority",
-            None => "other",
-        }
-    }
-
     fn fields(&self) -> [String; 5] {
         match &self.facts {
             Ok(facts) => [
                 facts.name.clone(),
-                Found::role(facts).to_owned(),
+                facts.role().to_owned(),
                 shown(facts.validity.not_after),
                 facts.serial.clone(),
                 self.place.clone(),
@@ -136,6 +128,7 @@ impl Found {
         let left = facts.validity.not_after.duration_since(SystemTime::now());
         match left.map(|left| left.as_secs() / 86_400) {
             Err(_) => "  expired",
+            Ok(days) if days < SOON_DAYS && facts.cluster_name().is_some() => "  expires soon",
             Ok(days) if days < SOON_DAYS => "  expires soon: kvctl cert renew",
             Ok(_) => "",
         }
@@ -151,7 +144,13 @@ impl View for List {
     fn human(&self) -> Vec<u8> {
         let cells = |found: &Found| {
             let [name, role, until, serial, place] = found.fields();
-            vec![name, role, until, serial, place + found.mark()]
+            vec![
+                printable(name.as_bytes()),
+                role,
+                until,
+                serial,
+                place + found.mark(),
+            ]
         };
         let rows: Vec<_> = self.found.iter().map(cells).collect();
         let text = table(&["NAME", "ROLE", "VALID UNTIL", "SERIAL", "WHERE"], &rows);
@@ -170,8 +169,9 @@ impl View for List {
             Certificate {
                 place: found.place.clone(),
                 name: facts.map(|it| it.name.clone()),
-                role: facts.map(Found::role),
-                identity: facts.and_then(|it| Some(it.identity.as_ref()?.to_string())),
+                role: facts.map(CertificateFacts::role),
+                identity: facts.and_then(|it| it.uri.clone()),
+                issuer: facts.map(|it| it.issuer.clone()),
                 serial: facts.map(|it| it.serial.clone()),
                 valid_from: facts.map(|it| shown(it.validity.not_before)),
                 expires: facts.map(|it| shown(it.validity.not_after)),

@@ -1,25 +1,24 @@
 //! `kvctl cert renew`: signs new certificates for the user and for the nodes, and installs them.
 
-mod files;
+pub(super) mod files;
 mod report;
 mod signer;
 
-use std::fs;
 use std::path::Path;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::Extras;
-use kvd_client::client::{CertificateFiles, ClusterStatus, NodeReport};
+use kvd_client::client::{ClusterStatus, NodeReport};
 use kvd_client::durable_file;
 use raft_net::pki::{plain_key, replace_key};
 
 use self::report::{Renewed, Report};
 pub(super) use self::signer::Signer;
-use super::announce::{Renewal, first_in};
+use super::announce::Renewal;
+use super::files::owner_in;
 use super::{announce, load_authorities, replace};
 use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
-use crate::command::admin::authorities::Authorities;
 use crate::command::nodes::{check_answered, chosen};
 use crate::connect::{Session, certificate_files};
 use crate::exit::ExitCode;
@@ -31,28 +30,16 @@ const OLD_KEYS: &str = "note: the certificates of a node's old key stay valid un
     Whoever has that key can pose as the node, and so read and change all data. To end that, run \
     kvctl cert renew --authority and then kvctl cert retire.";
 
+/// Renews the user's own certificate first: it may have expired, and the connections to the nodes
+/// need it.
 pub(super) async fn run(
     args: &RenewArgs,
     global: &Global,
     session: impl Fn() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
     let files = certificate_files(global)?;
-    let authorities = load_authorities(&files, args.ca_key.as_deref())?;
-    if !args.file.is_empty() {
-        return files::run(&authorities, args, global, session).await;
-    }
-    renew_all(authorities, args, (&files, global), session).await
-}
-
-/// Renews the user's own certificate first: it may have expired, and the connections to the nodes
-/// need it.
-async fn renew_all(
-    mut authorities: Authorities,
-    args: &RenewArgs,
-    (files, global): (&CertificateFiles, &Global),
-    session: impl Fn() -> Result<Session, Fault>,
-) -> Result<Answer, Fault> {
-    let (mut all, own_before) = (Vec::new(), first_in(&files.cert));
+    let mut authorities = load_authorities(&files, args.ca_key.as_deref())?;
+    let (mut all, own_before) = (Vec::new(), owner_in(&files.cert));
     let (mut renewed_ca, before) = (None, session());
     if args.same_key {
         renewed_ca = Some(authorities.renew_certificate()?);
@@ -150,7 +137,7 @@ fn answer(all: Vec<Renewed>, printer: &Printer) -> Answer {
 /// Converts the key file if other tools cannot read its format. The key itself stays the same.
 fn rewrite_key(file: &Path) -> Result<(), Fault> {
     let rewrite = || {
-        let text = fs::read_to_string(file)?;
+        let text = raft_net::pem::read_to_string(file)?;
         match plain_key(&text).and_then(|plain| replace_key(&text, &plain)) {
             Some(text) => durable_file::update(file, text.as_bytes(), 0o600),
             None => Ok(()),

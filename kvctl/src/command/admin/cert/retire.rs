@@ -70,6 +70,8 @@ pub(super) async fn run(
     let members = chosen(&cluster.status, &[])?;
     check_all_answer(&members, &cluster.status)?;
     let old = old_authorities(&authorities, &Trust::of(&cluster.survey))?;
+    check_etcd_ports(&authorities, &old, &cluster)
+        .map_err(|it| it.with_known("nothing was changed"))?;
     let nodes: Vec<String> = members.iter().map(|(name, _)| name.to_string()).collect();
     note_losers(&client, &cluster.status, &authorities, &session.printer).await?;
     if !args.dry_run {
@@ -83,6 +85,7 @@ pub(super) async fn run(
             global,
         };
         retirement.carry_out(&files, args.keep_keys).await?;
+        check_etcd_ports(&authorities, &old, &client.cluster_health().await)?;
         let retired = authorities.forget_replaced()?;
         session.printer.note(format_args!(
             "The old key is in {}. No node trusts it, so you may remove that file.",
@@ -123,6 +126,29 @@ fn old_authorities(
     old.extend(trust.authorities().cloned());
     old.remove(&describe(&authorities.newest().own_pem())?);
     Ok(old)
+}
+
+/// Refuses while `etcd.client_ca` has an old authority, or the CA above one. kvd never writes that file.
+fn check_etcd_ports(
+    authorities: &Authorities,
+    old: &BTreeSet<TrustedAuthority>,
+    cluster: &ClusterHealth,
+) -> Result<(), Fault> {
+    let own = CertificateFacts::of_pem(
+        String::from_iter(authorities.others()?.into_values()).as_bytes(),
+    )?;
+    let is_old = |trusted: &TrustedAuthority| {
+        old.iter().any(|it| it.fingerprint == trusted.fingerprint)
+            || own
+                .iter()
+                .any(|it| it.issuer != it.common_name && it.issuer == trusted.name)
+    };
+    match Trust::of(&cluster.survey).etcd_authorities().find(|(it, _)| is_old(it)) {
+        None => Ok(()),
+        Some((trusted, nodes)) => Err(Fault::no(format!(
+            "etcd.client_ca of {} has {trusted}, so the etcd port would still serve the old certificates", nodes.join(", ")))
+            .with_help("remove it from that file, and run the command again; the cluster's own CA is trusted without it")),
+    }
 }
 
 /// Names the clients whose last connection had a certificate of an old authority.

@@ -19,6 +19,7 @@ use crate::cli::{Global, RevokeArgs};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::nodes::check_answered;
+use crate::command::rights::table::introduce_caller;
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::access::{NodeRevocation, Revocation};
@@ -36,21 +37,29 @@ pub(super) async fn run(
     check::check_not_own(&args.who, files)?;
     let client = session.client();
     let status = client.cluster_status().await;
-    let revoker = Revoker {
-        args,
-        session,
-        files,
-        target: Target::find(&args.who, &client, &status, &session.printer).await,
-        client: &client,
-        status: &status,
+    let revoke = async {
+        check_answered(&status, session.options.timeout)?;
+        let revoker = Revoker {
+            args,
+            session,
+            files,
+            target: Target::find(args, &client, &status, session).await?,
+            client: &client,
+            status: &status,
+        };
+        revoker.revoke(global).await
     };
-    let revoked = revoker.revoke(global).await;
+    let revoked = revoke.await;
     client.close().await;
     let revoked = revoked?;
-    let is_whole = revoked.incomplete.is_none()
+    let is_whole = (revoked.incomplete.is_none() || revoked.is_forced)
         && (revoked.is_replicated || revoked.nodes.iter().all(|(_, done)| done.is_ok()));
     if let Some(why) = &revoked.incomplete {
-        write_stderr(&format!("error: {why}\n"));
+        write_stderr(&match (revoked.is_forced, revoked.is_replicated) {
+            (true, _) => format!("warning: {why}\n"),
+            (false, true) => format!("error: {why}\nhelp: --force accepts that\n"),
+            (false, false) => format!("error: {why}\n"),
+        });
     }
     Ok(Answer {
         view: Some(Box::new(revoked)),
@@ -74,16 +83,17 @@ struct Revoker<'a> {
 impl Revoker<'_> {
     async fn revoke(&self, global: &Global) -> Result<Revoked, Fault> {
         let (who, client, printer) = (&self.args.who, self.client, &self.session.printer);
-        check_answered(self.status, self.session.options.timeout)?;
         if let Some(key) = &self.target.key_entry {
             check::check_not_own(key, self.files)?;
         }
         let mut revoked = Revoked {
             who: who.clone(),
             dry_run: self.args.dry_run,
-            seen: check::check_is_client(who, self.files, client, self.status).await?,
+            seen: check::check_is_client(who, self.target.is_known, client, self.status).await?,
             is_replicated: false,
             incomplete: self.target.gap.clone(),
+            is_forced: self.args.force,
+            open_ports: self.target.open_ports.clone(),
             copied: Vec::new(),
             nodes: Vec::new(),
         };
@@ -92,9 +102,6 @@ impl Revoker<'_> {
             let table = read_table(client, self.status).await;
             if let Ok(table) = &table {
                 revoked.copied = self.missing_in(table).await;
-            }
-            if self.target.is_known {
-                revoked.seen = Some(true);
             }
             self.warn_of_spelling(revoked.seen);
             if !self.args.dry_run {
@@ -108,8 +115,11 @@ impl Revoker<'_> {
                 );
                 confirm(&question, global)?;
             }
-            let obstacle = table.err().map(|it| it.to_string());
+            let obstacle = table.as_ref().err().map(ToString::to_string);
             self.replicate(obstacle, &mut revoked).await?;
+            if let Ok(before) = &table {
+                introduce_caller(self.session, client, before).await;
+            }
         }
         for node in &self.status.nodes {
             let told = self.tell(node, revoked.is_replicated).await;
@@ -147,6 +157,7 @@ impl Revoker<'_> {
                 }
                 Ok(Err(refusal)) => {
                     revoked.copied.clear();
+                    revoked.is_forced = false;
                     revoked.incomplete = Some(format!(
                         "only deny files get the revocation: {refusal}; kvctl cert allow NAME frees an entry"
                     ));
@@ -176,11 +187,7 @@ impl Revoker<'_> {
         let deny = vec![RightsChange::Deny {
             who: self.args.who.clone(),
         }];
-        match self
-            .client
-            .change_rights([&self.target.notes[..], &deny].concat())
-            .await
-        {
+        match self.client.change_rights(self.target.changes.clone()).await {
             Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
                 self.client.change_rights(deny).await
             }
@@ -218,16 +225,24 @@ struct Revoked {
     is_replicated: bool,
     /// Why the client may still get in, although the nodes were told.
     incomplete: Option<String>,
+    /// The user has accepted that.
+    is_forced: bool,
+    /// As in [`Target`].
+    open_ports: Vec<(String, String)>,
     /// The entries of the files that go into the table too.
     copied: Vec<String>,
     nodes: Vec<(String, Result<(), String>)>,
 }
 
 impl Revoked {
-    fn word(&self, done: &Result<(), String>) -> String {
+    fn word(&self, node: &str, done: &Result<(), String>) -> String {
+        let open = self.open_ports.iter().find(|(name, _)| name == node);
+        let but = open
+            .map(|(_, address)| format!(", but needs no certificate at {address}"))
+            .unwrap_or_default();
         match done {
-            Ok(()) if self.dry_run => "would refuse it".to_owned(),
-            Ok(()) => "refuses it".to_owned(),
+            Ok(()) if self.dry_run => format!("would refuse it{but}"),
+            Ok(()) => format!("refuses it{but}"),
             Err(why) if self.is_replicated => format!("learns it when it catches up: {why}"),
             Err(why) => format!("was not told: {why}"),
         }
@@ -236,7 +251,7 @@ impl Revoked {
 
 impl View for Revoked {
     fn human(&self) -> Vec<u8> {
-        let line = |(name, done): &(String, _)| format!("{name} {}\n", self.word(done));
+        let line = |(name, done): &(String, _)| format!("{name} {}\n", self.word(name, done));
         let mut text = format!("{}\n", printable(self.who.as_bytes()));
         text.extend(self.nodes.iter().map(line).map(|line| format!("  {line}")));
         if !self.is_replicated && self.nodes.iter().any(|(_, done)| done.is_err()) {
@@ -246,8 +261,9 @@ impl View for Revoked {
     }
 
     fn plain(&self) -> Vec<u8> {
-        let line =
-            |(name, done): &(String, _)| record([name.as_bytes(), self.word(done).as_bytes()]);
+        let line = |(name, done): &(String, _)| {
+            record([name.as_bytes(), self.word(name, done).as_bytes()])
+        };
         self.nodes.iter().flat_map(line).collect()
     }
 

@@ -142,7 +142,7 @@ fn read_files(name: &str, known: &KnownContext) -> Result<ExportedContext, Fault
     let Context { ca, cert, key, .. } = &known.context;
     Credentials::load_files(ca, cert, key).map_err(credential_fault)?;
     let read = |file: &Path| {
-        fs::read_to_string(file)
+        raft_net::pem::read_to_string(file)
             .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
     };
     let mut endpoints = known.addresses();

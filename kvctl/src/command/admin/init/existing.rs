@@ -22,7 +22,7 @@ pub(super) fn read(
 ) -> Result<Made, Fault> {
     let admin = bootstrap::load_admin(&dir).map_err(credential_fault)?;
     if let Some(file) = &args.ca_key {
-        let key = fs::read_to_string(file)
+        let key = raft_net::pem::read_to_string(file)
             .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))?;
         if !admin
             .issued_chain()

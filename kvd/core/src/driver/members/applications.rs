@@ -19,6 +19,8 @@ use crate::driver::versions::older_members;
 use crate::peers::wire::inquiry::{Application, Inquiry, Membership, Reply, Stage};
 use crate::peers::wire::peer::PEER_VERSION;
 
+const REPLACE: &str = "replace the member of this name";
+
 const TIMEOUT_MS: u32 = 5_000;
 /// Bytes of denied clients that fit into a reply. The others arrive with the log.
 const REVOKED_BYTES_MAX: usize = raft_net::limits::QUESTION_BYTES_MAX / 2;
@@ -137,8 +139,13 @@ impl Members {
         newcomer: &MemberAddress,
         replica: &mut Replica,
     ) -> Result<(), Refusal> {
+        let action = match change {
+            MemberRequest::Add(_) => "join",
+            _ => REPLACE,
+        };
         let changes = vec![change];
         self.plan(&changes, replica)?;
+        audit(action, newcomer);
         let asked = Asked {
             origin: Origin::Nobody,
             by: format!("the empty node {}", newcomer.name),
@@ -170,8 +177,9 @@ impl Members {
                 false => older_members(older, replica),
             });
         }
-        let (name, newcomer) = (new.name, new.id);
+        let (name, newcomer) = (new.name.clone(), new.id);
         self.edit_table(vec![MemberEdit::Bind { id, name, newcomer }], replica)
+            .inspect(|()| audit("join", &new))
     }
 
     /// Replaces a held learner in one entry, which follows that of the new hold. Between a removal
@@ -187,12 +195,16 @@ impl Members {
         let (state, replaces) = (MemberState::Removed, None);
         let edits = vec![
             MemberEdit::State { id: old, state },
-            MemberEdit::Join { member, replaces },
+            MemberEdit::Join {
+                member: member.clone(),
+                replaces,
+            },
         ];
         checked(edits.clone(), replica)?;
         let held = replica.propose_internal(&hold);
         held.map_err(|error| busy(&error.to_string()))?;
         self.edit_table(edits, replica)
+            .inspect(|()| audit(REPLACE, &member))
     }
 
     /// Changes the table. The configuration follows by itself.
@@ -201,6 +213,12 @@ impl Members {
         tracing::info!(target: "kvd::driver::members", edits = ?update.edits, "an empty node takes the place of a learner");
         self.propose_update(update, replica).map(drop)
     }
+}
+
+/// No client has asked for such a change, so nobody else writes its line of the audit trail.
+fn audit(action: &str, newcomer: &MemberAddress) {
+    let (by, from) = (&newcomer.name, &newcomer.address);
+    tracing::info!(target: "kvd::audit", action, by, from, way = "node", "accepted");
 }
 
 fn checked(edits: Vec<MemberEdit>, replica: &Replica) -> Result<MemberUpdate, Refusal> {

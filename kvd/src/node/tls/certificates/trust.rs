@@ -12,7 +12,6 @@ use kvd_client::durable_file;
 use raft_net::{Access, Credentials, TrustError};
 
 use super::{Keeper, failed, file_of, in_background};
-use crate::node::tls::changes;
 
 /// The changes in the table of rights, the oldest first.
 pub(super) type Noted = Vec<(TrustChange, Stamp)>;
@@ -75,7 +74,7 @@ impl Keeper {
             };
             if in_background(&self.source.dir, move |dir| store(dir, access, edit)).await? {
                 self.load_stored().await?;
-                changes::log(&stamp.by, &before, &self.endpoint.credentials());
+                self.log_changes(&stamp.by, &before);
             }
         }
         Ok(())
@@ -100,7 +99,7 @@ fn store(dir: &Path, access: Access, edit: impl Edit) -> Result<bool, String> {
     let file = dir.join("ca.pem");
     let stored = Credentials::load_with(dir, access)
         .map_err(|error| format!("{}: {error}", dir.join(file_of(&error)).display()))?;
-    let present = std::fs::read_to_string(&file).map_err(|error| failed(&file, &error))?;
+    let present = raft_net::pem::read_to_string(&file).map_err(|error| failed(&file, &error))?;
     let next = edit(&stored, &present).map_err(|error| format!("{}: {error}", file.display()))?;
     if next == present {
         return Ok(false);

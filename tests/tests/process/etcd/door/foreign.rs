@@ -67,7 +67,7 @@ fn the_common_name_is_the_user_and_only_root_is_an_administrator() {
     assert_closed(open);
     assert!(!app.may_write());
     // Names of other authorities may have colons.
-    cluster.kvctl_line("cert revoke system:app --yes").ok();
+    cluster.kvctl_line("cert revoke system:app --force").ok();
 }
 
 #[test]

@@ -144,7 +144,12 @@ impl End {
         match self {
             End::Expiry => {}
             End::Name => {
-                site.run(&format!("cert revoke {name}"));
+                let keyless = if holder.token.is_some() {
+                    " --force"
+                } else {
+                    ""
+                };
+                site.run(&format!("cert revoke {name}{keyless}"));
                 if holder.token.is_none() {
                     site.run(&format!("cert allow {name}"));
                 }

@@ -12,22 +12,35 @@ use super::report::{Owner, Renewed};
 use super::{Signer, answer};
 use crate::cli::{Global, RenewArgs};
 use crate::command::Answer;
-use crate::command::admin::authorities::Authorities;
-use crate::command::admin::cert::announce::{self, Renewal, first_in};
+use crate::command::admin::authorities::check_signs_itself;
+use crate::command::admin::cert::announce::{self, Renewal};
+use crate::command::admin::cert::files::owner_in;
+use crate::command::admin::cert::{load_authorities, secret};
 use crate::command::rights::known::Certificate;
-use crate::connect::Session;
+use crate::connect::{Session, certificate_files};
 use crate::fault::Fault;
 use crate::output::Printer;
 
 const REVOKED: &str = "it is revoked, and a renewal would keep its key; give --new-key";
 
-pub(super) async fn run(
-    authorities: &Authorities,
+pub(in crate::command::admin::cert) async fn run(
     args: &RenewArgs,
     global: &Global,
     session: impl Fn() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
-    let before = Vec::from_iter(args.file.iter().map(|file| (file, first_in(file))));
+    let before = Vec::from_iter(args.file.iter().map(|file| (file, owner_in(file))));
+    before
+        .iter()
+        .flat_map(|(_, facts)| facts)
+        .try_for_each(check_signs_itself)?;
+    let (authorities, shared);
+    let signer = if let Some(file) = secret::file(args.ca_key.as_deref()) {
+        shared = secret::load(&file, &session()?).await?;
+        Signer::of(shared.signer()).for_days(args.days)
+    } else {
+        authorities = load_authorities(&certificate_files(global)?, args.ca_key.as_deref())?;
+        Signer::new(&authorities, args.days)
+    };
     let has_clients = before
         .iter()
         .flat_map(|(_, facts)| facts)
@@ -42,7 +55,7 @@ pub(super) async fn run(
         .await;
         denials = Denials::of(table.unwrap_or_default().denial_entries());
     }
-    let all = renew_files(authorities, args, &denials)?;
+    let all = renew_files(signer, args, &denials)?;
     if let Some(first) = &first {
         announce::own_successor(first, global).await;
     }
@@ -77,11 +90,10 @@ fn old_keys_stay(fault: &Fault, all: &[Renewed], renewals: &[Renewal]) -> Fault 
 /// A key changes only on request: whoever has so far copied just the certificate to its owner would
 /// shut the owner out.
 fn renew_files(
-    authorities: &Authorities,
+    mut signer: Signer<'_>,
     args: &RenewArgs,
     denials: &Denials,
 ) -> Result<Vec<Renewed>, Fault> {
-    let mut signer = Signer::new(authorities, args.days);
     signer.extras = Extras::new(Vec::new(), args.host.clone());
     let nodes: Vec<_> = args.file.iter().filter_map(|file| node_in(file)).collect();
     if nodes.is_empty() && !args.host.is_empty() {
@@ -90,7 +102,7 @@ fn renew_files(
         ));
     }
     signer.extras.check_hosts(&nodes, &[])?;
-    let denial = |file: &Path| Certificate::of(&first_in(file)?)?.denial(denials);
+    let denial = |file: &Path| Certificate::of(&owner_in(file)?)?.denial(denials);
     let renew = |file: &PathBuf| match args.new_key {
         true => signer.renew_file_and_key(file, &key_file_of(file)),
         false if denial(file).is_some() => {
@@ -103,7 +115,7 @@ fn renew_files(
 
 /// The node whose certificate is in a file. Its address is unknown.
 fn node_in(file: &Path) -> Option<MemberAddress> {
-    let identity = first_in(file)?.identity?;
+    let identity = owner_in(file)?.identity?;
     let Identity::Node { name, id, .. } = identity else {
         return None;
     };
@@ -114,7 +126,7 @@ fn node_in(file: &Path) -> Option<MemberAddress> {
 /// The key of `NAME.pem` is `NAME.key`. Without such a file it is in the certificate's own.
 fn key_file_of(file: &Path) -> PathBuf {
     let beside = file.with_extension("key");
-    let holds_key = fs::read_to_string(file).is_ok_and(|text| text.contains("PRIVATE KEY"));
+    let holds_key = fs::read(file).is_ok_and(|it| raft_net::pem::keys(&it).is_ok());
     match holds_key && !beside.exists() {
         true => file.to_owned(),
         false => beside,

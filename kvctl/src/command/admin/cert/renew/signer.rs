@@ -1,6 +1,5 @@
 //! Signs the successor of one certificate, and stores it in its file or installs it on its node.
 
-use std::fs;
 use std::path::Path;
 
 use kvd_api::protocol::MemberAddress;
@@ -41,7 +40,7 @@ impl Present {
     }
 
     fn in_file(file: &Path) -> Result<Present, String> {
-        let pem = fs::read_to_string(file).map_err(text)?;
+        let pem = raft_net::pem::read_to_string(file).map_err(text)?;
         Present::of(read_certificate(&pem).map_err(text)?)
     }
 
@@ -78,6 +77,10 @@ impl Signer<'_> {
             extras: Extras::default(),
             replaces_keys: false,
         }
+    }
+
+    pub(super) fn for_days(self, days: Option<u32>) -> Self {
+        Signer { days, ..self }
     }
 
     /// A node stays with the authority of its certificate. After an interrupted `retire` that may be

@@ -1,20 +1,16 @@
 //! Checks that the argument of `kvctl cert revoke` can be a client, before any node is told.
 
-use std::fs;
 use std::path::Path;
 
 use kvd_api::names::is_certificate_file_name;
 use kvd_client::client::{CertificateFiles, Client, ClusterStatus};
 use raft_net::pki::CertificateFacts;
-use raft_net::{CertificateDer, Identity};
 
 use crate::command::admin::cert::denials::name_of;
-use crate::command::admin::cert::list::read_facts;
+use crate::command::admin::cert::files::{owner_in, read_facts};
 use crate::command::rights::known::Certificate;
+use crate::command::trust::certificate_of;
 use crate::fault::Fault;
-
-/// A larger file is not a certificate.
-const CERTIFICATE_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Refuses the certificate of this command, because nobody could undo that with it, and the
 /// authorities.
@@ -36,26 +32,17 @@ pub(super) fn check_not_own(who: &str, files: Option<&CertificateFiles>) -> Resu
     }
 }
 
-/// Refuses members and the names of files. Returns whether the client is known: to a node, or from
-/// its file in the working directory. `None` if no node can tell.
+/// Refuses members and the names of files. Returns whether a node has seen the client, or `None` if
+/// no node can tell.
 pub(super) async fn check_is_client(
     who: &str,
-    files: Option<&CertificateFiles>,
+    is_known: bool,
     client: &Client,
     status: &ClusterStatus,
 ) -> Result<Option<bool>, Fault> {
     Members::ask(client, status).await.check(who)?;
     let seen = ask_nodes(who, client, status).await;
-    if seen == Some(true) {
-        return Ok(seen);
-    }
-    let file = format!("{who}.pem");
-    let beside_ca = files.map(|it| it.ca.with_file_name(&file));
-    let mut issued = [Path::new(&file)]
-        .into_iter()
-        .chain(beside_ca.as_deref())
-        .filter_map(client_in);
-    if issued.any(|facts| facts.name == who) {
+    if is_known || seen == Some(true) {
         return Ok(Some(true));
     }
     check_not_a_file(who)?;
@@ -70,12 +57,7 @@ impl Members {
         let mut members = Vec::new();
         for node in &status.nodes {
             // The table never refuses a node, and a node checks what goes into its file.
-            let der = match node.status {
-                Ok(_) => client.certificate(node).await.ok(),
-                Err(_) => None,
-            };
-            let facts = der.and_then(|der| CertificateFacts::of(&CertificateDer::from(&*der)).ok());
-            members.push((name_of(node), facts));
+            members.push((name_of(node), certificate_of(client, node).await.ok()));
         }
         Members(members)
     }
@@ -106,13 +88,18 @@ async fn ask_nodes(who: &str, client: &Client, status: &ClusterStatus) -> Option
 }
 
 fn check_not_a_file(who: &str) -> Result<(), Fault> {
-    let help = match client_in(Path::new(who)) {
+    let help = match owner_in(Path::new(who)).filter(|it| Certificate::of(it).is_some()) {
         // Its owner has named the file after itself.
         Some(facts) if facts.name == who => return Ok(()),
-        Some(CertificateFacts { name, serial, .. }) => format!(
-            "kvctl cert revoke {name}; for only the certificate in this file: kvctl cert revoke \
-             {serial}"
-        ),
+        Some(CertificateFacts { name, serial, .. }) => {
+            let is_word = who
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "-_./".contains(it));
+            let file = if is_word { who } else { "FILE" };
+            format!(
+                "kvctl cert revoke {name} --file {file}; for only its key, give {serial:0>4} in place of the name"
+            )
+        }
         None if is_certificate_file_name(who) => {
             "give the name or the serial number that kvctl cert inspect FILE shows".to_owned()
         }
@@ -120,19 +107,6 @@ fn check_not_a_file(who: &str) -> Result<(), Fault> {
     };
     let what = format!("{who} is the name of a file, not of a client");
     Err(refusal(what, &help))
-}
-
-/// The certificate of a client in a file, if there is such a file.
-fn client_in(file: &Path) -> Option<CertificateFacts> {
-    let found = fs::metadata(file).ok()?;
-    if !found.is_file() || found.len() > CERTIFICATE_FILE_BYTES_MAX {
-        return None;
-    }
-    let facts = read_facts(file).ok()?.into_iter().next()?;
-    match facts.identity.as_ref()? {
-        Identity::Client { .. } | Identity::Admin { .. } => Some(facts),
-        Identity::Node { .. } => None,
-    }
 }
 
 fn stands_for(who: &str, certificate: &CertificateFacts) -> bool {

@@ -1,76 +1,200 @@
 //! Finds the keys that a name or a serial number stands for.
 
-use kvd_api::rights::{Denial, RightsChange};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use kvd_api::rights::{Denial, Issued, RightsChange, RightsTable};
+use kvd_client::client::Greeting;
 use kvd_client::client::{Client, ClusterStatus, NodeError};
 
-use crate::command::admin::cert::denials::newest_table;
-use crate::command::rights::known::Known;
+use crate::cli::RevokeArgs;
+use crate::command::admin::cert::denials::{is_denied, newest_table};
+use crate::command::admin::cert::files::{client_in, is_of, owner_in};
+use crate::command::rights::known::{Certificate, Known};
+use crate::connect::Session;
+use crate::fault::Fault;
 use crate::output::Printer;
 
-/// What the cluster knows about the argument of the command.
+/// What the cluster and the user's files know about the argument of the command.
+#[derive(Default)]
 pub(super) struct Target {
     pub(super) is_known: bool,
-    /// What only single nodes know, and the table needs.
-    pub(super) notes: Vec<RightsChange>,
+    /// The revocation, and what the table must learn for it.
+    pub(super) changes: Vec<RightsChange>,
     /// The key of a serial number, for deny files.
     pub(super) key_entry: Option<String>,
-    /// Why its key is not shut out.
+    /// Why it may still get in.
     pub(super) gap: Option<String>,
+    /// The nodes whose etcd port needs no certificate beyond loopback, with its address.
+    pub(super) open_ports: Vec<(String, String)>,
 }
 
 impl Target {
     pub(super) async fn find(
-        who: &str,
+        args: &RevokeArgs,
         client: &Client,
         status: &ClusterStatus,
-        printer: &Printer,
-    ) -> Target {
-        let table = newest_table(client, status, printer).await;
-        let known = Known::ask(&table, client, status).await;
-        if known.all().any(|it| it.name == who) || table.users.contains_key(who) {
-            return Target {
-                is_known: true,
-                notes: known.notes_of(who, &table),
-                key_entry: None,
-                gap: None,
-            };
+        session: &Session,
+    ) -> Result<Target, Fault> {
+        let (who, cluster) = (&args.who, client.connect().await?);
+        let table = newest_table(client, status, &session.printer).await;
+        let mut known = Known::ask(&table, client, status).await;
+        match &args.file {
+            Some(file) => known.add(client_in(file, who, &cluster)?),
+            None => nearby(who, &cluster, session)
+                .into_iter()
+                .for_each(|it| known.add(it)),
         }
-        let certificate = known.by_serial(who);
-        let is_key = who
-            .strip_prefix("key:")
-            .is_some_and(|id| id.len() == 16 && known.is_number(id));
-        let has_older = known
-            .nodes
-            .iter()
-            .any(|(_, it)| *it == Err(NodeError::Older));
-        let why = match certificate {
-            None if !known.is_number(who) => None,
-            Some(it) if it.denial(&known.denials) == Some(Denial::EarlierCertificates) => None,
-            _ if has_older => Some("a member runs a release that cannot revoke keys"),
-            _ if is_key
-                || certificate
-                    .and_then(|it| it.key)
-                    .or(table.key_of(who))
-                    .is_some() =>
-            {
-                None
-            }
-            _ => Some("the cluster does not know the key"),
+        let is_name = known.all().any(|it| it.name == *who) || table.users.contains_key(who);
+        let mut target = match known.by_serial(who) {
+            _ if !is_name && known.is_number(who) => Target::of_number(who, &known, &table),
+            Some(owner) if !is_name && !args.force => return Err(ambiguous(who, owner)),
+            _ => Target {
+                is_known: is_name,
+                ..Target::of_name(args, &known, &table)
+            },
         };
+        target.find_open_ports(known, &session.printer);
+        Ok(target)
+    }
+
+    fn of_name(args: &RevokeArgs, known: &Known, table: &RightsTable) -> Target {
+        let name = args.who.as_str();
+        let own = || known.all().filter(|it| it.name == name);
+        // A key that the name lost before it was allowed again is not the one that is meant.
+        let is_meant = |it: &Certificate| {
+            it.key.is_some()
+                && (is_denied(&it.serial, table)
+                    || table.denied.contains_key(name)
+                    || it.denial(&known.denials) != Some(Denial::Key))
+        };
+        // Beside an older member a name stays revoked, and so do its keys.
+        let is_whole = args.file.is_some() || own().any(is_meant) || has_older(known);
+        let mut changes = known.notes_of(name, table);
+        if own().next().is_none() && name.chars().all(|it| it.is_ascii_hexdigit()) {
+            changes.extend(denial_as_name(name));
+        } else {
+            changes.push(RightsChange::Deny {
+                who: name.to_owned(),
+            });
+        }
+        let gap = "the present key of this name is not known, so a renewal for that key gets in \
+            once the name is allowed; give its certificate with --file";
+        Target {
+            changes,
+            gap: (!is_whole).then(|| gap.to_owned()),
+            ..Target::default()
+        }
+    }
+
+    fn of_number(who: &str, known: &Known, table: &RightsTable) -> Target {
+        let certificate = known.by_serial(who);
+        let is_key = who.strip_prefix("key:").is_some_and(|id| id.len() == 16);
+        let key = certificate.and_then(|it| it.key).or(table.key_of(who));
+        let why = match certificate {
+            Some(it) if it.denial(&known.denials) == Some(Denial::EarlierCertificates) => None,
+            _ if has_older(known) => Some("a member runs a release that cannot revoke keys"),
+            _ if is_key || key.is_some() => None,
+            _ => Some("the cluster does not know the key, which --file would give"),
+        };
+        let note = certificate.and_then(|it| {
+            if it.collides(table) {
+                it.key_revocation()
+            } else {
+                it.key_note(false)
+            }
+        });
         Target {
             is_known: is_key || certificate.is_some(),
-            notes: certificate
-                .and_then(|it| it.key_note(false))
+            changes: note
                 .into_iter()
+                .chain([RightsChange::Deny {
+                    who: who.to_owned(),
+                }])
                 .collect(),
             key_entry: certificate
                 .and_then(|it| it.key_entry())
-                .filter(|_| !has_older),
+                .filter(|_| !has_older(known)),
             gap: why.map(|why| {
                 format!(
                     "other certificates for the same key stay valid: {why}; revoke the name instead"
                 )
             }),
+            open_ports: Vec::new(),
         }
     }
+
+    /// Loopback is open by default, and only to users of that machine.
+    fn find_open_ports(&mut self, known: Known, printer: &Printer) {
+        let open = known
+            .nodes
+            .into_iter()
+            .filter_map(|(node, it)| Some((node, it.ok()?.open_etcd?)));
+        for (node, address) in open {
+            if address
+                .parse()
+                .is_ok_and(|it: SocketAddr| it.ip().is_loopback())
+            {
+                printer.note(format_args!(
+                    "note: {node} serves local users at {address} without a certificate"
+                ));
+            } else {
+                self.open_ports.push((node, address));
+            }
+        }
+        if !self.open_ports.is_empty() {
+            let why = "it needs no certificate at the etcd port; kvctl auth enable ends that";
+            self.gap =
+                Some(Vec::from_iter(self.gap.as_deref().into_iter().chain([why])).join("; and "));
+        }
+    }
+}
+
+fn has_older(known: &Known) -> bool {
+    known
+        .nodes
+        .iter()
+        .any(|(_, it)| *it == Err(NodeError::Older))
+}
+
+/// The certificates of a client in the places where `cert issue` and CAs put them.
+fn nearby(name: &str, cluster: &Greeting, session: &Session) -> Vec<Certificate> {
+    let beside_ca = session.files().and_then(|it| it.ca.parent());
+    let dirs = [Path::new("")].into_iter().chain(beside_ca);
+    let files = dirs.flat_map(|dir| ["pem", "crt"].map(|it| dir.join(format!("{name}.{it}"))));
+    let own = files
+        .filter_map(|file| owner_in(&file))
+        .filter(|it| it.name == name && is_of(cluster, it));
+    own.filter_map(|it| Certificate::of(&it)).collect()
+}
+
+/// The table takes `db` for a serial number too, unless it has a certificate of that name.
+fn denial_as_name(name: &str) -> [RightsChange; 3] {
+    let serial = || "none".to_owned();
+    let certificate = Issued {
+        name: name.to_owned(),
+        is_admin: false,
+        expires_ms: 0,
+    };
+    [
+        RightsChange::NoteIssued {
+            serial: serial(),
+            certificate,
+        },
+        RightsChange::Deny {
+            who: name.to_owned(),
+        },
+        RightsChange::ForgetIssued { serial: serial() },
+    ]
+}
+
+fn ambiguous(who: &str, owner: &Certificate) -> Fault {
+    Fault::usage(format!(
+        "{who} is no known name, but the serial number of {:?}",
+        owner.name
+    ))
+    .with_known("nothing was changed")
+    .with_help(format!(
+        "write 00{who} for the serial number, or add --force for the name"
+    ))
 }

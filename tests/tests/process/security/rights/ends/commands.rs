@@ -223,7 +223,7 @@ fn admin_socket_revokes_lists_and_allows_any_user() {
         kvd_tests::run_command(command, b"")
     };
     run(&["user", "add", "ann b"]).ok();
-    run(&["cert", "revoke", "ann b"]).ok();
+    run(&["cert", "revoke", "ann b", "--force"]).ok();
     assert_says(
         &run(&["cert", "list", "-o", "plain"]).expect_code(0),
         "ann b\trevoked",
@@ -235,7 +235,11 @@ fn admin_socket_revokes_lists_and_allows_any_user() {
 #[test]
 fn new_key_of_a_revoked_name_is_renewed_without_the_cluster() {
     let site = Site::start();
-    for line in ["cert revoke app", "cert issue app", "cert allow app"] {
+    for line in [
+        "cert revoke app --force",
+        "cert issue app",
+        "cert allow app",
+    ] {
         site.run(line);
     }
     site.assert_served(&site.renewed(&site.copy_of("app"), Validity::days(9)));
@@ -262,7 +266,7 @@ fn clients_of_a_retired_ca_are_neither_administrators_nor_warned_of() {
 fn serial_number_of_a_renewal_frees_no_revoked_key() {
     let site = Site::start();
     let leaked = site.with_proof("app", CERTIFICATE);
-    site.run("cert revoke app");
+    site.run("cert revoke app --force");
     site.run("cert allow app");
     let renewed = site.renewed(&leaked, Validity::days(9));
     assert!(site.ways_in(&leaked).is_empty() && site.ways_in(&renewed).is_empty());

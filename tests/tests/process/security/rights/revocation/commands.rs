@@ -32,7 +32,7 @@ fn revocation_without_a_quorum_stays_in_the_file_until_it_is_repeated() {
     assert!(!ann.is_refused(&cluster, 1));
     eventually("the warning", || is_warned(&cluster));
     // A revoked administrator could have written this entry, so it does not spread by itself.
-    let other = cluster.kvctl_line("cert revoke bob").expect_code(0);
+    let other = cluster.kvctl_line("cert revoke bob --force").expect_code(0);
     assert!(
         other.stderr.contains("ann is only in the deny file of n1"),
         "{other:?}"
@@ -70,7 +70,7 @@ fn nodes_in_a_deny_file_are_not_copied_and_a_serial_number_is_allowed_in_any_spe
     let spelled = format!("00:{}", ann.serial().to_uppercase());
     write_deny_file(&cluster, 0, &format!("n1\nuid-0\n{spelled} # stolen\n"));
     ann.wait_refused(&cluster, 0);
-    let revoked = cluster.kvctl_line("cert revoke bob -o json").json();
+    let revoked = cluster.kvctl_line("cert revoke bob --force -o json").json();
     assert_eq!(revoked["copied"], json!([spelled]), "{revoked}");
     cluster.kvctl(&["cert", "allow", &ann.serial()]).ok();
     assert!(!ann.is_refused(&cluster, 0));

@@ -54,7 +54,7 @@ fn new_member_refuses_from_its_first_moment_until_the_client_is_allowed() {
 fn copy_outlasts_older_tables_until_a_quorum_shows_that_it_is_of_another_line() {
     let mut cluster = Cluster::builder().nodes(2).build();
     let [ann, bob] = ["ann", "bob"].map(|name| Holder::new(&cluster, name));
-    cluster.kvctl_line("cert revoke bob").ok();
+    cluster.kvctl_line("cert revoke bob --force").ok();
     cluster.nodes[0].stop();
     cluster.nodes[1].stop();
     let file = cluster.nodes[0].data_dir().join("revoked");
@@ -74,7 +74,7 @@ fn copy_that_is_damaged_or_cannot_be_written_stops_neither_node_nor_revocation()
     let ann = Holder::new(&cluster, "ann");
     let (data, node) = (cluster.nodes[0].data_dir(), &cluster.nodes[0]);
     fs::create_dir(data.join("revoked.tmp")).unwrap();
-    cluster.kvctl_line("cert revoke ann").ok();
+    cluster.kvctl_line("cert revoke ann --force").ok();
     node.wait_logged("copy of the revoked clients not written");
     assert!(ann.is_refused(&cluster, 0));
     fs::remove_dir(data.join("revoked.tmp")).unwrap();

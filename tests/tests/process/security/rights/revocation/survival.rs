@@ -17,7 +17,7 @@ fn set_up(cluster: &Cluster) -> Holder {
         "user add app",
         "user grant app shop",
         "auth enable",
-        "cert revoke ann",
+        "cert revoke ann --force",
         &format!("cert revoke {}", numbered.serial()),
     ] {
         cluster.kvctl_line(line).ok();

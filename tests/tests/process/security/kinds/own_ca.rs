@@ -1,0 +1,108 @@
+//! Certificates as the CA of a company makes them.
+
+use kvd_tests::eventually;
+
+use super::OWN_CA;
+use super::company::{Ca, in_days};
+use super::site::{ALL_WAYS, NO_WAY, Site, assert_has};
+
+#[test]
+fn hint_names_the_client_that_the_nodes_see() {
+    let site = Site::start(OWN_CA);
+    site.issue("pay");
+    let hint = site.fails(2, "cp pay.pem leaked.crt; kvctl cert revoke leaked.crt");
+    site.ok(hint[hint.find("kvctl cert").unwrap()..]
+        .split(';')
+        .next()
+        .unwrap());
+    assert_eq!(site.ways_in("pay"), NO_WAY);
+    assert_has(&site.ok("kvctl cert inspect pay.pem"), "pay\tclient\t");
+    site.fails(
+        1,
+        "cp pay.pem pay.example.com.pem; kvctl cert revoke pay.example.com",
+    );
+    for line in [
+        "issue app --ca-key ops.key",
+        "renew --file pay.pem --new-key",
+        "retire",
+    ] {
+        assert_has(&site.fails(2, &format!("kvctl cert {line}")), "your own CA");
+    }
+}
+
+#[test]
+fn keys_in_files_are_revoked_although_their_serial_numbers_repeat() {
+    let site = Site::start(OWN_CA);
+    for name in ["web", "job"] {
+        site.issuer.next_serial.set(0x7000);
+        site.issue(name);
+        site.ok(&format!(
+            "kvctl cert revoke {name}; kvctl cert allow {name}"
+        ));
+        site.renew_later(name);
+        assert_eq!(site.ways_in(name), NO_WAY);
+    }
+}
+
+#[test]
+fn name_is_not_taken_for_a_serial_number() {
+    let site = Site::start(OWN_CA);
+    site.issuer.next_serial.set(0xdb);
+    site.issue("app");
+    site.fails(1, "kvctl cert revoke db");
+    assert_eq!(site.ways_in("app"), ALL_WAYS);
+    site.fails(2, "kvctl cert revoke db");
+    site.ok("kvctl cert revoke 00db");
+    assert_eq!(site.ways_in("app"), NO_WAY);
+}
+
+#[test]
+fn certificate_ends_with_its_intermediate() {
+    let site = Site::start(OWN_CA);
+    site.assert_connections_end("boss", |end| {
+        Ca::new("short", Some(&site.root), end).issue(&site, "boss", Some("admin/boss"));
+    });
+    assert!(!site.ok("kvctl auth admins").contains("boss"));
+
+    let end = in_days(20);
+    Ca::new("short", Some(&site.root), end).issue(&site, "tls", Some("node"));
+    let end = humantime::format_rfc3339_seconds(end);
+    assert_has(
+        &site.ok("mv tls.pem tls.crt; kvctl cert inspect tls.crt"),
+        &format!("node\t{end}"),
+    );
+    eventually("the node to report its end", || {
+        site.ok("kvctl cert list")
+            .contains(&format!("n1\tnode\t{end}"))
+    });
+}
+
+#[test]
+fn key_is_never_printed() {
+    let site = Site::not_started(OWN_CA);
+    let key = site.read("tls.key");
+    let part = &key.lines().nth(2).unwrap()[..12];
+    let numbers = format!("{:?}", part.as_bytes()).replace(['[', ']'], "");
+    site.write("flat", key.replace('\n', " "));
+    site.write("escaped", key.replace('\n', "\\n"));
+    for (line, cause) in [
+        ("kvctl get k --key flat", "newlines"),
+        ("kvctl cert inspect escaped", "newlines"),
+        ("kvctl init x n1=h:1 --no-context --ca-key flat", "newlines"),
+        ("kvd run --etcd-cert tls.crt --etcd-key escaped", "newlines"),
+        ("KVCTL_KEY=$(cat tls.key) kvctl get k", "name of its file"),
+        ("kvctl get k --key \"$(cat tls.key)\"", "error"),
+        (
+            "KVD_ETCD_KEY=$(cat tls.key) kvd run --etcd-cert tls.crt",
+            "name of a file",
+        ),
+        ("cp flat tls.key; kvd run", "newlines"),
+    ] {
+        let told = site.run(&format!("{line} 2>&1")).text();
+        assert!(
+            !told.contains(part) && !told.contains(&numbers),
+            "{line}: {told}"
+        );
+        assert_has(&told, cause);
+    }
+}
