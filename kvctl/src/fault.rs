@@ -54,14 +54,10 @@ struct Facts {
 pub(crate) const KEY_AS_NAME: &str =
     "a private key stands where it cannot be used; an option needs the name of its file";
 
-pub(crate) fn has_private_key(message: &str) -> bool {
-    message.contains("PRIVATE KEY-----")
-}
-
 impl Fault {
     pub(crate) fn new(code: ExitCode, what: impl fmt::Display) -> Fault {
         let mut what = what.to_string();
-        if has_private_key(&what) {
+        if raft_net::pem::may_have_key(&what) {
             KEY_AS_NAME.clone_into(&mut what);
         }
         Fault {

@@ -34,7 +34,7 @@ fn main() -> std::process::ExitCode {
     complete::answer_shell();
     let cli = match arguments::parse(std::env::args_os(), warn) {
         Ok(cli) => cli,
-        Err(error) if fault::has_private_key(&error.to_string()) => end_without_command(
+        Err(error) if raft_net::pem::may_have_key(&error.to_string()) => end_without_command(
             &clap::Error::raw(error.kind(), format!("{}\n", fault::KEY_AS_NAME)),
         ),
         Err(error) => end_without_command(&error),

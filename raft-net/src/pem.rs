@@ -15,6 +15,9 @@ use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyD
 
 use self::sections::checked_sections;
 
+/// How a PEM file begins in a Secret of Kubernetes.
+const BEGIN_IN_BASE64: &str = "LS0tLS1CRUdJTi";
+
 /// Why a file is refused. No variant has room for a part of the file, which may be a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -160,6 +163,13 @@ pub fn read_to_string(file: impl AsRef<Path>) -> io::Result<String> {
     let text = text(&fs::read(file)?);
     checked_sections(&text).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     Ok(text)
+}
+
+/// Whether a text may have a private key, and so must not be printed. People give keys in place of
+/// the names of their files.
+#[must_use]
+pub fn may_have_key(text: &str) -> bool {
+    text.contains("PRIVATE KEY-----") || text.contains(BEGIN_IN_BASE64)
 }
 
 /// One block in PEM.

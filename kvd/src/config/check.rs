@@ -210,10 +210,10 @@ impl Reader<'_> {
             self.wrong(path, "is empty");
             return None;
         }
-        if is_key_or_secret(path, &text) {
+        if raft_net::pem::may_have_key(&text) {
             self.problems.push(Problem {
                 title: format!("{path} cannot be used"),
-                label: "it has a key or a secret in place of the name of a file".to_owned(),
+                label: "it has a key in place of the name of a file".to_owned(),
                 // Another origin would show the value.
                 origin: Origin::Default,
                 help: None,
@@ -649,14 +649,4 @@ impl Reader<'_> {
             Some(format!("set it to at most \"{}\"", format_bytes(most))),
         );
     }
-}
-
-/// Whether a setting has the content of its file. Later errors would print that as a name.
-fn is_key_or_secret(setting: &str, text: &str) -> bool {
-    let is_random = text.len() >= 32
-        && text
-            .trim()
-            .chars()
-            .all(|it| it.is_ascii_alphanumeric() || "+=".contains(it));
-    text.contains("PRIVATE KEY-----") || setting == "cluster.secret_file" && is_random
 }

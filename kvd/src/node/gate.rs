@@ -124,6 +124,7 @@ impl Gate {
             match gate.enter(Proof::Certificate(chain)) {
                 Ok(visitor) => Verdict::ValidFor(visitor.time_to_recheck()),
                 Err(Invalid::Revoked(_)) => Verdict::Denied,
+                Err(_) if gate.foreign.borrow().has_revoked(chain) => Verdict::Denied,
                 Err(invalid) => Verdict::Ended(invalid.to_string()),
             }
         });

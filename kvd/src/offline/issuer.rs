@@ -112,6 +112,10 @@ impl Issuer {
             reason,
         };
         let issued = match &self.trust {
+            Trust::Secret(_) if self.lacks_secret() => Err(CredentialError::Malformed {
+                what: "cluster.secret_file",
+                reason: "it names no file that this user can see".to_owned(),
+            }),
             Trust::Secret(file) => {
                 let secret = SharedSecret::load(file, self.access, self.node.cluster())?;
                 if matches!(taken, Placeholders::Only(trusted) if secret.has_placeholder(trusted)) {
@@ -161,6 +165,16 @@ impl Issuer {
                 "check cluster.name; the guide to an own CA says what the certificates need"
             }
         };
-        Failure::from(error).in_file(self.path()).with_help(help)
+        let failure = Failure::from(error).with_help(help);
+        if self.lacks_secret() {
+            failure
+        } else {
+            failure.in_file(self.path())
+        }
+    }
+
+    /// The setting is not printed then, because it may have the secret in place of a name.
+    fn lacks_secret(&self) -> bool {
+        matches!(&self.trust, Trust::Secret(file) if !file.exists())
     }
 }

@@ -74,17 +74,22 @@ fn check_gap(gap: &str) -> Result<(), PemError> {
     if gap.contains([INTEGER, OID].map(char::from)) {
         return Err(PemError::Binary);
     }
-    let mut lines = gap.split(NEWLINES);
-    if lines.clone().any(|line| {
-        line.split_once(BEGIN)
-            .is_some_and(|(_, rest)| rest.contains(END))
-    }) {
-        return Err(PemError::LostNewlines);
-    }
-    if lines.any(|line| !is_comment(line) && is_part_of_a_block(line)) {
-        return Err(PemError::Cut);
+    for line in gap.split(NEWLINES) {
+        // A comment that has lost its newline swallows the block behind it.
+        if line.contains(BEGIN) && line.contains(END) && base64_in(line).next().is_some() {
+            return Err(PemError::LostNewlines);
+        }
+        if !is_comment(line) && is_part_of_a_block(line) {
+            return Err(PemError::Cut);
+        }
     }
     Ok(())
+}
+
+/// The runs of base64 that are about as long as a line of a block.
+fn base64_in(line: &str) -> impl Iterator<Item = &str> {
+    let runs = line.split(|it: char| !it.is_ascii_alphanumeric() && !"+/".contains(it));
+    runs.filter(|run| run.len() >= 60)
 }
 
 fn is_comment(line: &str) -> bool {
@@ -94,9 +99,10 @@ fn is_comment(line: &str) -> bool {
 /// Word processors replace the dashes, so the first line of base64 counts too: that of a long value
 /// in DER, or of a whole PEM file.
 fn is_part_of_a_block(line: &str) -> bool {
-    let is_base64 =
-        |word: &str| word.len() >= 60 && (word.starts_with("MI") || word.starts_with("LS0t"));
-    line.contains("--BEGIN") || line.contains("--END") || line.split_whitespace().any(is_base64)
+    let has_any = |words: &[&str]| words.iter().any(|it| line.contains(it));
+    has_any(&["--BEGIN", "--END"]) && has_any(&["CERTIFICATE-", "KEY-", "CRL-"])
+        || base64_in(line)
+            .any(|run| run.starts_with("MI") || run.starts_with(super::BEGIN_IN_BASE64))
 }
 
 /// The certificates or keys of a PEM text. Each block has the comments before it, and ends with a

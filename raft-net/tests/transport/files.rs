@@ -117,7 +117,7 @@ fn damaged(block: &Block, rng: &mut StdRng) -> Vec<u8> {
     match rng.random_range(0..6) {
         0 => der.clone(),
         1 => der[..rng.random_range(16..der.len())].to_vec(),
-        2 => saved(&pem[..rng.random_range(11..pem.len())], rng),
+        2 => saved(&pem[..rng.random_range(30..pem.len())], rng),
         3 => saved(&pem[rng.random_range(0..pem.len() - 30)..], rng),
         _ => saved(&ACCIDENTS.choose(rng).unwrap()(pem), rng),
     }
@@ -212,6 +212,9 @@ fn file_gives_all_its_blocks_or_is_refused() {
 fn block_in_comments_does_not_count() {
     let blocks = blocks();
     let comments = String::from_iter(blocks[1].pem.lines().flat_map(|line| ["# ", line, "\n"]));
+    let comments = comments
+        + "# paste between -----BEGIN CERTIFICATE----- and -----END CERTIFICATE-----\n\
+           -----BEGIN COMPANY ROOTS-----\n";
     let found = read(Kind::Certificate, (comments + &blocks[2].pem).as_bytes());
     assert_eq!(found.unwrap(), [blocks[2].der.clone()]);
 }

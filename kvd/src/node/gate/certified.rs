@@ -72,6 +72,7 @@ impl Gate {
         let facts = facts.map_err(|error| error.to_string())?;
         // The issuer decides: a foreign authority can write any identity into a certificate.
         let user = if is_foreign {
+            self.check_foreign(chain, &facts)?;
             foreign_user(&facts.common_name)?
         } else {
             self.own_user(&chain[0])?
@@ -88,6 +89,30 @@ impl Gate {
         });
         self.seen.lock().add(&chain[0], &visitor);
         Ok(visitor)
+    }
+
+    /// Refuses the common name of a certificate whose URI would count. Its owner could otherwise
+    /// become another user by leaving out an intermediate CA that `etcd.client_ca` has.
+    fn check_foreign(
+        &self,
+        chain: &[CertificateDer<'static>],
+        facts: &CertificateFacts,
+    ) -> Result<(), String> {
+        if facts.uri.is_none() {
+            return Ok(());
+        }
+        let credentials = self.endpoint.credentials();
+        let own = CertificateFacts::of(credentials.certificate()).map_err(|it| it.to_string())?;
+        let names_cluster =
+            own.cluster_name().is_some() && own.cluster_name() == facts.cluster_name();
+        if names_cluster
+            || credentials.has_issued(&[chain, self.foreign.borrow().authorities()].concat())
+        {
+            return Err(
+                "it has a URI name of kvd, so its chain must lead to the cluster's CA".into(),
+            );
+        }
+        Ok(())
     }
 
     fn own_user(&self, certificate: &CertificateDer<'_>) -> Result<Principal, String> {

@@ -11,7 +11,7 @@ use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeRepo
 use serde_json::Value;
 
 use super::denials::{NoTable, is_denied, name_of, newest_table, read_files, read_table};
-use super::files::client_in;
+use super::files::clients_in;
 use crate::cli::{AllowArgs, Global};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
@@ -53,7 +53,14 @@ pub(super) async fn run(
         session.printer.note(format_args!("warning: {warning}"));
     }
     Ok(Answer {
-        view: Some(Box::new(Allowed(allowed))),
+        view: Some(Box::new(Allowed(
+            allowed,
+            if args.file.is_some() {
+                "the name"
+            } else {
+                "it"
+            },
+        ))),
         code: match is_whole {
             true => ExitCode::Done,
             false => ExitCode::No,
@@ -99,7 +106,7 @@ async fn allow(
     );
     let table = present_table(client, &status, &mut allowed).await?;
     let successor = match &args.file {
-        Some(file) => Some(successor_in(file, &args.who, client, table.as_ref()).await?),
+        Some(file) => Some(successor_in(file, &args.who, client, &known, table.as_ref()).await?),
         None => None,
     };
     let in_files = read_files(client, &status).await.contains_key(&args.who);
@@ -150,15 +157,27 @@ async fn successor_in(
     file: &Path,
     name: &str,
     client: &Client,
+    known: &Known,
     table: Option<&RightsTable>,
 ) -> Result<Certificate, Fault> {
-    let new = client_in(file, name, &client.connect().await?)?;
+    let mut all = clients_in(file, name, &client.connect().await?)?;
+    let new = all.swap_remove(0);
+    let denial = new.denial(&known.denials);
+    let own = || known.all().filter(|it| it.name == name);
+    let is_refused = own().any(|it| it.serial == new.serial && it.is_refused == Some(true));
+    let has_lost_a_key = own().any(|it| it.denial(&known.denials) == Some(Denial::Key));
     let why = match table {
+        _ if !all.is_empty() => "it has several certificates of this name",
+        _ if is_refused => "the nodes refuse it for its end, its CA or a revocation list",
         _ if new.name != name => "--file goes with the name, not with the serial number",
         _ if new.ends_within(Duration::ZERO) => "it has expired",
         None => "the cluster has no quorum, or a member runs an older release",
         Some(table) if new.denial(&Denials::of(table.denial_entries())) == Some(Denial::Key) => {
             "it is revoked; have a certificate issued for a new key"
+        }
+        Some(_) if denial == Some(Denial::EarlierCertificates) && !has_lost_a_key => {
+            "no key of this name is revoked, so this may be the leaked one; give the old \
+             certificate to kvctl cert revoke --file first"
         }
         Some(table) if new.collides(table) => "another certificate has its serial number",
         Some(_) => return Ok(new),
@@ -325,7 +344,8 @@ fn warnings(allowed: &Allowance, is_whole: bool) -> Vec<String> {
     warnings
 }
 
-struct Allowed(Allowance);
+/// The result, and what the nodes have confirmed. They judge a file only when its owner connects.
+struct Allowed(Allowance, &'static str);
 
 impl Allowed {
     fn word(&self, node: &NodeAllowance) -> String {
@@ -338,8 +358,8 @@ impl Allowed {
             None if self.0.still_refused => {
                 "still refuses it, for its name, its key or its CA".to_owned()
             }
-            None if self.0.dry_run => "would allow it".to_owned(),
-            None => "allows it".to_owned(),
+            None if self.0.dry_run => format!("would allow {}", self.1),
+            None => format!("allows {}", self.1),
         }
     }
 }

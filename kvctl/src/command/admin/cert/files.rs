@@ -26,32 +26,44 @@ pub(super) fn read_owner(file: &Path) -> Result<CertificateFacts, Fault> {
     Ok(read_facts(file)?.swap_remove(0))
 }
 
-/// The owner in a file that may be anything, or be missing.
+/// The certificates in a file that may be anything, or be missing.
+pub(super) fn all_in(file: &Path) -> Vec<CertificateFacts> {
+    let fits =
+        fs::metadata(file).is_ok_and(|it| it.is_file() && it.len() <= CERTIFICATE_FILE_BYTES_MAX);
+    fits.then(|| read_facts(file).ok())
+        .flatten()
+        .unwrap_or_default()
+}
+
 pub(super) fn owner_in(file: &Path) -> Option<CertificateFacts> {
-    let found = fs::metadata(file).ok()?;
-    (found.is_file() && found.len() <= CERTIFICATE_FILE_BYTES_MAX).then(|| read_owner(file).ok())?
+    all_in(file).into_iter().next()
 }
 
 pub(super) fn is_of(cluster: &Greeting, facts: &CertificateFacts) -> bool {
     facts.belongs_to(ClusterId(cluster.cluster), &cluster.cluster_name)
 }
 
-/// The client in the file of `--file`, which must have `who` as its name or serial number.
-pub(super) fn client_in(file: &Path, who: &str, cluster: &Greeting) -> Result<Certificate, Fault> {
-    let facts = read_owner(file)?;
-    let client = match &facts.uri {
-        Some(_) => Certificate::of(&facts).filter(|_| is_of(cluster, &facts)),
+/// The certificates in the file of `--file` that have `who` as their name or serial number. There is
+/// at least one.
+pub(super) fn clients_in(
+    file: &Path,
+    who: &str,
+    cluster: &Greeting,
+) -> Result<Vec<Certificate>, Fault> {
+    let all = read_facts(file)?;
+    let client = |facts: &CertificateFacts| match &facts.uri {
+        Some(_) => Certificate::of(facts).filter(|_| is_of(cluster, facts)),
+        None if facts.is_authority && all.len() > 1 => None,
         // Only `etcd.client_ca` lets such a certificate in.
-        None => Certificate::with_role(&facts, facts.name == ROOT),
+        None => Certificate::with_role(facts, facts.name == ROOT),
     };
-    client
-        .filter(|it| it.name == who || facts.has_serial(who))
-        .ok_or_else(|| {
-            let (file, owner) = (file.display(), facts.uri.as_ref().unwrap_or(&facts.name));
-            Fault::usage(format!(
-                "{file} is the certificate of {owner:?}, not of the client {who:?} of cluster {}",
-                cluster.cluster_name
-            ))
-            .with_known("nothing was changed")
-        })
+    let meant = all.iter().filter(|it| it.name == who || it.has_serial(who));
+    let clients = Vec::from_iter(meant.filter_map(client));
+    if clients.is_empty() {
+        let (file, cluster) = (file.display(), &cluster.cluster_name);
+        let owner = all[0].uri.as_ref().unwrap_or(&all[0].name);
+        let what = format!("{file} is for {owner:?}, not for the client {who:?} of {cluster}");
+        return Err(Fault::usage(what).with_known("nothing was changed"));
+    }
+    Ok(clients)
 }

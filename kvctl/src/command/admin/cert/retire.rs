@@ -147,7 +147,7 @@ fn check_etcd_ports(
         None => Ok(()),
         Some((trusted, nodes)) => Err(Fault::no(format!(
             "etcd.client_ca of {} has {trusted}, so the etcd port would still serve the old certificates", nodes.join(", ")))
-            .with_help("remove it from that file, and run the command again; the cluster's own CA is trusted without it")),
+            .with_help("replace it there by the last certificate of your ca.pem, and run the command again")),
     }
 }
 

@@ -47,7 +47,7 @@ const ONLY_LONG: &[&str] = &[
     "check net",
     "cert renew --authority",
     "cert retire",
-    "cert revoke robot --dry-run",
+    "cert revoke robot --force --dry-run",
     "cert allow",
 ];
 

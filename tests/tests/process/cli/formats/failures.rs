@@ -269,7 +269,7 @@ fn the_output_about_a_cluster_that_is_not_well_fits_the_schema() {
         "why leader",
         "timeline",
         "cert list",
-        "cert revoke robot --dry-run",
+        "cert revoke robot --force --dry-run",
         "member list",
         "debug -",
     ] {

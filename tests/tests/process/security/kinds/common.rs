@@ -83,7 +83,7 @@ pub(super) fn admins_are_listed_after_a_restart(mut site: Site) {
     assert_has(&listed, "certificate\tboss\t");
     assert_has(&listed, &format!("authority\t{}\t", site.row.signer));
     assert_has(&site.ok("kvctl cert list"), "n1\tnode\t");
-    site.ok("rm boss.*; kvctl cert revoke boss");
+    site.ok("kvctl cert revoke boss");
     assert!(!site.ok("kvctl auth admins").contains("boss"));
 }
 

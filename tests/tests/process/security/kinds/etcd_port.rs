@@ -79,6 +79,13 @@ fn root_of_the_cluster_gives_users_by_common_name_too() {
         assert_eq!(site.ways_in("odd"), NO_WAY);
     }
 
+    site.issuer.issue(&site, "bare", Some("client/bare"));
+    site.write(
+        "bare.pem",
+        site.read("bare.pem").replace(&site.issuer.pem, ""),
+    );
+    assert_eq!(site.ways_in("bare"), NO_WAY);
+
     let serial = site.issuer.issue(&site, "app", Some("client/app"));
     assert_eq!(site.ways_in("app"), ALL_WAYS);
     load_lists(&site, &site.issuer.list(&[serial], in_days(9)));

@@ -45,6 +45,35 @@ fn keys_in_files_are_revoked_although_their_serial_numbers_repeat() {
 }
 
 #[test]
+fn every_key_in_a_file_is_revoked() {
+    let site = Site::start(OWN_CA);
+    for _ in 0..2 {
+        site.issue("app");
+        site.ok("cat app.pem >>both");
+    }
+    site.ok("kvctl cert revoke app --file both; kvctl cert allow app");
+    site.renew_later("app");
+    assert_eq!(site.ways_in("app"), NO_WAY);
+}
+
+#[test]
+fn key_that_the_ca_may_have_replaced_does_not_count_as_known() {
+    let site = Site::start(OWN_CA);
+    site.issue("app");
+    site.ok("kvctl cert allow app --file app.pem; rm app.*");
+    site.fails(1, "kvctl cert revoke app");
+}
+
+#[test]
+fn certificate_that_may_be_the_leaked_one_is_not_allowed() {
+    let site = Site::start(OWN_CA);
+    site.issuer.issue(&site, "leaked", Some("client/app"));
+    site.ok("kvctl cert revoke app --force");
+    site.fails(1, "kvctl cert allow app --file leaked.pem");
+    assert_eq!(site.ways_in("leaked"), NO_WAY);
+}
+
+#[test]
 fn name_is_not_taken_for_a_serial_number() {
     let site = Site::start(OWN_CA);
     site.issuer.next_serial.set(0xdb);
@@ -95,6 +124,10 @@ fn key_is_never_printed() {
         (
             "KVD_ETCD_KEY=$(cat tls.key) kvd run --etcd-cert tls.crt",
             "name of a file",
+        ),
+        (
+            "kvctl get k --key $(base64 -w0 tls.key)",
+            "name of its file",
         ),
         ("cp flat tls.key; kvd run", "newlines"),
     ] {

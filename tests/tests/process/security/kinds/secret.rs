@@ -27,7 +27,7 @@ fn placeholder_founds_no_cluster() {
     }
     assert!(
         !site
-            .fails(78, &format!("kvd run --cluster-secret-file {good}"))
+            .fails(78, &format!("kvd run --cluster-secret-file {good}/="))
             .contains(&good[..12])
     );
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use kvd_api::protocol::{Consistency, MemberAddress};
 use kvd_api::rights::Denials;
 use kvd_client::bootstrap::Extras;
-use raft_net::Identity;
+use raft_net::{Access, Identity};
 
 use super::report::{Owner, Renewed};
 use super::{Signer, answer};
@@ -65,6 +65,14 @@ pub(in crate::command::admin::cert) async fn run(
             .filter_map(|(file, old)| Renewal::in_file(file, old)),
     );
     let printer = Printer::new(global);
+    let new_keys = args
+        .file
+        .iter()
+        .filter(|_| args.new_key)
+        .map(|it| key_file_of(it));
+    for warning in new_keys.filter_map(|it| Access::Owner.warning(&it)) {
+        printer.note(format_args!("warning: {warning}"));
+    }
     match announce::renewals(&renewals, args.new_key, global, session()).await {
         Err(fault) if args.new_key => return Err(old_keys_stay(&fault, &all, &renewals)),
         Err(fault) => announce::note_untold(&fault, &printer),

@@ -9,8 +9,9 @@ use kvd_client::client::{Client, ClusterStatus, NodeError};
 
 use crate::cli::RevokeArgs;
 use crate::command::admin::cert::denials::{is_denied, newest_table};
-use crate::command::admin::cert::files::{client_in, is_of, owner_in};
+use crate::command::admin::cert::files::{all_in, clients_in, is_of};
 use crate::command::rights::known::{Certificate, Known};
+use crate::command::trust::certificate_of;
 use crate::connect::Session;
 use crate::fault::Fault;
 use crate::output::Printer;
@@ -39,26 +40,42 @@ impl Target {
         let (who, cluster) = (&args.who, client.connect().await?);
         let table = newest_table(client, status, &session.printer).await;
         let mut known = Known::ask(&table, client, status).await;
-        match &args.file {
-            Some(file) => known.add(client_in(file, who, &cluster)?),
-            None => nearby(who, &cluster, session)
-                .into_iter()
-                .for_each(|it| known.add(it)),
-        }
+        let in_files = match &args.file {
+            Some(file) => clients_in(file, who, &cluster)?,
+            None => nearby(who, &cluster, session),
+        };
+        in_files.into_iter().for_each(|it| known.add(it));
         let is_name = known.all().any(|it| it.name == *who) || table.users.contains_key(who);
         let mut target = match known.by_serial(who) {
             _ if !is_name && known.is_number(who) => Target::of_number(who, &known, &table),
             Some(owner) if !is_name && !args.force => return Err(ambiguous(who, owner)),
             _ => Target {
                 is_known: is_name,
-                ..Target::of_name(args, &known, &table)
+                ..Target::of_name(
+                    args,
+                    &known,
+                    &table,
+                    has_other_ca(&known, client, status).await,
+                )
             },
         };
+        let with_keys = known.all().filter(|it| it.name == *who && it.key.is_some());
+        let serials = Vec::from_iter(with_keys.map(|it| it.serial.as_str())).join(", ");
+        if !serials.is_empty() {
+            session.printer.note(format_args!(
+                "note: the keys of these serial numbers are known: {serials}"
+            ));
+        }
         target.find_open_ports(known, &session.printer);
         Ok(target)
     }
 
-    fn of_name(args: &RevokeArgs, known: &Known, table: &RightsTable) -> Target {
+    fn of_name(
+        args: &RevokeArgs,
+        known: &Known,
+        table: &RightsTable,
+        has_other_ca: bool,
+    ) -> Target {
         let name = args.who.as_str();
         let own = || known.all().filter(|it| it.name == name);
         // A key that the name lost before it was allowed again is not the one that is meant.
@@ -68,8 +85,12 @@ impl Target {
                     || table.denied.contains_key(name)
                     || it.denial(&known.denials) != Some(Denial::Key))
         };
+        // Another CA may have replaced a key that only the table knows.
+        let is_current =
+            |it: &&Certificate| !has_other_ca || it.is_in_file || it.last_seen_ms.is_some();
         // Beside an older member a name stays revoked, and so do its keys.
-        let is_whole = args.file.is_some() || own().any(is_meant) || has_older(known);
+        let is_whole =
+            args.file.is_some() || own().filter(is_current).any(is_meant) || has_older(known);
         let mut changes = known.notes_of(name, table);
         if own().next().is_none() && name.chars().all(|it| it.is_ascii_hexdigit()) {
             changes.extend(denial_as_name(name));
@@ -150,6 +171,17 @@ impl Target {
     }
 }
 
+/// Whether clients may have certificates of which the cluster is not told.
+async fn has_other_ca(known: &Known, client: &Client, status: &ClusterStatus) -> bool {
+    let mut callers = known.nodes.iter().flat_map(|(_, it)| it);
+    for node in &status.nodes {
+        if let Ok(own) = certificate_of(client, node).await {
+            return own.cluster_name().is_some() || callers.any(|it| it.client_ca.is_some());
+        }
+    }
+    true
+}
+
 fn has_older(known: &Known) -> bool {
     known
         .nodes
@@ -163,7 +195,7 @@ fn nearby(name: &str, cluster: &Greeting, session: &Session) -> Vec<Certificate>
     let dirs = [Path::new("")].into_iter().chain(beside_ca);
     let files = dirs.flat_map(|dir| ["pem", "crt"].map(|it| dir.join(format!("{name}.{it}"))));
     let own = files
-        .filter_map(|file| owner_in(&file))
+        .flat_map(|file| all_in(&file))
         .filter(|it| it.name == name && is_of(cluster, it));
     own.filter_map(|it| Certificate::of(&it)).collect()
 }
