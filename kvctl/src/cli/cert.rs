@@ -71,7 +71,7 @@ pub(crate) struct IssueArgs {
 /// `cert revoke`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A name refuses all certificates with this name, a serial number those for one key. The command ends with code 1 if it knows no key. The revocation is replicated, so it also holds on nodes that are away or join later. Without a quorum it goes into the deny file of each node that answers."
+    after_help = "A name refuses all certificates with this name, a serial number those for one key. The command ends with code 1 if it may not know the key; a client of your own CA needs --file. The revocation is replicated, so it also holds on nodes that are away or join later. Without a quorum it goes into the deny file of each node that answers."
 )]
 pub(crate) struct RevokeArgs {
     /// Name of the person or program, or the serial number of a certificate.

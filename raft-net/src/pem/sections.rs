@@ -101,6 +101,9 @@ fn is_comment(line: &str) -> bool {
 fn is_part_of_a_block(line: &str) -> bool {
     let has_any = |words: &[&str]| words.iter().any(|it| line.contains(it));
     has_any(&["--BEGIN", "--END"]) && has_any(&["CERTIFICATE-", "KEY-", "CRL-"])
+        || line
+            .split_once(BEGIN)
+            .is_some_and(|(_, rest)| !rest.contains(DASHES))
         || base64_in(line)
             .any(|run| run.starts_with("MI") || run.starts_with(super::BEGIN_IN_BASE64))
 }

@@ -209,6 +209,19 @@ fn file_gives_all_its_blocks_or_is_refused() {
 }
 
 #[test]
+fn file_that_ends_within_a_block_is_refused() {
+    let list = blocks().remove(5).pem;
+    for cut in "-----BEGIN ".len()..list.trim_end().len() {
+        let file = [&list, &list[..cut]].concat();
+        assert_eq!(
+            read(Kind::List, file.as_bytes()),
+            Err(PemError::Cut),
+            "{cut}"
+        );
+    }
+}
+
+#[test]
 fn block_in_comments_does_not_count() {
     let blocks = blocks();
     let comments = String::from_iter(blocks[1].pem.lines().flat_map(|line| ["# ", line, "\n"]));

@@ -71,7 +71,7 @@ fn certificates_on_a_read_only_mount_are_renewed_without_a_failed_write() {
                 .run(1, "grep -h 'replace the member' n?.log | grep n2")
                 .ok();
 
-            cluster.run(1, "kvctl cert revoke ops --yes").ok();
+            cluster.run(1, "kvctl cert revoke ops --file ops.crt").ok();
             cluster.run(1, &format!("{kvctl} get k")).expect_code(6);
 
             // A certificate of another cluster would let the clients of that one in.

@@ -79,7 +79,8 @@ async fn remove(editor: &Editor<'_>, name: &str, dry_run: bool) -> Result<Answer
     let has_password = find(&editor.table, name)?.password.is_some();
     let user = format!("user {}", named(name));
     if editor.table.guard.is_some() {
-        editor.printer.note("note: this revokes every certificate with that name for good, except the key in use here");
+        editor.printer.note("note: this revokes the present certificates of that name for good, except the key in use \
+             here. Another CA can still renew an unknown key: kvctl cert revoke --file stops that");
     }
     if dry_run {
         return Ok(editor.would_change(format!("{user} would be removed"), Subject::User(name)));

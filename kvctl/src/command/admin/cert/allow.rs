@@ -167,7 +167,7 @@ async fn successor_in(
     let is_refused = own().any(|it| it.serial == new.serial && it.is_refused == Some(true));
     let has_lost_a_key = own().any(|it| it.denial(&known.denials) == Some(Denial::Key));
     let why = match table {
-        _ if !all.is_empty() => "it has several certificates of this name",
+        _ if all.iter().any(|it| it.key != new.key) => "it has several certificates of this name",
         _ if is_refused => "the nodes refuse it for its end, its CA or a revocation list",
         _ if new.name != name => "--file goes with the name, not with the serial number",
         _ if new.ends_within(Duration::ZERO) => "it has expired",
@@ -179,6 +179,9 @@ async fn successor_in(
             "no key of this name is revoked, so this may be the leaked one; give the old \
              certificate to kvctl cert revoke --file first"
         }
+        Some(table) if denial == Some(Denial::EarlierCertificates) && is_older(&new, table) => {
+            "it begins over two hours before the revocation, so it may be the leaked one"
+        }
         Some(table) if new.collides(table) => "another certificate has its serial number",
         Some(_) => return Ok(new),
     };
@@ -186,6 +189,18 @@ async fn successor_in(
         Fault::no(format!("{} cannot be allowed: {why}", file.display()))
             .with_known("nothing was changed"),
     )
+}
+
+/// Whether a certificate begins longer before the revocation of its name than CAs backdate.
+fn is_older(certificate: &Certificate, table: &RightsTable) -> bool {
+    const BACKDATED_S: u32 = 2 * 3_600;
+    let signed_s = certificate
+        .key
+        .map_or(0, |it| it.since_s.saturating_add(BACKDATED_S));
+    table
+        .guard
+        .iter()
+        .any(|it| it.cuts_off(&certificate.name, signed_s))
 }
 
 /// Without a quorum there is no table, but the files can still be changed.

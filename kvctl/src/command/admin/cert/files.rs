@@ -53,7 +53,7 @@ pub(super) fn clients_in(
     let all = read_facts(file)?;
     let client = |facts: &CertificateFacts| match &facts.uri {
         Some(_) => Certificate::of(facts).filter(|_| is_of(cluster, facts)),
-        None if facts.is_authority && all.len() > 1 => None,
+        None if facts.is_authority && *facts != all[0] => None,
         // Only `etcd.client_ca` lets such a certificate in.
         None => Certificate::with_role(facts, facts.name == ROOT),
     };

@@ -137,6 +137,7 @@ fn check_etcd_ports(
     let own = CertificateFacts::of_pem(
         String::from_iter(authorities.others()?.into_values()).as_bytes(),
     )?;
+    let new = describe(&authorities.newest().own_pem())?;
     let is_old = |trusted: &TrustedAuthority| {
         old.iter().any(|it| it.fingerprint == trusted.fingerprint)
             || own
@@ -147,7 +148,7 @@ fn check_etcd_ports(
         None => Ok(()),
         Some((trusted, nodes)) => Err(Fault::no(format!(
             "etcd.client_ca of {} has {trusted}, so the etcd port would still serve the old certificates", nodes.join(", ")))
-            .with_help("replace it there by the last certificate of your ca.pem, and run the command again")),
+            .with_help(format!("replace it there by {new} from your ca.pem; the nodes load that within seconds"))),
     }
 }
 

@@ -63,7 +63,7 @@ fn the_common_name_is_the_user_and_only_root_is_an_administrator() {
     assert!(!trusting(&foreign, own_root).is_admin());
 
     let open = app.watch().expect("a watch");
-    cluster.kvctl_line("cert revoke app --yes").ok();
+    cluster.kvctl_line("cert revoke app --force").ok();
     assert_closed(open);
     assert!(!app.may_write());
     // Names of other authorities may have colons.

@@ -34,7 +34,7 @@ pub(super) fn revocation_that_knows_no_key_fails(site: Site) {
     site.ok("kvctl cert revoke ap --force");
     assert_eq!(site.ways_in("app"), ALL_WAYS);
 
-    site.ok("rm app.*; kvctl cert revoke app; kvctl cert revoke app; kvctl cert allow app");
+    site.ok("kvctl cert revoke app --file app.pem; kvctl cert allow app");
     // The name may have got another key since.
     site.fails(1, "kvctl cert revoke app");
 }
@@ -83,14 +83,14 @@ pub(super) fn admins_are_listed_after_a_restart(mut site: Site) {
     assert_has(&listed, "certificate\tboss\t");
     assert_has(&listed, &format!("authority\t{}\t", site.row.signer));
     assert_has(&site.ok("kvctl cert list"), "n1\tnode\t");
-    site.ok("kvctl cert revoke boss");
+    site.ok("kvctl cert revoke boss --file boss.pem");
     assert!(!site.ok("kvctl auth admins").contains("boss"));
 }
 
 pub(super) fn restored_cluster_keeps_data_and_revocations(mut site: Site) {
     site.issue("gone");
     (site.row.issue)(&site, "admin", "job");
-    site.ok("kvctl cert revoke gone; chmod 444 job.key");
+    site.ok("kvctl cert revoke gone --file gone.pem; chmod 444 job.key");
     site.ok(&format!("{} backup save saved", site.kvctl_as("job")));
     site.cluster.wipe(&[1]);
     (site.row.found)(&mut site, Some("saved"));

@@ -78,7 +78,7 @@ impl Ca {
         self.sign_for(site, name, owner, [SystemTime::now(), end])
     }
 
-    fn sign_for(
+    pub(super) fn sign_for(
         &self,
         site: &Site,
         name: &str,

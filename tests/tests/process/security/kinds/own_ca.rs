@@ -37,7 +37,7 @@ fn keys_in_files_are_revoked_although_their_serial_numbers_repeat() {
         site.issuer.next_serial.set(0x7000);
         site.issue(name);
         site.ok(&format!(
-            "kvctl cert revoke {name}; kvctl cert allow {name}"
+            "kvctl cert revoke {name} || [ $? = 1 ]; kvctl cert allow {name}"
         ));
         site.renew_later(name);
         assert_eq!(site.ways_in(name), NO_WAY);
@@ -60,8 +60,11 @@ fn every_key_in_a_file_is_revoked() {
 fn key_that_the_ca_may_have_replaced_does_not_count_as_known() {
     let site = Site::start(OWN_CA);
     site.issue("app");
-    site.ok("kvctl cert allow app --file app.pem; rm app.*");
-    site.fails(1, "kvctl cert revoke app");
+    site.ok("kvctl cert allow app --file app.pem");
+    assert_eq!(site.ways_in("app"), ALL_WAYS);
+    for _ in 0..2 {
+        site.fails(1, "kvctl cert revoke app");
+    }
 }
 
 #[test]
@@ -71,6 +74,16 @@ fn certificate_that_may_be_the_leaked_one_is_not_allowed() {
     site.ok("kvctl cert revoke app --force");
     site.fails(1, "kvctl cert allow app --file leaked.pem");
     assert_eq!(site.ways_in("leaked"), NO_WAY);
+
+    site.issuer.issue(&site, "old", None);
+    site.issuer.sign_for(
+        &site,
+        "old",
+        Some("client/app"),
+        [std::time::UNIX_EPOCH, in_days(9)],
+    );
+    site.ok("kvctl cert revoke app --file leaked.pem");
+    site.fails(1, "kvctl cert allow app --file old.pem");
 }
 
 #[test]

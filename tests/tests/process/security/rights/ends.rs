@@ -144,7 +144,7 @@ impl End {
         match self {
             End::Expiry => {}
             End::Name => {
-                let keyless = if holder.token.is_some() {
+                let keyless = if holder.token.is_some() || is_foreign {
                     " --force"
                 } else {
                     ""

@@ -51,12 +51,7 @@ impl Target {
             Some(owner) if !is_name && !args.force => return Err(ambiguous(who, owner)),
             _ => Target {
                 is_known: is_name,
-                ..Target::of_name(
-                    args,
-                    &known,
-                    &table,
-                    has_other_ca(&known, client, status).await,
-                )
+                ..Target::of_name(args, &known, &table, has_own_ca(client, status).await)
             },
         };
         let with_keys = known.all().filter(|it| it.name == *who && it.key.is_some());
@@ -70,12 +65,7 @@ impl Target {
         Ok(target)
     }
 
-    fn of_name(
-        args: &RevokeArgs,
-        known: &Known,
-        table: &RightsTable,
-        has_other_ca: bool,
-    ) -> Target {
+    fn of_name(args: &RevokeArgs, known: &Known, table: &RightsTable, has_own_ca: bool) -> Target {
         let name = args.who.as_str();
         let own = || known.all().filter(|it| it.name == name);
         // A key that the name lost before it was allowed again is not the one that is meant.
@@ -85,9 +75,12 @@ impl Target {
                     || table.denied.contains_key(name)
                     || it.denial(&known.denials) != Some(Denial::Key))
         };
-        // Another CA may have replaced a key that only the table knows.
-        let is_current =
-            |it: &&Certificate| !has_other_ca || it.is_in_file || it.last_seen_ms.is_some();
+        // Another CA replaces keys without a word, so only the user can say which one is current.
+        let mut callers = known.nodes.iter().flat_map(|(_, it)| it);
+        let has_client_ca = callers.any(|it| it.client_ca.is_some());
+        let is_current = |it: &&Certificate| {
+            !has_own_ca && (!has_client_ca || it.is_in_file || it.authority.is_some())
+        };
         // Beside an older member a name stays revoked, and so do its keys.
         let is_whole =
             args.file.is_some() || own().filter(is_current).any(is_meant) || has_older(known);
@@ -99,7 +92,7 @@ impl Target {
                 who: name.to_owned(),
             });
         }
-        let gap = "the present key of this name is not known, so a renewal for that key gets in \
+        let gap = "the name may have a key that is not known, and a renewal for that key gets in \
             once the name is allowed; give its certificate with --file";
         Target {
             changes,
@@ -171,12 +164,11 @@ impl Target {
     }
 }
 
-/// Whether clients may have certificates of which the cluster is not told.
-async fn has_other_ca(known: &Known, client: &Client, status: &ClusterStatus) -> bool {
-    let mut callers = known.nodes.iter().flat_map(|(_, it)| it);
+/// Whether the cluster runs on an own CA, or no node can tell.
+async fn has_own_ca(client: &Client, status: &ClusterStatus) -> bool {
     for node in &status.nodes {
         if let Ok(own) = certificate_of(client, node).await {
-            return own.cluster_name().is_some() || callers.any(|it| it.client_ca.is_some());
+            return own.cluster_name().is_some();
         }
     }
     true

@@ -126,7 +126,7 @@ fn backdated_foreign_certificate_is_allowed_by_its_serial_number() {
     let site = Site::start();
     let old = site.holder("job", FOREIGN);
     site.assert_served(&old);
-    site.run("cert revoke job");
+    site.run("cert revoke job --force");
     site.run("cert allow job");
     let new = site.with_proof("job", FOREIGN);
     assert_eq!(site.ways_in(&new), []);
