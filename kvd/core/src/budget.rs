@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  | state          | sessions, caches, clients, old values in views |
-//!  | data | history |            short ^    exhausted ^   critical ^ |
+//!  | data | history |   short ^  tight ^    exhausted ^   critical ^ |
 //! ```
 
 use std::fmt;
@@ -135,6 +135,11 @@ impl Budget {
     /// The memory in use from which clients get no more.
     pub fn short_bytes(self) -> u64 {
         self.beyond_the_state(50)
+    }
+
+    /// The memory in use from which old views end.
+    pub(crate) fn tight_bytes(self) -> u64 {
+        self.beyond_the_state(56)
     }
 
     /// The memory in use from which writers wait, and the history is shortened.

@@ -10,6 +10,8 @@
 
 pub mod budget;
 pub mod driver;
+#[doc(hidden)]
+pub mod overload;
 pub mod peers;
 pub mod records;
 pub mod storage;

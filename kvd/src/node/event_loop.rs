@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kvd_api::cause::Phrase;
+use kvd_core::driver::Note;
 use kvd_store::machine::Machines;
 use raft_net::NetEvent;
 use tokio::sync::mpsc;
@@ -238,10 +239,11 @@ impl EventLoop {
 
     /// Begins an orderly stop while there is still memory for one.
     fn stop_if_outgrown(&mut self) {
-        if self.stopping.is_none()
+        if self.outgrown.is_none()
             && let Err(failure) = self.memory.check(&self.shared.driver)
         {
             self.outgrown = Some(failure);
+            self.shared.driver.step(Note::Outgrown.into());
             self.handle_control(Some(Control::Shutdown));
         }
     }

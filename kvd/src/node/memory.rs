@@ -2,29 +2,25 @@
 //! node leaves. See `docs/dev/design/026`.
 
 mod meter;
-mod relief;
 
 use std::io;
 use std::sync::Arc;
 
 use kvd_account::{Account, Kind};
 use kvd_core::driver::{Driver, Note, Usage};
+use kvd_core::overload::{Action, Measurement, Policy, ROUND_TICKS};
 use kvd_core::storage::snapshots::SnapshotDir;
 use kvd_core::tick::TICK_MS;
 use tokio::net::TcpListener;
 
 pub use self::meter::Allocator;
 use self::meter::Meter;
-use self::relief::Relief;
 use super::backup::streams::BackupStreams;
 use super::inbox::Inbox;
 use super::intake::Intake;
 use crate::config::{Budget, FoundBudget, mebibytes};
 use crate::exit::Failure;
 use crate::node::data_fs::DataFs;
-
-/// Ticks between two measurements while there is plenty of memory, and between two steps of relief.
-const ROUND_TICKS: u64 = 100 / TICK_MS;
 
 /// With less memory left than this, the process is measured at each tick.
 const PLENTY_BYTES: u64 = 256 << 20;
@@ -45,7 +41,7 @@ pub(super) struct Memory {
     was_exhausted: bool,
     ended_count: u64,
     meter: Meter,
-    relief: Relief,
+    policy: Policy,
     account: Arc<Account>,
     intake: Intake,
     snapshots: SnapshotDir<DataFs>,
@@ -66,7 +62,7 @@ impl Memory {
             was_exhausted: false,
             ended_count: 0,
             meter: Meter::default(),
-            relief: Relief::default(),
+            policy: Policy::default(),
             account: inbox.account.clone(),
             intake: inbox.intake.clone(),
             snapshots,
@@ -116,10 +112,38 @@ impl Memory {
         let budget = self.found.budget;
         if ticks.is_multiple_of(ROUND_TICKS) || !self.is_plenty() {
             self.used_bytes = self.meter.used_bytes(budget, driver, &self.account);
-            self.relief
-                .act(self.used_bytes, budget, &self.account, driver, backups);
-            self.was_exhausted |= self.relief.is_exhausted();
+            self.relieve(driver, backups);
+            self.was_exhausted |= self.policy.holds_writers();
             self.pass_on(driver);
+        }
+    }
+
+    /// Gives the policy a measurement, and carries out its actions.
+    fn relieve(&mut self, driver: &mut Driver, backups: &mut BackupStreams) {
+        let account = &self.account;
+        let measurement = Measurement {
+            ticks: driver.ticks(),
+            used_bytes: self.used_bytes,
+            state_bytes: driver.store().budgeted_bytes(),
+            client_bytes: account.charged() as u64,
+            turnover: driver.turnover(),
+            has_views: has_views(driver, account),
+            has_waiting_answers: account.needs_room()
+                || account.room(Kind::Answer) == 0 && driver.needs_room(),
+            is_saving: driver.is_writing_snapshot() || backups.is_running(),
+            is_vacant: driver.is_vacant(),
+        };
+        for action in self.policy.step(self.found.budget, &measurement) {
+            match action {
+                Action::EndSlowReaders => account.end_slow_readers(),
+                Action::EndViews(before) => {
+                    account.end_views(before);
+                    driver.step(Note::EndViews(before).into());
+                    backups.end_before(before);
+                }
+                Action::EndLargest(bytes) => account.end_largest(bytes as usize),
+                Action::Repack => driver.step(Note::Repack.into()),
+            }
         }
     }
 
@@ -178,7 +202,7 @@ impl Memory {
         driver.step(Note::Usage(usage).into());
         let note = Note::Memory {
             budget_bytes: budget.0,
-            is_exhausted: self.relief.is_exhausted(),
+            is_exhausted: self.policy.holds_writers(),
         };
         driver.step(note.into());
     }
@@ -188,7 +212,7 @@ impl Memory {
     fn client_limit(&self, driver: &Driver) -> u64 {
         let (budget, store) = (self.found.budget, driver.store());
         let least_history = budget.share().history_bytes(budget.share().data_bytes());
-        let spare = if self.relief.is_exhausted() {
+        let spare = if self.policy.holds_writers() {
             0
         } else {
             store.history_bytes().saturating_sub(least_history)

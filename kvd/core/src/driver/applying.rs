@@ -95,7 +95,8 @@ impl Driver {
         let lacks_memory = self.snapshots.is_writing()
             && !replica.is_leader()
             && Budgets::of(replica).is_critical();
-        !self.halted && !self.quarantine.is_frozen() && !replica.is_vacant && !lacks_memory
+        let is_stopped = self.halted || replica.memory.is_outgrown;
+        !is_stopped && !self.quarantine.is_frozen() && !replica.is_vacant && !lacks_memory
     }
 
     /// Applies an entry unless it must wait. Returns whether the driver is done with it.

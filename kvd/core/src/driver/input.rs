@@ -202,6 +202,8 @@ pub enum Note {
     EndViews(u64),
     /// The memory is fragmented: all records are to be moved, a few at each tick.
     Repack,
+    /// The state is too large for this node, which is about to stop. It applies nothing more.
+    Outgrown,
     /// The number of watchers that other parts of the node serve. They count against the limit.
     OtherWatchers(usize),
     /// The most bytes that the log has room for between two snapshots. Without this note, a large

@@ -49,6 +49,8 @@ pub(super) struct Memory {
     /// The size of the state at the last tick.
     state_bytes: u64,
     pub(super) repacking: Option<Repacking>,
+    /// See [`Note::Outgrown`](super::Note::Outgrown).
+    pub(super) is_outgrown: bool,
 }
 
 /// The budgets of the members, against the present state.

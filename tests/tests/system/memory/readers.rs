@@ -1,6 +1,10 @@
 //! Tests that the answers to many readers are bounded in their sum.
 
+use std::io::Read as _;
 use std::time::Duration;
+
+use kvd::kv::command::Op;
+use kvd_tests::{Background, Cluster, RawClient};
 
 use super::MIB;
 use super::crowd::{ALL, Api, Crowd, Crowds, Job, Pace};
@@ -96,6 +100,36 @@ fn unread_pieces_of_backups_stay_within_the_account() {
         ..Crowd::new(4, Pace::Deaf, Api::Native, Job::Backup)
     };
     with_groups(|| assert_within_account(readers));
+}
+
+#[test]
+fn slow_backup_gets_no_put_refused() {
+    const VALUE_BYTES: usize = 32_000;
+    with_groups(|| {
+        // A snapshot would keep old values too.
+        let builder = Cluster::builder()
+            .nodes(1)
+            .set("snapshot", "every_bytes", "1GiB");
+        let rig = Rig::start(256, builder);
+        let mut lot = Lot::new("k/kept/", VALUE_BYTES);
+        lot.fill(&rig);
+        let (mut unread, output) = std::io::pipe().unwrap();
+        let save = rig.cluster.kvctl_command(&["backup", "save", "--stdout"]);
+        let mut backup = Background::with_output(save, output);
+        unread.read_exact(&mut [0]).unwrap();
+        let mut writer = RawClient::connect(&rig.cluster.nodes[0]);
+        for number in 0..lot.keys {
+            let (key, value) = (lot.key(number), vec![b'v'; VALUE_BYTES].into());
+            writer.write(Op::Put {
+                key,
+                value,
+                want_previous: false,
+            });
+            assert_eq!(writer.refusal(), None, "put {number}");
+        }
+        std::io::copy(&mut unread, &mut std::io::sink()).unwrap();
+        assert_eq!(backup.end(), Some(7), "both copies of the data cannot fit");
+    });
 }
 
 /// Version 1 of control groups does not count these buffers, so the test adds them itself.

@@ -1,7 +1,10 @@
 //! Tests that a node comes back with the memory that it ran with.
 
-use kvd_tests::Cluster;
+use std::net::TcpStream;
 
+use kvd_tests::{Cluster, PATIENCE, binaries, eventually, is_running};
+
+use super::MIB;
 use super::data::{self, Lot};
 use super::rig::{Rig, with_groups};
 
@@ -41,5 +44,32 @@ fn full_follower_receives_a_full_snapshot_of_other_data() {
         rig.restart_all();
         rig.cluster.wait_converged();
         new.assert_kept(&rig);
+    });
+}
+
+#[test]
+fn node_with_an_etcd_port_that_is_too_small_for_its_log_says_so() {
+    with_groups(|| {
+        let builder = Cluster::builder()
+            .nodes(1)
+            .set("snapshot", "every_bytes", "1GiB");
+        let mut rig = Rig::start(128, builder);
+        rig.stop(0);
+        let in_group = std::mem::replace(&mut rig.cluster.nodes[0].program, binaries().kvd.clone());
+        rig.start_stopped();
+        Lot::new("large/", 4_000).must_reach(&rig, 150 * MIB);
+        rig.crash(0);
+
+        let node = &mut rig.cluster.nodes[0];
+        node.program = in_group;
+        node.start();
+        // A node gives its clients time to leave.
+        let (id, mut client) = (node.pid().unwrap().to_string(), None);
+        eventually("the port to open, or the node to end", || {
+            client = TcpStream::connect(node.etcd()).ok();
+            client.is_some() || !is_running(&id)
+        });
+        assert_eq!(node.wait_exit(PATIENCE).code(), Some(78));
+        assert!(node.last_log_line().contains("limits.memory_bytes"));
     });
 }

@@ -35,6 +35,7 @@ impl Driver {
             Note::AnswerRoom(bytes) => replica.readers.room = bytes,
             Note::EndViews(before) => self.reads.views.end_before(before),
             Note::Repack => _ = replica.memory.repacking.get_or_insert_default(),
+            Note::Outgrown => replica.memory.is_outgrown = true,
             Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,
             Note::HasReserve => replica.space.reserve.exists = true,

@@ -1,0 +1,161 @@
+//! Decides who gives memory back when a node has too little. A measurement goes in, and actions
+//! come out. See `docs/dev/design/026`.
+
+#[cfg(test)]
+mod tests;
+
+use crate::budget::Budget;
+use crate::tick::TICK_MS;
+
+/// Ticks between two steps of the policy, unless the memory is critical.
+pub const ROUND_TICKS: u64 = 100 / TICK_MS;
+
+/// How long the memory may be exhausted before younger views end too, and then the largest holders.
+const VIEW_TICKS: u64 = 500 / TICK_MS;
+const HOLDER_TICKS: u64 = 2_000 / TICK_MS;
+
+/// After this time without anything to take back, the rest is gaps in the pages of the allocator.
+const FRAGMENTED_TICKS: u64 = 2_000 / TICK_MS;
+
+/// The least time between two passes over a fragmented state.
+const REPACK_TICKS: u64 = 1_000 / TICK_MS;
+
+/// How near a node is to its budget.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Pressure {
+    /// The account of the clients is enough.
+    #[default]
+    Normal,
+    /// Readers and backups that keep many old values end, so that writers need not wait.
+    Tight,
+    /// Writers wait.
+    Exhausted,
+    /// As full as that, but only writers can fill the gaps between live objects, so they go on.
+    Fragmented,
+    /// Everything that helps is done at once.
+    Critical,
+}
+
+/// What a node knows of its memory at one tick.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Measurement {
+    /// The tick.
+    pub ticks: u64,
+    /// What the whole node takes.
+    pub used_bytes: u64,
+    /// The part of it that is counted for the state.
+    pub state_bytes: u64,
+    /// The part that is charged to clients.
+    pub client_bytes: u64,
+    /// See [`Driver::turnover`](crate::driver::Driver::turnover).
+    pub turnover: u64,
+    /// Somebody keeps a view of the state.
+    pub has_views: bool,
+    /// An answer waits for room.
+    pub has_waiting_answers: bool,
+    /// A snapshot or a backup runs. It ends by itself, and then frees what it keeps.
+    pub is_saving: bool,
+    /// The state must be freed for a received snapshot.
+    pub is_vacant: bool,
+}
+
+/// What the node is to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// End the clients that do not read their answers.
+    EndSlowReaders,
+    /// End the readers and backups whose view was taken before this turnover.
+    EndViews(u64),
+    /// End the largest holders, until they add up to this many bytes.
+    EndLargest(u64),
+    /// Move all records, so that the allocator can return pages.
+    Repack,
+}
+
+/// The state between two measurements.
+#[derive(Debug, Default)]
+pub struct Policy {
+    pressure: Pressure,
+    /// The tick since which writers wait.
+    holding_since: Option<u64>,
+    /// The last tick at which waiting could still help, or was not needed.
+    hopeful_at: u64,
+    /// The memory that no count explained, at its lowest since the last pass.
+    unexplained_bytes: u64,
+}
+
+impl Policy {
+    /// Whether writers must wait.
+    pub fn holds_writers(&self) -> bool {
+        matches!(self.pressure, Pressure::Exhausted | Pressure::Critical)
+    }
+
+    /// Takes a measurement, and returns the actions in their order.
+    pub fn step(&mut self, budget: Budget, now: &Measurement) -> Vec<Action> {
+        self.pressure = self.next_pressure(budget, now);
+        let since = self.holding_since.unwrap_or(now.ticks);
+        self.holding_since = self.holds_writers().then_some(since);
+        let is_critical = self.pressure == Pressure::Critical;
+        if !is_critical && !now.ticks.is_multiple_of(ROUND_TICKS) {
+            return Vec::new();
+        }
+        let has_held = |ticks| is_critical || self.holds_writers() && since + ticks <= now.ticks;
+        let mut actions = Vec::new();
+        if now.has_waiting_answers || self.holds_writers() {
+            actions.push(Action::EndSlowReaders);
+        }
+        if now.is_vacant {
+            actions.push(Action::EndViews(u64::MAX));
+        } else if self.pressure == Pressure::Tight || self.holds_writers() {
+            // A view that keeps next to nothing alive is not the cause, and stays.
+            let kept_bytes = budget.0 / if has_held(VIEW_TICKS) { 64 } else { 32 };
+            actions.push(Action::EndViews(now.turnover.saturating_sub(kept_bytes)));
+        }
+        if is_critical || has_held(HOLDER_TICKS) && !now.is_saving {
+            actions.push(Action::EndLargest(
+                (now.used_bytes - budget.exhausted_bytes()) / 2,
+            ));
+        }
+        if now.ticks.is_multiple_of(REPACK_TICKS) && !now.is_saving && self.begins_pass(budget, now)
+        {
+            actions.push(Action::Repack);
+        }
+        actions
+    }
+
+    fn next_pressure(&mut self, budget: Budget, now: &Measurement) -> Pressure {
+        let by_size = match now.used_bytes {
+            used if used > budget.critical_bytes() => Pressure::Critical,
+            used if used > budget.exhausted_bytes() => Pressure::Exhausted,
+            used if used > budget.tight_bytes() => Pressure::Tight,
+            _ => Pressure::Normal,
+        };
+        let may_free = now.client_bytes > budget.0 / 16 || now.has_views;
+        if may_free || by_size != Pressure::Exhausted {
+            self.hopeful_at = now.ticks;
+        }
+        let is_fragmented = self.pressure == Pressure::Fragmented
+            || self.hopeful_at + FRAGMENTED_TICKS <= now.ticks;
+        if by_size == Pressure::Exhausted && is_fragmented {
+            Pressure::Fragmented
+        } else {
+            by_size
+        }
+    }
+
+    /// A pass is due when the memory that no count explains has grown by a sixteenth of the budget,
+    /// or while the memory is exhausted.
+    fn begins_pass(&mut self, budget: Budget, now: &Measurement) -> bool {
+        let unexplained = now
+            .used_bytes
+            .saturating_sub(now.state_bytes + now.client_bytes);
+        self.unexplained_bytes = self.unexplained_bytes.min(unexplained);
+        // A view would keep the old records beside the new ones.
+        let has_grown = unexplained > self.unexplained_bytes + budget.0 / 16 && !now.has_views;
+        let is_due = unexplained > budget.0 / 8 && (has_grown || self.holds_writers());
+        if is_due {
+            self.unexplained_bytes = unexplained;
+        }
+        is_due
+    }
+}
