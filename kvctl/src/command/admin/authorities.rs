@@ -39,7 +39,10 @@ impl Authorities {
         let wrong = |file: &Path, why: &dyn std::fmt::Display| {
             Fault::usage(format!("{}: {why}", file.display()))
                 .with_known("certificates are signed with the private key of the cluster's CA")
-                .with_help("--ca-key FILE; kvctl init wrote it as ca.key. With a shared secret, set KVD_CLUSTER_SECRET_FILE for cert issue and cert renew --file")
+                .with_help(
+                    "--ca-key FILE; kvctl init wrote it as ca.key. With a shared secret, \
+                     set KVD_CLUSTER_SECRET_FILE for cert issue and cert renew --file",
+                )
         };
         let read = |file: &Path| pem::read_to_string(file).map_err(|error| wrong(file, &error));
         let ca_pem = read(ca_file)?;
@@ -208,9 +211,11 @@ pub(crate) fn check_signs_itself(member: &CertificateFacts) -> Result<(), Fault>
     let Some(cluster) = member.cluster_name() else {
         return Ok(());
     };
-    Err(Fault::usage(format!("cluster {cluster} runs on your own CA, which issues all its certificates"))
+    let what = format!("cluster {cluster} runs on your own CA, which issues all its certificates");
+    let help = format!("a client needs the URI kvd://{cluster}/client/NAME from a CA below ca.crt");
+    Err(Fault::usage(what)
         .with_known("nothing was changed")
-        .with_help(format!("a client needs the URI name kvd://{cluster}/client/NAME; the nodes trust the CAs in their ca.crt")))
+        .with_help(help))
 }
 
 fn certificates_in(text: &str) -> Vec<String> {

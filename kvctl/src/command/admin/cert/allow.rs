@@ -53,14 +53,10 @@ pub(super) async fn run(
         session.printer.note(format_args!("warning: {warning}"));
     }
     Ok(Answer {
-        view: Some(Box::new(Allowed(
-            allowed,
-            if args.file.is_some() {
-                "the name"
-            } else {
-                "it"
-            },
-        ))),
+        view: Some(Box::new(Allowed {
+            facts: allowed,
+            subject: args.file.as_ref().map_or("it", |_| "the name"),
+        })),
         code: match is_whole {
             true => ExitCode::Done,
             false => ExitCode::No,
@@ -359,22 +355,27 @@ fn warnings(allowed: &Allowance, is_whole: bool) -> Vec<String> {
     warnings
 }
 
-/// The result, and what the nodes have confirmed. They judge a file only when its owner connects.
-struct Allowed(Allowance, &'static str);
+struct Allowed {
+    facts: Allowance,
+    /// What the nodes have confirmed. They judge a file only when its owner connects.
+    subject: &'static str,
+}
 
 impl Allowed {
     fn word(&self, node: &NodeAllowance) -> String {
         match &node.error {
             Some(why) => format!("was not told: {why}"),
-            None if self.0.table_error.is_some() && self.0.dry_run => {
+            None if self.facts.table_error.is_some() && self.facts.dry_run => {
                 "would not have it in its deny file".to_owned()
             }
-            None if self.0.table_error.is_some() => "does not have it in its deny file".to_owned(),
-            None if self.0.still_refused => {
+            None if self.facts.table_error.is_some() => {
+                "does not have it in its deny file".to_owned()
+            }
+            None if self.facts.still_refused => {
                 "still refuses it, for its name, its key or its CA".to_owned()
             }
-            None if self.0.dry_run => format!("would allow {}", self.1),
-            None => format!("allows {}", self.1),
+            None if self.facts.dry_run => format!("would allow {}", self.subject),
+            None => format!("allows {}", self.subject),
         }
     }
 }
@@ -382,18 +383,18 @@ impl Allowed {
 impl View for Allowed {
     fn human(&self) -> Vec<u8> {
         let line = |node: &NodeAllowance| format!("  {} {}\n", node.name, self.word(node));
-        let mut text = format!("{}\n", printable(self.0.allowed.as_bytes()));
-        text.extend(self.0.nodes.iter().map(line));
+        let mut text = format!("{}\n", printable(self.facts.allowed.as_bytes()));
+        text.extend(self.facts.nodes.iter().map(line));
         text.into_bytes()
     }
 
     fn plain(&self) -> Vec<u8> {
         let line = |it: &NodeAllowance| record([it.name.as_bytes(), self.word(it).as_bytes()]);
-        self.0.nodes.iter().flat_map(line).collect()
+        self.facts.nodes.iter().flat_map(line).collect()
     }
 
     fn json(&self) -> Value {
-        self.0.to_json()
+        self.facts.to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -144,12 +144,15 @@ fn check_etcd_ports(
                 .iter()
                 .any(|it| it.issuer != it.common_name && it.issuer == trusted.name)
     };
-    match Trust::of(&cluster.survey).etcd_authorities().find(|(it, _)| is_old(it)) {
-        None => Ok(()),
-        Some((trusted, nodes)) => Err(Fault::no(format!(
-            "etcd.client_ca of {} has {trusted}, so the etcd port would still serve the old certificates", nodes.join(", ")))
-            .with_help(format!("replace it there by {new} from your ca.pem; the nodes load that within seconds"))),
-    }
+    let trust = Trust::of(&cluster.survey);
+    let Some((trusted, nodes)) = trust.etcd_authorities().find(|(it, _)| is_old(it)) else {
+        return Ok(());
+    };
+    let what = format!("etcd.client_ca of {} has {trusted}", nodes.join(", "));
+    let help = format!("replace it there by {new} from your ca.pem, and wait a few seconds");
+    Err(Fault::no(what)
+        .with_known("the etcd port would still serve the old certificates")
+        .with_help(help))
 }
 
 /// Names the clients whose last connection had a certificate of an old authority.
