@@ -177,12 +177,12 @@ fn an_unreachable_cluster_is_exit_code_3_with_the_reason() {
 }
 
 #[test]
-fn a_key_that_others_can_read_is_not_used() {
+fn a_key_that_others_can_read_is_used_with_a_warning() {
     let dir = tempdir();
     init(dir.path());
     let key = dir.path().join("prod/admin.key");
     fs::set_permissions(&key, PermissionsExt::from_mode(0o644)).unwrap();
-    let message = stderr(dir.path(), &["get", "color"], 2);
+    let message = stderr(dir.path(), &["get", "color", "--timeout", "200ms"], 3);
     assert!(message.contains("chmod 600"), "{message}");
 }
 
