@@ -340,6 +340,12 @@ pub(crate) fn certificate_files(global: &Global) -> Result<CertificateFiles, Fau
     })
 }
 
+/// Reads a file with certificates or keys as PEM.
+pub(crate) fn read_pem(file: &Path) -> Result<String, Fault> {
+    raft_net::pem::read_to_string(file)
+        .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
+}
+
 pub(crate) fn credential_fault(error: CredentialError) -> Fault {
     let fault = |code| Fault::new(code, format!("the certificate cannot be used: {error}"));
     match &error {

@@ -63,7 +63,7 @@ impl Foreign {
         Ok(Foreign { own, ..self })
     }
 
-    /// Accepts the clients of the authorities in this file, beside those of the cluster.
+    /// Trusts the CAs in this file for clients. The cluster's CAs stay trusted.
     ///
     /// # Errors
     ///

@@ -75,7 +75,7 @@ impl Kind {
 ///
 /// # Errors
 ///
-/// If there is none, or one might be missed.
+/// If the file has no certificate, is damaged, or has PKCS#7 or PKCS#12.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
     all_of(file, Kind::Certificate, "certificate")
 }
@@ -93,7 +93,7 @@ pub fn chain(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
 ///
 /// # Errors
 ///
-/// If there is none, or one is encrypted or might be missed.
+/// If the file has no key, is damaged, or has an encrypted key, PKCS#7 or PKCS#12.
 pub fn keys(file: &[u8]) -> Result<Vec<PrivateKeyDer<'static>>, PemError> {
     all_of(file, Kind::Key, "private key")
 }
@@ -102,7 +102,7 @@ pub fn keys(file: &[u8]) -> Result<Vec<PrivateKeyDer<'static>>, PemError> {
 ///
 /// # Errors
 ///
-/// If there is none, or one might be missed.
+/// If the file has no list, is damaged, or has PKCS#7 or PKCS#12.
 pub fn revocation_lists(
     file: &[u8],
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, PemError> {

@@ -77,8 +77,8 @@ pub(crate) struct RevokeArgs {
     /// Name of the person or program, or the serial number of a certificate.
     #[arg(value_name = "NAME|SERIAL")]
     pub(crate) who: String,
-    /// The certificate with the key to revoke, beside those that the cluster knows; by default
-    /// NAME.pem or NAME.crt, here or beside the CA certificate.
+    /// Also revoke the key of this certificate. Clients of another CA need it. Without it, NAME.pem
+    /// and NAME.crt are read, here and beside the CA certificate.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
     /// Succeed although no key is known, or a node serves callers without a certificate.

@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 
 use crate::cli::EtcdAccessArgs;
 use crate::command::shown;
+use crate::connect::read_pem;
 use crate::fault::Fault;
 
 const PASSWORD_VARIABLE: &str = "KVCTL_ETCD_PASSWORD";
@@ -197,11 +198,6 @@ fn password_variable() -> Result<String, Fault> {
             "give --etcd-password-file, or set {PASSWORD_VARIABLE}"
         ))
     })
-}
-
-fn read_pem(file: &Path) -> Result<String, Fault> {
-    raft_net::pem::read_to_string(file)
-        .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
 }
 
 fn read(file: &Path) -> Result<String, Fault> {

@@ -22,7 +22,7 @@ const PLACEHOLDER: &str = "a line has characters outside hex and base64, so it m
 pub(crate) enum Placeholders<'a> {
     /// A cluster that exists must go on with the secret that it has.
     Any,
-    /// Those of these authorities.
+    /// Only a secret whose CA is in this list.
     Only(&'a [CertificateDer<'static>]),
 }
 

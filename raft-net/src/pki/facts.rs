@@ -67,8 +67,8 @@ impl CertificateFacts {
         })
     }
 
-    /// Reads the first certificate of a chain. It ends with the first of the intermediate CAs that
-    /// lead to one of `authorities`. If none are given, those count that the chain has above it.
+    /// Reads the first certificate of a chain. Its validity ends when it expires, or an intermediate
+    /// CA on its path to `authorities` does. With no `authorities`, the chain alone gives the path.
     ///
     /// # Errors
     ///
@@ -132,7 +132,7 @@ impl CertificateFacts {
     }
 }
 
-fn common_name_in(name: &X509Name<'_>) -> String {
+pub(super) fn common_name_in(name: &X509Name<'_>) -> String {
     let common = name.iter_common_name().next();
     common
         .and_then(|it| it.as_str().ok())

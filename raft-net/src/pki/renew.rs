@@ -9,6 +9,7 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::facts::common_name_in;
 use super::hosts::{host_entry, host_of};
 use super::{Authority, CLOCK_SKEW, PkiError, Validity, authority_params, ia5};
 use crate::chain::system_time;
@@ -116,9 +117,7 @@ impl Authority {
     pub fn renewed(&self, days: u32) -> Result<Authority, PkiError> {
         let old = self.certificates()?;
         let parsed = parse(&old[0])?;
-        let name = parsed.subject().iter_common_name().next();
-        let name = name.and_then(|name| name.as_str().ok()).unwrap_or_default();
-        let mut params = authority_params(name, Validity::days(days));
+        let mut params = authority_params(&common_name_in(parsed.subject()), Validity::days(days));
         params.serial_number = Some(random_serial());
         let key = self.issuer.key();
         if key.subject_public_key_info() != parsed.public_key().raw {

@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::cli::{Global, InitArgs};
 use crate::command::Answer;
 use crate::command::rights::http::open_door;
-use crate::connect::contexts_file;
+use crate::connect::{contexts_file, read_pem};
 use crate::document::Document as _;
 use crate::document::cluster::{ClusterCreated, ClusterName, FoundingNode};
 use crate::exit::ExitCode;
@@ -83,18 +83,16 @@ pub(crate) fn init(args: &InitArgs, global: &Global) -> Result<Answer, Fault> {
 fn below(founding: NewCluster, key: &Path, global: &Global) -> Result<NewCluster, Fault> {
     let chain = global.ca.as_deref();
     let chain = chain.ok_or_else(|| Fault::usage("--ca-key needs the CA's certificate as --ca"))?;
-    let read = |file: &Path| {
-        raft_net::pem::read_to_string(file)
-            .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
-    };
-    founding.below(&read(chain)?, &read(key)?).map_err(|error| {
-        Fault::usage(format!(
-            "{} with {}: {error}",
-            chain.display(),
-            key.display()
-        ))
-        .with_help("--ca needs the certificate of the key, and may have those above it")
-    })
+    founding
+        .below(&read_pem(chain)?, &read_pem(key)?)
+        .map_err(|error| {
+            Fault::usage(format!(
+                "{} with {}: {error}",
+                chain.display(),
+                key.display()
+            ))
+            .with_help("--ca needs the certificate of the key, and may have those above it")
+        })
 }
 
 impl From<BootstrapError> for Fault {

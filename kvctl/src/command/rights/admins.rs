@@ -103,7 +103,7 @@ fn of_cluster(table: &RightsTable, known: &Known) -> Vec<Administrator> {
 
 /// What can make further administrators. The certificates of the nodes tell the kind of the cluster.
 async fn signer(client: &Client, status: &ClusterStatus) -> Administrator {
-    let about = "whoever has it, or a certificate that it has signed without the cluster";
+    let about = "anyone with this file; certificates that were signed offline may not be listed";
     let is_secret =
         |it: &TrustedAuthority| it.name == SharedSecret::authority_name(&it.fingerprint);
     for node in answering(status) {
@@ -113,7 +113,7 @@ async fn signer(client: &Client, status: &ClusterStatus) -> Administrator {
             .find_map(|it| it.cluster_name())
         {
             let about = format!(
-                "whoever has kvd://{cluster}/admin/NAME from a CA below it; only those CAs know all"
+                "each certificate with kvd://{cluster}/admin/NAME; ask your CA for the full list"
             );
             return entry("authority", "ca.crt", &about);
         }
@@ -127,7 +127,7 @@ async fn signer(client: &Client, status: &ClusterStatus) -> Administrator {
             return entry("authority", "cluster.secret_file", about);
         }
     }
-    entry("authority", "ca.key", &format!("{about}, as at init"))
+    entry("authority", "ca.key", about)
 }
 
 fn of_node(callers: &Callers) -> impl Iterator<Item = Administrator> {

@@ -58,8 +58,8 @@ pub(super) async fn with_table(
     answer
 }
 
-/// Tells the cluster of the caller's certificate once it has changed the table `before`. Nothing
-/// else announces those of an own CA, and a restart forgets whom a node has seen.
+/// Records the caller's certificate if it is from an own CA and the table differs from `before`.
+/// `auth admins` can then list the caller after the nodes restart.
 pub(in crate::command) async fn introduce_caller(
     session: &Session,
     client: &Client,

@@ -23,6 +23,7 @@ fn writers_wait_only_while_that_can_help_or_the_memory_is_critical() {
             },
         );
         assert_eq!(policy.pressure, expected, "at {ticks}");
+        assert_eq!(policy.holds_writers(), expected != Pressure::Fragmented);
     }
 }
 

@@ -11,7 +11,7 @@ use raft_net::{CredentialError, Credentials};
 
 use super::Answer;
 use crate::cli::Global;
-use crate::connect::{check_endpoints, credential_fault};
+use crate::connect::{check_endpoints, credential_fault, read_pem};
 use crate::document::access::{ContextAdded, ContextExported};
 use crate::fault::Fault;
 use crate::output::{self, Printer, Sentence};
@@ -141,19 +141,15 @@ pub(super) fn export(
 fn read_files(name: &str, known: &KnownContext) -> Result<ExportedContext, Fault> {
     let Context { ca, cert, key, .. } = &known.context;
     Credentials::load_files(ca, cert, key).map_err(credential_fault)?;
-    let read = |file: &Path| {
-        raft_net::pem::read_to_string(file)
-            .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))
-    };
     let mut endpoints = known.addresses();
     // An admin socket cannot be reached from another machine.
     endpoints.retain(|endpoint| !endpoint.starts_with("unix:"));
     Ok(ExportedContext {
         name: name.to_owned(),
         endpoints,
-        ca: read(ca)?,
-        certificate: read(cert)?,
-        key: read(key)?,
+        ca: read_pem(ca)?,
+        certificate: read_pem(cert)?,
+        key: read_pem(key)?,
     })
 }
 

@@ -9,7 +9,7 @@ use kvd_client::contexts;
 
 use super::{Made, add_context};
 use crate::cli::InitArgs;
-use crate::connect::credential_fault;
+use crate::connect::{credential_fault, read_pem};
 use crate::fault::Fault;
 
 /// The cluster in `dir`, with those of the nodes whose bundles are still there. It gets a context
@@ -22,8 +22,7 @@ pub(super) fn read(
 ) -> Result<Made, Fault> {
     let admin = bootstrap::load_admin(&dir).map_err(credential_fault)?;
     if let Some(file) = &args.ca_key {
-        let key = raft_net::pem::read_to_string(file)
-            .map_err(|error| Fault::usage(format!("{}: {error}", file.display())))?;
+        let key = read_pem(file)?;
         if !admin
             .issued_chain()
             .iter()

@@ -41,11 +41,13 @@ pub(super) async fn check_is_client(
     status: &ClusterStatus,
 ) -> Result<Option<bool>, Fault> {
     Members::ask(client, status).await.check(who)?;
-    let seen = ask_nodes(who, client, status).await;
-    if is_known || seen == Some(true) {
+    if is_known {
         return Ok(Some(true));
     }
-    check_not_a_file(who)?;
+    let seen = ask_nodes(who, client, status).await;
+    if seen != Some(true) {
+        check_not_a_file(who)?;
+    }
     Ok(seen)
 }
 
