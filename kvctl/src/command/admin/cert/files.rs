@@ -35,8 +35,9 @@ pub(super) fn all_in(file: &Path) -> Vec<CertificateFacts> {
         .unwrap_or_default()
 }
 
+/// The owner in a file that is renewed. The renewal itself reports a file that cannot be read.
 pub(super) fn owner_in(file: &Path) -> Option<CertificateFacts> {
-    all_in(file).into_iter().next()
+    read_owner(file).ok()
 }
 
 pub(super) fn is_of(cluster: &Greeting, facts: &CertificateFacts) -> bool {

@@ -3,7 +3,7 @@
 use kvd_tests::{SelfStarted, eventually};
 
 use super::SECRET;
-use super::site::{ALL_WAYS, Site, assert_has};
+use super::site::{ALL_WAYS, NO_WAY, Site, assert_has};
 
 const PLACEHOLDER: &str = "changeme-changeme-changeme-changeme";
 const REFUSAL: &str = "outside hex and base64";
@@ -50,6 +50,16 @@ fn mounted_secret_is_replaced_only_by_a_secret() {
     assert_has(&site.run("kvctl cert list").stderr, "signs for n1");
     site.write("secret", format!("{}{new}", old.trim()));
     site.wait_logged("none of the trusted CAs was kept");
+}
+
+#[test]
+fn new_key_in_a_large_file_revokes_the_old_one() {
+    let site = Site::start(SECRET);
+    site.issue("app");
+    site.ok("cp app.pem old.pem; cp app.key old.key");
+    site.write("app.pem", site.read("app.pem") + &"#".repeat(1 << 20));
+    site.ok("kvctl cert renew --file app.pem --new-key");
+    assert_eq!(site.ways_in("old"), NO_WAY);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use kvd_client::client::{CertificateFiles, Client, ClusterStatus};
 use raft_net::pki::CertificateFacts;
 
 use crate::command::admin::cert::denials::name_of;
-use crate::command::admin::cert::files::{owner_in, read_facts};
+use crate::command::admin::cert::files::{all_in, read_facts};
 use crate::command::rights::known::Certificate;
 use crate::command::trust::certificate_of;
 use crate::fault::Fault;
@@ -90,7 +90,8 @@ async fn ask_nodes(who: &str, client: &Client, status: &ClusterStatus) -> Option
 }
 
 fn check_not_a_file(who: &str) -> Result<(), Fault> {
-    let help = match owner_in(Path::new(who)).filter(|it| Certificate::of(it).is_some()) {
+    let owner = all_in(Path::new(who)).into_iter().next();
+    let help = match owner.filter(|it| Certificate::of(it).is_some()) {
         // Its owner has named the file after itself.
         Some(facts) if facts.name == who => return Ok(()),
         Some(CertificateFacts { name, serial, .. }) => {
